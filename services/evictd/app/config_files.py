@@ -18,12 +18,13 @@ from pathlib import Path
 
 import msgspec
 import structlog
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.app.credentials import state_directory_of
 from evictd.config import ConfigurationError, Loaded, load
 from evictd.config.loader import load_one_key
 from evictd.config.parser import is_blank, read_file
+from evictd.core import structs
 from evictd.core.errors import EvictdError, HostError, InputError
 from evictd.infra import storage
 from evictd.infra.concurrency import DECODE_ERRORS

@@ -2,10 +2,9 @@
 
 from contextlib import suppress
 
-from msgspec import structs
-
 from evictd.app.host_discovery import detect_engine, is_same_engine
 from evictd.app.live_configuration import LiveConfiguration
+from evictd.core import structs
 from evictd.core.errors import HostError
 from evictd.infra.concurrency import in_thread
 from evictd.infra.reload_requests import Reloader

@@ -6,12 +6,12 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 
 import anyio
-from msgspec import structs
 
 from evictd.app.runtimes import runtimes
 from evictd.collector.observation import build_observation, drop_invalid_pods
 from evictd.collector.sampler import Sample, Sampler
 from evictd.config import rules_of
+from evictd.core import structs
 from evictd.core.errors import InputError
 from evictd.core.pods import KUBERNETES_RUNTIME
 from evictd.core.redaction import redact

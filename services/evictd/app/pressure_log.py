@@ -16,9 +16,10 @@ from typing import TypeAlias
 
 import anyio
 import msgspec
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.app.event_log import RotatingLog, read_records, rotated_path
+from evictd.core import structs
 from evictd.core.advice import Offender, read_offenders
 from evictd.core.bounded import store_recent
 from evictd.core.compiled_config import Mode

@@ -6,7 +6,6 @@ from functools import partial
 from pathlib import Path
 
 import structlog
-from msgspec import structs
 
 from evictd.app import config_files
 from evictd.app.config_files import ConfigText
@@ -16,6 +15,7 @@ from evictd.app.reference_fallback import UsableConfig, check_tls_files, load_wi
 from evictd.app.saved_references import save_references
 from evictd.config.keep_lists import describe_suspensions
 from evictd.config.reloading import apply_reloadable, describe_changes, list_pending_keys
+from evictd.core import structs
 from evictd.core.errors import EvictdError, InputError
 from evictd.core.redaction import redact
 from evictd.infra.concurrency import in_thread

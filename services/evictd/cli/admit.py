@@ -8,7 +8,6 @@ from collections.abc import Callable
 from functools import cache
 
 import click
-from msgspec import structs
 
 from evictd.app.credentials import broker_address, connect_client
 from evictd.app.host_discovery import node_name_for_checks
@@ -20,6 +19,7 @@ from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.parameter_types import Size
 from evictd.cli.ranking_input import build_snapshot
 from evictd.config import rules_of
+from evictd.core import structs
 from evictd.core.errors import PeerError
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.redaction import redact

@@ -8,7 +8,6 @@ from pathlib import Path
 from urllib.parse import quote
 
 import click
-from msgspec import structs
 
 from evictd.app.credentials import (
     CLIENTS,
@@ -21,6 +20,7 @@ from evictd.app.host_discovery import is_single_container
 from evictd.cli.config_loading import load_client_config
 from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Choice
+from evictd.core import structs
 from evictd.core.errors import HostError, InputError
 from evictd.infra import files
 from evictd.infra.broker.acl import OPERATOR, VIEWER, WORKLOAD

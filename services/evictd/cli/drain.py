@@ -14,7 +14,6 @@ from functools import partial
 
 import anyio
 import click
-from msgspec import structs
 
 from evictd.app.host_discovery import node_name_for_checks
 from evictd.cli.config_loading import load_active_config
@@ -25,6 +24,7 @@ from evictd.cli.request import expiration_option, strict_option
 from evictd.cli.request_progress import WORK_LOST, warn_without_terminal
 from evictd.client import Cache
 from evictd.config import rules_of
+from evictd.core import structs
 from evictd.core.compiled_config import Candidates, Rules
 from evictd.core.drains import DRAIN_ANNOTATION, format_names, format_restore_command
 from evictd.core.errors import EvictdError, HostError, NotFoundError

@@ -11,7 +11,6 @@ from tempfile import TemporaryDirectory, mkstemp
 
 import click
 from click.core import ParameterSource
-from msgspec import structs
 
 from evictd.app.config_files import is_default, list_alternatives, select_file
 from evictd.app.host_discovery import node_name_for_checks
@@ -35,6 +34,7 @@ from evictd.config.file_editing import remove_settings
 from evictd.config.loader import load_text
 from evictd.config.parser import read_file
 from evictd.config.validation.patterns import coverage_warnings
+from evictd.core import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import HostError
 from evictd.core.log_advice import ROTATION_ADVICE

@@ -8,7 +8,7 @@ from typing import TypeVar
 
 import click
 import msgspec
-from msgspec import Raw, structs
+from msgspec import Raw
 
 from evictd.cli.config_loading import print_warnings
 from evictd.cli.output import output_option, print_notice, print_result
@@ -16,6 +16,7 @@ from evictd.cli.ranking_input import build_snapshot
 from evictd.collector.observation import build_observation
 from evictd.collector.sources.kubelet import SUMMARY_ENDPOINT, SummaryResponse, build_readings
 from evictd.config.loader import load_kubelet_thresholds
+from evictd.core import structs
 from evictd.core.errors import InputError, NotFoundError, PeerError
 from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.pods import is_active, is_critical

@@ -9,8 +9,6 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from msgspec import structs
-
 from evictd.app.credentials import state_directory_of
 from evictd.app.host_sample import HostSample, sample_host
 from evictd.app.liveness_files import has_exited, liveness_files
@@ -18,6 +16,7 @@ from evictd.app.stored_holds import read_stored_holds
 from evictd.cli.health import is_alive, read_heartbeat
 from evictd.cli.ranking_input import build_snapshot
 from evictd.config import rules_of
+from evictd.core import structs
 from evictd.core.errors import HostError
 from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import RequestConditionType

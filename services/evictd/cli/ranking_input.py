@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 import click
-import msgspec
 
 from evictd.app.credentials import connect_client, operator_address
 from evictd.app.host_discovery import local_node_name
@@ -20,6 +19,7 @@ from evictd.cli.connection import ALL_NODES
 from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Command, Duration
 from evictd.client import Cache
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.errors import InputError, NotFoundError
 from evictd.core.observations import observation_problems
@@ -151,10 +151,10 @@ def apply_workload_settings(configuration: Configuration, observation: Observati
     def configure(pod: Pod) -> Pod:
         changed = apply_settings(pod, find_settings(settings_for, pod))
         protected = pod.protected or changed.protected  # Keep protection set by the runtime.
-        return msgspec.structs.replace(changed, protected=protected)
+        return structs.replace(changed, protected=protected)
 
     pods = None if observation.pods is None else tuple(configure(pod) for pod in observation.pods)
-    return msgspec.structs.replace(observation, pods=pods)
+    return structs.replace(observation, pods=pods)
 
 
 def evaluate_once(rules: Rules, observation: Observation, now: Now) -> Pressure:

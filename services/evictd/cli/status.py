@@ -7,7 +7,6 @@ from datetime import datetime
 from typing import Any
 
 import click
-from msgspec import structs
 
 from evictd.app.config_examination import AcceptedConfig, RejectedConfig, examine_config
 from evictd.app.credentials import state_directory_of
@@ -19,6 +18,7 @@ from evictd.cli.offline_status import describe_stalled_workers, read_offline_sta
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.ranking_input import describe_unknown_node
 from evictd.client import Cache
+from evictd.core import structs
 from evictd.core.causes import describe_cause, describe_leak
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError, PeerError

@@ -7,7 +7,6 @@ from functools import partial
 
 import anyio
 import click
-from msgspec import structs
 
 from evictd.app.config_examination import RejectedConfig, examine_config
 from evictd.app.credentials import broker_address
@@ -19,6 +18,7 @@ from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.output import print_notice
 from evictd.client import Cache
 from evictd.config.listen_address import format_url, parse_listen_address
+from evictd.core import structs
 from evictd.core.errors import EvictdError, InputError, PeerError
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ONLINE_STATUSES

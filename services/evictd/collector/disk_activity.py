@@ -3,9 +3,10 @@
 import math
 from collections.abc import Container, Mapping
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector.sources.disk import FileSystem
+from evictd.core import structs
 from evictd.core.signals.data_disks import mount_point_of
 
 GROWTH_BYTES, GROWTH_INODES = 1 << 20, 100

@@ -15,7 +15,7 @@ from datetime import datetime
 from functools import partial
 from pathlib import Path
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector.disk_activity import DiskActivity
 from evictd.collector.sources import disk
@@ -29,6 +29,7 @@ from evictd.collector.sources.host_paths import HostPaths
 from evictd.collector.sources.kernel_files import read_mounts
 from evictd.collector.tree_sizes import DENIED, ENTRIES_MAX, PENDING, UNREADABLE, TreeSizes
 from evictd.collector.volume_usage import VolumeScanner
+from evictd.core import structs
 from evictd.core.errors import PeerError
 from evictd.core.signals.data_disks import mount_point_of
 from evictd.core.signals.filesystems import CONTAINERFS

@@ -8,11 +8,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from msgspec import structs
-
 from evictd.collector.sources import kernel_files
 from evictd.collector.sources.memory import V1_USAGE, V2_USAGE
 from evictd.collector.sources.workloads import read_memory_statistics
+from evictd.core import structs
 from evictd.core.errors import HostError
 from evictd.core.pods import MEMORY
 from evictd.core.restart_level import POLL_SECONDS_MIN, MemoryUse, measure_memory_use

@@ -4,9 +4,10 @@ from collections.abc import Awaitable, Callable, Sequence
 
 import anyio
 from anyio.abc import TaskGroup
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector.background_reader import DEADLINE_SECONDS, Probe
+from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.errors import PeerError
 from evictd.infra.clock import Clock

@@ -13,13 +13,13 @@ from functools import partial
 from pathlib import Path
 
 import anyio
-from msgspec import structs
 
 from evictd.collector import schedule
 from evictd.collector.level_watcher import LevelWatcher
 from evictd.collector.memcg_notifier import MemcgNotifier
 from evictd.collector.sources.memory import MEMORY
 from evictd.collector.sources.memory_gauge import MemoryGauge
+from evictd.core import structs
 from evictd.core.errors import EvictdError, HostError
 from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION
 from evictd.infra.clock import Clock, SystemClock

@@ -5,9 +5,9 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 import msgspec
-from msgspec import Struct, structs
+from msgspec import Struct
 
-from evictd.core import observations
+from evictd.core import observations, structs
 from evictd.core.formatting import qualified_name
 from evictd.core.observations import PODS_MAX
 from evictd.core.pods import is_active, memory_bytes

@@ -2,11 +2,10 @@
 
 from collections.abc import Mapping
 
-from msgspec import structs
-
 from evictd.collector.observation import Readings
 from evictd.collector.schedule import DROP_CAPACITY_FRACTION
 from evictd.collector.sources.memory import MEMORY
+from evictd.core import structs
 from evictd.core.pods import memory_bytes
 from evictd.core.time import Now
 from evictd_schemas import MemoryStatistics, PodStatistics, SignalReading

@@ -7,10 +7,11 @@ with their original timestamps.
 from collections.abc import Sequence
 
 from anyio.abc import TaskGroup
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector.background_reader import Probe
 from evictd.collector.sources.workloads import MeasuredWorkload
+from evictd.core import structs
 from evictd.core.pods import pod_reference
 from evictd.core.time import Now
 from evictd.infra.clock import Clock

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 import anyio
 from anyio.abc import TaskGroup
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector import events, observation, partial_sample
 from evictd.collector.background_reader import Probe
@@ -25,7 +25,7 @@ from evictd.collector.sources.allocatable import AllocatableMeter
 from evictd.collector.sources.data_disks import DataDiskReader, DataDisks, DiskQuery, build_query
 from evictd.collector.sources.disk import DiskUsage, FileSystem
 from evictd.collector.sources.workloads import MeasuredWorkload
-from evictd.core import starvation
+from evictd.core import starvation, structs
 from evictd.core.compiled_config import Rules
 from evictd.core.identity import is_unnamed_job
 from evictd.core.pods import memory_bytes

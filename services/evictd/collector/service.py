@@ -11,7 +11,7 @@ from typing import Any
 import anyio
 import structlog
 from anyio.abc import TaskGroup
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector import events, observation, schedule
 from evictd.collector.host_processes import ProcessScanner
@@ -23,7 +23,7 @@ from evictd.collector.sampler import Sample, Sampler
 from evictd.collector.schedule import KernelPsiTrigger, PsiTrigger, SamplingIntervals
 from evictd.collector.sources import kernel_files, memory
 from evictd.collector.workload_processes.scanner import WorkloadProcessScanner
-from evictd.core import observations
+from evictd.core import observations, structs
 from evictd.core.effects import BusEffect
 from evictd.core.errors import EvictdError, HostError
 from evictd.core.identity import is_unnamed_job

@@ -19,9 +19,10 @@ from datetime import datetime
 from pathlib import Path
 from time import sleep
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector.sources.tree_walk import TreeWalk
+from evictd.core import structs
 from evictd.core.backoff import doubled_seconds
 from evictd.infra.mounts import Mount, find_mount
 from evictd_schemas import VolumeStatistics

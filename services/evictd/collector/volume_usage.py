@@ -9,12 +9,13 @@ from collections.abc import Callable, Sequence
 from datetime import datetime
 from pathlib import Path
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector.sources import disk_write_estimate
 from evictd.collector.sources.disk import DiskUsage
 from evictd.collector.sources.host_paths import HostPaths, Location
 from evictd.collector.tree_sizes import TreeSize, TreeSizes
+from evictd.core import structs
 from evictd.runtimes import Workload
 from evictd_schemas import VolumeStatistics
 

@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from urllib.parse import urlsplit
 
-import msgspec
-
 from evictd.config.image_cleanup import compile_image_gc
 from evictd.config.profiles import (
     DEFAULT_SERVED_PATTERNS,
@@ -23,6 +21,7 @@ from evictd.config.profiles import (
     with_defaults,
 )
 from evictd.config.validation.budgets import compile_budgets
+from evictd.core import structs
 from evictd.core.compiled_config import Candidates, LastResort, LogTruncation, Mode, Profile, Rules
 from evictd.core.demo_node_detection import DEMO_PATTERN, NodeKind, node_kind
 from evictd.core.hosts import ALL_INTERFACES, is_loopback_host
@@ -46,9 +45,7 @@ def override_of(
     for entry in configuration.nodes:
         if fnmatchcase(node, entry.match) and not (is_host and is_demo_entry(entry)):
             return entry
-    top_level = msgspec.structs.replace(
-        merge_settings(None, configuration), mode=None, candidates=None
-    )
+    top_level = structs.replace(merge_settings(None, configuration), mode=None, candidates=None)
     return DEMO_ENTRY if not is_host and top_level == NodeSettings() else None
 
 
@@ -175,7 +172,7 @@ def _expand_shipped(entry: NodeOverride | None) -> NodeOverride | None:
 
     The file of release 0.1.0 lacks `demo: true`.
     """
-    is_shipped = entry and msgspec.structs.replace(entry, demo=True) == SHIPPED_DEMO_ENTRY
+    is_shipped = entry and structs.replace(entry, demo=True) == SHIPPED_DEMO_ENTRY
     return DEMO_ENTRY if is_shipped else entry
 
 
@@ -228,10 +225,10 @@ def _compile_profile(settings: NodeSettings) -> Profile:
     switches = profile_of(settings).switches
     if _skips_unhelpful(settings):
         # A breach can then last, and must neither hide other signals nor flood the events.
-        switches = msgspec.structs.replace(
+        switches = structs.replace(
             switches, goes_on_to_next_shortage=True, one_event_a_crossing=True
         )
-    return msgspec.structs.replace(
+    return structs.replace(
         switches,
         hard_grace_seconds=settings.eviction_hard_grace_period or 0,
         settle_seconds=settings.settle_seconds or 0.0,

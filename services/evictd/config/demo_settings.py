@@ -6,10 +6,9 @@ because installations have edited it, but the files that `evictd init` writes le
 
 from collections.abc import Mapping
 
-from msgspec import structs
-
 from evictd.config.compile import is_loopback, override_of
 from evictd.config.profiles import DEFAULT_SERVED_PATTERNS, SHIPPED_DEMO_ENTRY
+from evictd.core import structs
 from evictd.core.demo_node_detection import TRY_IT_NODE, NodeKind
 from evictd_schemas.configuration import Configuration
 

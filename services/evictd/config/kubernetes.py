@@ -4,10 +4,9 @@ import re
 from collections.abc import Iterator
 from typing import TypeVar
 
-from msgspec import structs
-
 from evictd.config.errors import Note
 from evictd.config.profiles import merge_settings
+from evictd.core import structs
 from evictd.core.validation.fields import is_key_name, is_prefixed_key
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings, Signals
 from evictd_schemas.sources import RuntimeSources

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, TypeAlias
 
 import yaml
-from msgspec import UNSET, inspect, structs
+from msgspec import UNSET, inspect
 
 from evictd.config.disk_signal_names import suggest_disk_signal
 from evictd.config.errors import (
@@ -28,6 +28,7 @@ from evictd.config.errors import (
     path_text,
 )
 from evictd.config.yaml_loader import Loader
+from evictd.core import structs
 from evictd.core.errors import Bug, InputError
 from evictd.core.signals import data_disks
 from evictd.core.type_info import type_info

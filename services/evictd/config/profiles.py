@@ -10,12 +10,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import msgspec
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.config.default_thresholds import ANTICIPATES, HOST_THRESHOLDS
 from evictd.config.errors import KeyPath
 from evictd.config.named_thresholds import compile_named_thresholds
 from evictd.config.validation.quantities import describe_fault
+from evictd.core import structs
 from evictd.core.compiled_config import HOST, KUBELET, Profile
 from evictd.core.demo_node_detection import DEMO_PATTERN
 from evictd.core.orders import HOST_RECLAIM_STEPS

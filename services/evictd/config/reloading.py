@@ -2,9 +2,10 @@
 
 from collections.abc import Iterator, Mapping
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.config.compile import served_patterns
+from evictd.core import structs
 from evictd.core.errors import InputError
 from evictd_schemas.configuration import Configuration, NodeSettings, Workload
 

@@ -9,8 +9,6 @@ from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from math import inf
 
-from msgspec import structs
-
 from evictd.controller.state import (
     ClockState,
     ControllerInput,
@@ -18,6 +16,7 @@ from evictd.controller.state import (
     ReportUpdate,
     TargetState,
 )
+from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.time import Now, add_seconds
 from evictd_schemas import Eviction

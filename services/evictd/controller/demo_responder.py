@@ -1,7 +1,5 @@
 """Simulate the built-in responder on demo nodes, which have no runtime and no workers."""
 
-from msgspec import structs
-
 from evictd.controller import progress_report_merging
 from evictd.controller.state import (
     ControllerInput,
@@ -13,6 +11,7 @@ from evictd.controller.state import (
     protocol_time,
 )
 from evictd.controller.state_updates import target_of
+from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol import targets
 from evictd.core.protocol.conditions import Conditions, is_condition_true

@@ -10,6 +10,7 @@ from datetime import datetime
 import msgspec
 
 from evictd.controller.state import ReceivedRequest, TargetState
+from evictd.core import structs
 from evictd.core.advice import find_annotated_offender, offender_details
 from evictd.core.causes import (
     CAUSE_ANNOTATION,
@@ -393,7 +394,7 @@ def _describe_eviction(eviction: Eviction, requesters: list[str], *, is_restart:
         note = f', with the reason "{sanitize_text(reason.message.strip()[:REASON_LENGTH_MAX])}"'
         reason = Reason()  # Its signal and annotations need not mean what the evictor's do.
     annotations = {key: text[:EXPLANATION_LENGTH_MAX] for key, text in reason.annotations.items()}
-    reason = msgspec.structs.replace(reason, annotations=annotations)
+    reason = structs.replace(reason, annotations=annotations)
     if text := describe_evicted(subject, reason, is_restart=is_restart):
         return text
     action = f"{'Restarting' if is_restart else 'Evicted'} {subject}"

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from functools import partial
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.controller import request_sync
 from evictd.controller.heartbeat_deadlines import (
@@ -41,6 +41,7 @@ from evictd.controller.state import (
     with_eviction,
     with_eviction_intent,
 )
+from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules, Mode
 from evictd.core.protocol import conditions, responders, targets
 from evictd.core.protocol.conditions import (

@@ -7,10 +7,9 @@ Eviction keeps its final status.
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from msgspec import structs
-
 from evictd.controller.request_sync import is_settled, natural_sort_key
 from evictd.controller.state import TargetState, evictions_of_kind, protocol_time
+from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.conditions import (
     failure_reason,

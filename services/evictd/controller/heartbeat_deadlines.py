@@ -6,8 +6,6 @@ Deadlines derive from stored timestamps, so a controller restart does not reset 
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from msgspec import structs
-
 from evictd.controller.garbage_collection import deletion_times, expiry_times
 from evictd.controller.progress_report_merging import last_heartbeat, next_flush_time
 from evictd.controller.request_sync import backoff_end, select_relevant_eviction
@@ -18,6 +16,7 @@ from evictd.controller.state import (
     participating_requests,
     with_eviction_intent,
 )
+from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.pods import DEFAULT_GRACE_SECONDS
 from evictd.core.protocol import targets

@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any
 
-from msgspec import Struct, json, structs
+from msgspec import Struct, json
 
 from evictd.controller.events import request_topic
 from evictd.controller.progress_report_merging import (
@@ -34,6 +34,7 @@ from evictd.controller.state import (
     RequestUpdate,
     TargetState,
 )
+from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules, PodList
 from evictd.core.host_processes import process_pods
 from evictd.core.observations import (

@@ -3,8 +3,6 @@
 from datetime import datetime, timedelta
 from enum import StrEnum
 
-from msgspec import structs
-
 from evictd.controller.state import (
     ChainState,
     ReportUpdate,
@@ -12,6 +10,7 @@ from evictd.controller.state import (
     protocol_time,
     with_eviction,
 )
+from evictd.core import structs
 from evictd.core.effects import without_revision
 from evictd.core.protocol.conditions import is_eviction_finished, transition_time
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, Policy, RequestConditionType

@@ -7,8 +7,6 @@ compared with the wall clock as it is, including its jumps.
 from collections.abc import Iterator
 from datetime import datetime
 
-from msgspec import structs
-
 from evictd.controller.heartbeat_deadlines import enforcement_start
 from evictd.controller.state import (
     ReceivedRequest,
@@ -18,6 +16,7 @@ from evictd.controller.state import (
     find_running,
     with_request,
 )
+from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.conditions import failure_reason, has_eviction_intent
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionReason

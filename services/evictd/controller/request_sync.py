@@ -12,7 +12,7 @@ from enum import StrEnum
 from typing import TypeAlias
 from uuid import NAMESPACE_URL, uuid5
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.controller.state import (
     ReceivedRequest,
@@ -28,7 +28,7 @@ from evictd.controller.state import (
     with_request,
 )
 from evictd.controller.unlisted_targets import describe_listed_pods, describe_wait
-from evictd.core import pods
+from evictd.core import pods, structs
 from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.formatting import qualified_name

@@ -12,7 +12,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import anyio
-from msgspec import structs
 
 from evictd.controller.clock_jumps import has_plausible_times
 from evictd.controller.events import request_topic, status_topic
@@ -27,6 +26,7 @@ from evictd.controller.progress_report_merging import ReportDisposition
 from evictd.controller.reconcile import reconcile
 from evictd.controller.request_retention import RequestRetention
 from evictd.controller.state import ControllerInput, EvictionsRecovered, RequestUpdate, TargetState
+from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import ControllerEffect, Retract, SaveToHistory, Tick, without_revision
 from evictd.core.observations import NODE_EXPIRY_SECONDS

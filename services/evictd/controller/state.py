@@ -8,8 +8,9 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import TypeAlias
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules, Mode
 from evictd.core.effects import Tick
 from evictd.core.protocol import targets

@@ -6,8 +6,6 @@ This module only stores what arrived. `reconcile` then creates and advances the 
 from datetime import datetime
 from typing import assert_never
 
-from msgspec import structs
-
 from evictd.controller import progress_report_merging
 from evictd.controller.request_sync import generate_uid
 from evictd.controller.state import (
@@ -30,6 +28,7 @@ from evictd.controller.state import (
     with_eviction,
     with_request,
 )
+from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import Tick
 from evictd.core.protocol import targets

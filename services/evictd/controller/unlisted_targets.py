@@ -8,9 +8,8 @@ from collections.abc import Iterator
 from datetime import datetime
 from heapq import nsmallest
 
-from msgspec import structs
-
 from evictd.controller.state import ReceivedRequest, TargetState, with_request
+from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.formatting import qualified_name
 from evictd.core.protocol import targets

@@ -9,8 +9,7 @@ from collections.abc import Callable, Mapping
 from datetime import datetime
 from enum import StrEnum
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.protocol.conditions import NEVER
 from evictd.core.protocol.constants import Intent
 from evictd_schemas import EvictionRequest, EvictionRequestSpec, Metadata, Target

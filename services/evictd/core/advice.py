@@ -10,8 +10,9 @@ from enum import StrEnum
 from typing import Annotated
 
 import msgspec
-from msgspec import Meta, Struct, structs
+from msgspec import Meta, Struct
 
+from evictd.core import structs
 from evictd.core.causes import format_amount
 from evictd.core.effects import EventDetails
 from evictd.core.host_processes import PROCESS_RUNTIME

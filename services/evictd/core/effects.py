@@ -10,8 +10,9 @@ from enum import StrEnum
 from typing import Any, TypeAlias, TypeVar
 from uuid import NAMESPACE_URL, uuid5
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.protocol.constants import RetryCause
 from evictd_schemas import (
     Decision,

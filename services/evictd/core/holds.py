@@ -9,8 +9,8 @@ from datetime import UTC, datetime
 from enum import StrEnum
 
 import msgspec
-from msgspec import structs
 
+from evictd.core import structs
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import matches_name, matches_workload
 from evictd.core.signals.quantities import DurationError, parse_duration

@@ -10,9 +10,9 @@ from itertools import islice
 from math import isfinite
 from typing import Any
 
-import msgspec
 from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.data_disks import DISKS_MAX, mount_point_of
@@ -100,7 +100,7 @@ def merge_observation(previous: Observation | None, observation: Observation) ->
     members = observation.workload_processes
     if members is None and previous is not None:
         members = previous.workload_processes
-    return msgspec.structs.replace(
+    return structs.replace(
         observation,
         pods=pods,
         pods_complete=complete,
@@ -190,7 +190,7 @@ class _ContentValidator:
         yield from _validate_signals(observation.signals)
         yield from _validate_data_disks(observation.layout or Layout())
         yield from _validate_pods(observation.pods or ())
-        yield from _validate_value("", msgspec.structs.replace(observation, pods=None))
+        yield from _validate_value("", structs.replace(observation, pods=None))
 
 
 _validate_content = _ContentValidator()
@@ -281,7 +281,7 @@ class _PodValidator:
         index_by_uid: dict[str, int] = {}
         for index, pod in enumerate(pods):
             if (known := valid.get(pod.uid)) is not pod and known != pod:
-                if known is not None and msgspec.structs.replace(known, stats=pod.stats) == pod:
+                if known is not None and structs.replace(known, stats=pod.stats) == pod:
                     yield from _validate_value(f"pods[{index}].stats", pod.stats)
                 else:
                     yield from _validate_pod(f"pods[{index}]", pod)
@@ -302,7 +302,7 @@ def _validate_pod(path: str, pod: Pod) -> Iterator[Problem]:
             yield Problem(field=f"{path}.{field}", reason=f"{name[:80]!r}: {problem}")
     for invalid in fields.uid_problems(f"{path}.uid", pod.uid):
         reason = f"{invalid.reason}; omit it to have one generated"
-        yield msgspec.structs.replace(invalid, reason=reason)
+        yield structs.replace(invalid, reason=reason)
     field = f"{path}.evictionResponders"
     yield from declared_responder_problems(pod.eviction_responders, None, field=field)
     if not -PRIORITY_MAX - 1 <= (pod.priority or 0) <= PRIORITY_MAX:

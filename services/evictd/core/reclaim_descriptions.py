@@ -2,8 +2,7 @@
 
 from collections.abc import Callable, Iterable, Sequence
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.core.orders import (
     BUILD_CACHE,

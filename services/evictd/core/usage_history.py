@@ -15,8 +15,9 @@ from operator import attrgetter
 from typing import TypeAlias
 
 import msgspec
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.time import elapsed_seconds
 from evictd_schemas import Moment
 

@@ -2,8 +2,7 @@
 
 from enum import StrEnum
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.workload_policy import PRIORITIES, EvictionAction, RestorePolicy
 from evictd_schemas import Pod
 

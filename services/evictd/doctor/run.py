@@ -5,11 +5,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from msgspec import structs
-
 from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import host_identity, node_name_for_checks
 from evictd.config import rules_of
+from evictd.core import structs
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.doctor.checks import broker, disks, engine, logs, oom, running_workers
 from evictd.doctor.checks import config as config_checks

@@ -9,9 +9,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from itertools import pairwise
 
-import msgspec
 from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.signals.thresholds import Readings, Threshold, ThresholdComparator
 from evictd.core.time import elapsed_seconds
 from evictd_schemas import Moment, Number, SignalReading
@@ -140,7 +140,7 @@ def _measure_headroom(
         if not threshold.hard or threshold.signal != soft.signal:
             continue
         quantity = float(comparator.absolute(threshold.value, reading.capacity))
-        below = msgspec.structs.replace(reading, available=quantity - 1)
+        below = structs.replace(reading, available=quantity - 1)
         if comparator.meets(threshold, {**readings, threshold.signal: below}, reclaim=False):
             yield threshold, max(0.0, reading.available - quantity)
 

@@ -3,8 +3,7 @@
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 
-import msgspec
-
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit, emit
 from evictd.core.formatting import describe_breach, format_threshold, threshold_kind
@@ -87,7 +86,7 @@ def mark_stale(pressure: Pressure, now: Now) -> Pressure:
     """Copy a Pressure message with every condition set to Unknown because observations stopped."""
     interval_seconds = pressure.interval_seconds or 0
     message = f"no observation for more than {GAP_INTERVALS} intervals of {interval_seconds:g} s"
-    return msgspec.structs.replace(
+    return structs.replace(
         pressure,
         time=now.utc,
         conditions=tuple(

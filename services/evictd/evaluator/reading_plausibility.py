@@ -1,7 +1,8 @@
 """Discard impossible signal readings, and track PSI and usage trends to avoid false evictions."""
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import SIGNALS
 from evictd.core.signals.thresholds import Readings, ThresholdComparator

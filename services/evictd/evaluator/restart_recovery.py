@@ -1,7 +1,6 @@
 """Rebuild the evaluator's state after a restart from its retained Pressure message."""
 
-import msgspec
-
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.observations import sequence_of
 from evictd.core.signals.filesystems import with_containerfs
@@ -23,7 +22,7 @@ def recover_state(rules: Rules, state: EvaluatorState, pressure: Pressure) -> Ev
     pairs = _match_thresholds(rules, pressure)
     evaluated = _recover_observation(pressure)
     known = [observation for observation in (state.last, evaluated) if observation is not None]
-    recovered = msgspec.structs.replace(
+    recovered = structs.replace(
         state,
         last=max(known, key=sequence_of, default=None),
         judged=evaluated,
@@ -36,9 +35,7 @@ def recover_state(rules: Rules, state: EvaluatorState, pressure: Pressure) -> Ev
         unresolved=tuple(threshold_key(threshold) for threshold, status in pairs if status.due),
         pressure=pressure,
     )
-    return msgspec.structs.replace(
-        recovered, conditions=_recover_conditions(rules, recovered, pressure)
-    )
+    return structs.replace(recovered, conditions=_recover_conditions(rules, recovered, pressure))
 
 
 def _match_thresholds(rules: Rules, pressure: Pressure) -> list[tuple[Threshold, ThresholdStatus]]:
@@ -103,5 +100,5 @@ def _recover_conditions(
         return conditions
     for kind, observed in state.last_observed.items():
         if elapsed_seconds(observed, pressure.observed) < rules.transition_seconds:
-            conditions[kind] = msgspec.structs.replace(conditions[kind], pressure=True)
+            conditions[kind] = structs.replace(conditions[kind], pressure=True)
     return conditions

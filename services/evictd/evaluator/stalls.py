@@ -7,8 +7,9 @@ because their own cgroup is full. An eviction helps in neither case.
 from collections.abc import Iterable
 from math import exp
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.pods import is_active
 from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_MEMORY_FULL, PSI_MEMORY_SOME
 from evictd.core.signals.thresholds import Readings

@@ -6,8 +6,7 @@ observations have stopped.
 
 from typing import assert_never
 
-import msgspec
-
+from evictd.core import structs
 from evictd.core.compiled_config import Rules, is_layout_unsupported
 from evictd.core.effects import BusEffects, Publish, Retract, Tick, WakeAt
 from evictd.core.observations import GAP_INTERVALS, NODE_EXPIRY_SECONDS, sequence_of
@@ -82,17 +81,17 @@ def _handle_observation(
         if layout.error is not None:
             return new_state, timers
         if is_layout_unsupported(rules, layout):
-            return msgspec.structs.replace(new_state, layout=layout, derived=False), timers
-        new_state = msgspec.structs.replace(new_state, layout=layout, derived=True)
+            return structs.replace(new_state, layout=layout, derived=False), timers
+        new_state = structs.replace(new_state, layout=layout, derived=True)
     if _is_recheck(rules, state, observation):
         evaluation = recheck_thresholds(rules, state, observation)
-        new_state = msgspec.structs.replace(new_state, reclaimed=None)
+        new_state = structs.replace(new_state, reclaimed=None)
     else:
         evaluation = evaluate_thresholds(rules, state, observation)
         new_state = _store_evaluation(new_state, evaluation, observation)
     pressure = build_pressure(rules, state, evaluation, observation, now)
     events = tuple(condition_events(state, pressure))
-    new_state = msgspec.structs.replace(
+    new_state = structs.replace(
         new_state, pressure=pressure, conditions=record_conditions(state, pressure)
     )
     publish = Publish(topic=topics.PRESSURE.at(rules.node), message=pressure)
@@ -103,9 +102,9 @@ def _store_evaluation(
     state: EvaluatorState, evaluation: Evaluation, observation: Observation
 ) -> EvaluatorState:
     """Save the readings, grace period timers and trends needed to evaluate the next observation."""
-    return msgspec.structs.replace(
+    return structs.replace(
         state,
-        judged=msgspec.structs.replace(observation, pods=None, signals=evaluation.readings),
+        judged=structs.replace(observation, pods=None, signals=evaluation.readings),
         first_observed=evaluation.first_observed,
         last_observed=evaluation.last_observed,
         unresolved=evaluation.due,
@@ -118,9 +117,9 @@ def _record_observation(
     state: EvaluatorState, observation: Observation, now: Now
 ) -> tuple[EvaluatorState, BusEffects]:
     """Record an observation's arrival and restart the staleness timer."""
-    new_state = msgspec.structs.replace(
+    new_state = structs.replace(
         state,
-        last=msgspec.structs.replace(observation, pods=None),
+        last=structs.replace(observation, pods=None),
         received_boot_seconds=now.boot_seconds,
         stale=False,
     )
@@ -136,7 +135,7 @@ def _handle_recovery(
     """
     recovered = recover_state(rules, state, pressure)
     if recovered.received_boot_seconds is None:
-        recovered = msgspec.structs.replace(recovered, received_boot_seconds=now.boot_seconds)
+        recovered = structs.replace(recovered, received_boot_seconds=now.boot_seconds)
     return recovered, (WakeAt(boot_seconds=_wake_boot_seconds(recovered, now)),)
 
 
@@ -163,7 +162,7 @@ def _handle_reclaim(rules: Rules, state: EvaluatorState, status: OrderStatus) ->
         return state
     if _is_earlier(status.finished, observation_moment(state.last)):
         return state
-    return msgspec.structs.replace(state, reclaimed=status.finished)
+    return structs.replace(state, reclaimed=status.finished)
 
 
 def _is_recheck(rules: Rules, state: EvaluatorState, observation: Observation) -> bool:
@@ -189,12 +188,12 @@ def _handle_tick(state: EvaluatorState, now: Now) -> tuple[EvaluatorState, BusEf
         return state, ()
     if not _is_stale(state, now) or state.stale:
         return state, (WakeAt(boot_seconds=_wake_boot_seconds(state, now)),)
-    new_state = msgspec.structs.replace(state, stale=True)
+    new_state = structs.replace(state, stale=True)
     wake = WakeAt(boot_seconds=_wake_boot_seconds(new_state, now))
     if state.pressure is None:
         return new_state, (wake,)
     pressure = mark_stale(state.pressure, now)
-    new_state = msgspec.structs.replace(
+    new_state = structs.replace(
         new_state, pressure=pressure, conditions=record_conditions(state, pressure)
     )
     publish = Publish(topic=topics.PRESSURE.at(pressure.node), message=pressure)

@@ -4,8 +4,7 @@ A node that has reached `act` mode stays in it even if all such workloads are st
 must be restored.
 """
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
 from evictd.core.orders import OPT_IN_RECLAIM_STEPS
 from evictd.core.restart_level import has_restart_level

@@ -1,7 +1,6 @@
 """React to one evaluated sample. `run_phases` shows the whole pass, so start reading there."""
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now, observation_moment

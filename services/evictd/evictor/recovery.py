@@ -6,8 +6,7 @@ the evictor reads it back with its retained requests. Anything decided since sta
 precedence.
 """
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.backoff import back_off_seconds
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Mode, Rules

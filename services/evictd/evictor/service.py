@@ -13,9 +13,8 @@ from typing import Any
 
 import anyio
 from anyio.abc import TaskGroup
-from msgspec import structs
 
-from evictd.core import usage_history
+from evictd.core import structs, usage_history
 from evictd.core.effects import BusEffect, BusEffects, Emit, Tick
 from evictd.core.observations import merge_observation, observation_problems, sequence_of
 from evictd.core.pods import is_active

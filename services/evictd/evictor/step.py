@@ -5,8 +5,7 @@
 
 from typing import assert_never
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Retract, Tick

@@ -18,10 +18,9 @@ from typing import Any
 
 import msgspec
 import structlog
-from msgspec import structs
 
 from evictd.client import Bus, Cache, CacheEntry, Change, Delivery, RetainedSnapshot
-from evictd.core import bridge_topics
+from evictd.core import bridge_topics, structs
 from evictd.core.validation.decoding import Decoded
 from evictd.infra.worker.decode_cache import SHARED_DECODER
 from evictd_schemas import topics

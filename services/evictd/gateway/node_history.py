@@ -7,10 +7,10 @@ from typing import TypeVar
 
 import msgspec
 import structlog
-from msgspec import structs
 
 from evictd.app import event_log
 from evictd.controller.events import was_oom_killed
+from evictd.core import structs
 from evictd.core.bounded import drop_oldest
 from evictd.core.causes import CAUSE_ANNOTATION, cause_annotations
 from evictd.core.errors import EvictdError

@@ -4,8 +4,7 @@ from datetime import UTC, datetime
 from http import HTTPStatus
 from itertools import pairwise
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.plain_words import INTERRUPTIONS, describe_reason, name_participants
 from evictd.core.signals.names import PID_AVAILABLE, SIGNALS, resource_of
 from evictd.evictor.inputs import PressureUpdate

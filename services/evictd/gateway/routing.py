@@ -15,6 +15,7 @@ from aiohttp import web
 from aiohttp.http import HttpProcessingError
 from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.errors import InputError, NotFoundError
 from evictd.gateway.models import Input
 from evictd.gateway.state import GatewayState
@@ -139,7 +140,7 @@ def _reject_repeated_names(pairs: Iterable[tuple[str, object]]) -> None:
 
 def _describe_choices(model: type[Input], field: str) -> str:
     """List the valid fields if `field` is unknown, or its values if it is an enumeration."""
-    types = {item.encode_name: item.type for item in msgspec.structs.fields(model)}
+    types = {item.encode_name: item.type for item in structs.fields(model)}
     if field not in types:
         return f"; valid fields: {', '.join(types)}"
     for option in (types[field], *get_args(types[field])):

@@ -10,8 +10,7 @@ from array import array
 from collections.abc import Iterable
 from datetime import datetime
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.bounded import drop_oldest
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_active, usage_of

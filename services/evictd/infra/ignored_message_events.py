@@ -3,8 +3,7 @@
 from collections.abc import Iterable
 from itertools import islice
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.effects import emit
 from evictd.infra.clock import Clock
 from evictd.infra.worker.publisher import Publisher

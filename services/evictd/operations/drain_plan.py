@@ -5,8 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Budget, Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.holds import find_hold, format_hold_expiry

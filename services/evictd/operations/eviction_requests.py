@@ -9,9 +9,8 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
-from msgspec import structs
-
 from evictd.client import Cache
+from evictd.core import structs
 from evictd.core.errors import InputError
 from evictd.core.formatting import sanitize_text
 from evictd.core.plain_words import name_participant

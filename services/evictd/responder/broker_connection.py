@@ -20,6 +20,7 @@ import msgspec
 import structlog
 
 from evictd.client import Cache, connect
+from evictd.core import structs
 from evictd.core.errors import EvictdError, PeerError
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.protocol.responders import DEFAULT_DEADLINE_SECONDS, active_responder
@@ -127,7 +128,7 @@ class ResponderPresence(Presence):
         registration = self.responder.registration(
             status, epoch=self.epoch.epoch, connection=self.connection
         )
-        fields = msgspec.structs.asdict(registration) | {"embedded": self.embedded}
+        fields = structs.asdict(registration) | {"embedded": self.embedded}
         return msgspec.json.encode(NumberedRegistration(**fields, lists=self._snapshot_count))
 
 

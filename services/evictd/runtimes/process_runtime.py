@@ -8,8 +8,8 @@ from functools import partial
 from pathlib import Path
 
 import anyio
-from msgspec import structs
 
+from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import HostError
 from evictd.core.host_processes import PROCESS_NAMESPACE, PROCESS_RUNTIME, process_pod

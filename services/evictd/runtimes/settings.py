@@ -9,12 +9,13 @@ from collections.abc import Callable
 from typing import TypeAlias
 
 import msgspec
-from msgspec import Struct, field, structs
+from msgspec import Struct, field
 
 from evictd.config import bytes_of, seconds_of
 from evictd.config.keep_lists import get_keep_sections
 from evictd.config.profiles import profile_of
 from evictd.config.workload_entries import is_auxiliary, protects_container
+from evictd.core import structs
 from evictd.core.identity import is_pattern, list_names, matches_name
 from evictd.core.keep_entries import keeps_container
 from evictd.core.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES

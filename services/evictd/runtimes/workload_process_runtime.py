@@ -9,8 +9,9 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.effects import StopOutcome, StopResult
 from evictd.core.pods import pod_reference

@@ -7,8 +7,9 @@ it can be recorded after it, and the reverse. Each Decision lists the commands t
 from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.validation.decoding import decode
 from evictd.core.validation.fields import is_prefixed_key
 from evictd.evictor.commands.operator_commands import is_answer_to

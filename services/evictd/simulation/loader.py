@@ -43,6 +43,7 @@ from evictd.config.parser import (
 )
 from evictd.config.profiles import seconds_of
 from evictd.config.validation.quantities import describe_invalid_duration, suggest_quantity
+from evictd.core import structs
 from evictd.core.demo_node_detection import SIMULATED_MACHINE, NodeKind, node_kind
 from evictd.core.errors import EvictdError, InputError
 from evictd.core.signals.names import STALL_SIGNALS
@@ -78,7 +79,7 @@ from evictd_schemas.topics import segment_problem
 EXTERNAL_DOCUMENTS = frozenset({SummaryForm, SummaryPod, ObservationForm})
 """Document types that are pasted from other tools and may contain unknown keys."""
 NUMERIC_TYPES = (inspect.IntType, inspect.FloatType)
-CONFIGURATION_KEYS = frozenset(item.encode_name for item in msgspec.structs.fields(Configuration))
+CONFIGURATION_KEYS = frozenset(item.encode_name for item in structs.fields(Configuration))
 
 NO_CGROUPS = Hierarchies()
 STALL_CAPACITY = 100
@@ -457,22 +458,22 @@ def _entries(values: ByName[str, Any], name: str) -> tuple[PodEntry, ...]:
 
 def _with_readings(step: Step, readings: ByName[str, SignalReading]) -> Step:
     signals = {**signals_from_readings(readings), **step.signals}
-    return msgspec.structs.replace(step, signals=signals, replaces_signals=True)
+    return structs.replace(step, signals=signals, replaces_signals=True)
 
 
 def _with_summary(step: Step, summary: SummaryForm) -> Step:
     signals = {**signals_from_summary(summary), **step.signals}
-    return msgspec.structs.replace(step, signals=signals, replaces_signals=True, summary=summary)
+    return structs.replace(step, signals=signals, replaces_signals=True, summary=summary)
 
 
 def _with_observation(step: Step, entry: ObservationForm) -> Step:
     """Apply a recorded Observation to a step. A complete pod list replaces all existing pods."""
     readings = {
-        name: msgspec.structs.replace(reading, time=reading.time or entry.time)
+        name: structs.replace(reading, time=reading.time or entry.time)
         for name, reading in entry.signals.items()
     }
     pods = tuple(msgspec.to_builtins(pod) for pod in entry.pods or ())
-    return msgspec.structs.replace(
+    return structs.replace(
         _with_readings(step, readings),
         layout=step.layout or entry.layout,
         pods=(*pods, *step.pods),

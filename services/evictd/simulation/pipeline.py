@@ -5,6 +5,7 @@ from typing import TypeVar
 
 import msgspec
 
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Publish, Tick
 from evictd.core.observations import merge_observation, sequence_of
@@ -68,7 +69,7 @@ class DecisionPipeline:
         The decision is skipped if the latest host observation is older than the pressure update.
         """
         self._rev += 1
-        self.pressure = round_trip(msgspec.structs.replace(pressure, epoch=EPOCH, rev=self._rev))
+        self.pressure = round_trip(structs.replace(pressure, epoch=EPOCH, rev=self._rev))
         self._perform(Role.EVALUATOR, Publish(topic=topic, message=self.pressure), now)
         if self.view is not None and sequence_of(self.view) >= self.pressure.sequence:
             self.decide(PressureUpdate(pressure=self.pressure, observation=self.view), now)

@@ -4,8 +4,8 @@ from typing import Any
 from uuid import UUID, uuid5
 
 import msgspec
-from msgspec import structs
 
+from evictd.core import structs
 from evictd.core.formatting import qualified_name
 from evictd.core.workload_policy import qualify_names
 from evictd.runtimes.settings import SettingsFor, apply_settings, find_settings

@@ -15,6 +15,7 @@ import msgspec
 from msgspec import Raw, Struct
 
 from evictd.config.credential_redaction import redact_for_export
+from evictd.core import structs
 from evictd.core.errors import InputError
 from evictd.infra.bus import Delivery, RetainedSnapshot
 from evictd.infra.clock import Clock
@@ -132,9 +133,9 @@ def to_recorded_message(delivery: Delivery, time: datetime, boot_seconds: float)
     if not delivery.payload:
         return line
     if not _is_json_object(delivery.payload):
-        return msgspec.structs.replace(line, base64=b64encode(delivery.payload).decode())
+        return structs.replace(line, base64=b64encode(delivery.payload).decode())
     one_line = b" ".join(delivery.payload.splitlines())
-    return msgspec.structs.replace(line, payload=Raw(one_line))
+    return structs.replace(line, payload=Raw(one_line))
 
 
 def read_recording(file: Path) -> Recording:

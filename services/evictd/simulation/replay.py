@@ -11,9 +11,10 @@ from datetime import datetime
 from typing import Any
 
 import msgspec
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.config import rules_of
+from evictd.core import structs
 from evictd.core.bounded import drop_oldest
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind

@@ -6,6 +6,7 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.observations import conditions_with_status
 from evictd.core.orders import OrderKind
@@ -135,7 +136,7 @@ class Timeline:
     def flush(self) -> None:
         """Move the buffered requests and events to the last row."""
         last = self.entries[-1]
-        self.entries[-1] = msgspec.structs.replace(
+        self.entries[-1] = structs.replace(
             last,
             asked=(*last.asked, *self._requests),
             happened=(*last.happened, *self._messages),
@@ -144,7 +145,7 @@ class Timeline:
 
     def annotate(self, index: int, **fields: object) -> None:
         """Update fields, such as the note, of the simulation output row at `index`."""
-        self.entries[index] = msgspec.structs.replace(self.entries[index], **fields)
+        self.entries[index] = structs.replace(self.entries[index], **fields)
 
 
 def _conditions_with(pressure: Pressure | None, status: ConditionStatus) -> tuple[str, ...]:

@@ -8,8 +8,8 @@ from collections.abc import AsyncIterator
 from itertools import count
 
 import anyio
-from msgspec import structs
 
+from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.restart_level import is_stop_forbidden

@@ -17,9 +17,9 @@ from uuid import UUID, uuid5
 import anyio
 import msgspec
 from anyio.abc import TaskGroup
-from msgspec import structs
 
 from evictd.controller.service import Controller
+from evictd.core import structs
 from evictd.core.backoff import BackOff
 from evictd.core.compiled_config import Mode, Rules
 from evictd.infra.bus import Delivery, RetainedSnapshot, Router

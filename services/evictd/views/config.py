@@ -33,6 +33,7 @@ from evictd.config.validation.ineffective import (
 from evictd.config.validation.patterns import match_warnings
 from evictd.config.validation.settings import locate_problem, setting_path
 from evictd.config.validation.thresholds import PLAUSIBLE_COUNT_MAX, PLAUSIBLE_COUNT_MIN
+from evictd.core import structs
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
 from evictd.core.demo_node_detection import NodeKind
 from evictd.core.signals.data_disks import mount_point_of
@@ -338,13 +339,13 @@ def _list_node_values(settings: NodeSettings) -> Iterator[tuple[KeyPath, Any]]:
     defaults = default_hard_thresholds(settings) if uses_default_thresholds(settings) else {}
     values = msgspec.to_builtins(with_defaults(settings))
     values["evictionHard"] = {**defaults, **configured}
-    for name in (item.encode_name for item in msgspec.structs.fields(NodeSettings)):
+    for name in (item.encode_name for item in structs.fields(NodeSettings)):
         if name in values:
             yield from _flatten((name,), values[name])
 
 
 def _list_process_values(configuration: Configuration, node: str) -> Iterator[tuple[KeyPath, Any]]:
-    node_keys = {item.encode_name for item in msgspec.structs.fields(NodeSettings)}
+    node_keys = {item.encode_name for item in structs.fields(NodeSettings)}
     values = msgspec.to_builtins(redact_for_display(configuration))
     configured = {name: value for name, value in values.items() if name not in node_keys}
     defaults = {

@@ -5,9 +5,10 @@ from datetime import datetime
 from heapq import nlargest
 
 import msgspec
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.client import Cache
+from evictd.core import structs
 from evictd.core.disk_items import ItemKind, ItemState, compute_rate
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ConditionStatus

@@ -2,8 +2,7 @@
 
 from collections.abc import Iterator
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.evictor.reporting.decision import Action

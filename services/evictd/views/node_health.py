@@ -10,9 +10,9 @@ from datetime import UTC, datetime
 from enum import StrEnum
 
 import anyio
-from msgspec import structs
 
 from evictd.client import Cache
+from evictd.core import structs
 from evictd.core.demo_node_detection import SIMULATED_MACHINE
 from evictd.core.observations import GAP_INTERVALS
 from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus

@@ -1,9 +1,8 @@
 """Reconstruct the evictor's view of a node from retained messages, to rank its workloads."""
 
-from msgspec import structs
-
 from evictd.client import Cache
 from evictd.config.errors import did_you_mean
+from evictd.core import structs
 from evictd.core.compiled_config import Candidates, Rules
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS

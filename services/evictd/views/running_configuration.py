@@ -3,8 +3,6 @@
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from msgspec import structs
-
 from evictd.app.config_examination import AcceptedConfig, RejectedConfig
 from evictd.app.config_files import read_version, select_file
 from evictd.client import Cache
@@ -15,6 +13,7 @@ from evictd.config.validation.container_names import container_name_warnings
 from evictd.config.validation.ineffective import warn_about_absent_disks
 from evictd.config.validation.patterns import coverage_warnings, protection_warnings
 from evictd.config.validation.reclaim import warn_about_disabled_steps
+from evictd.core import structs
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.redaction import redact

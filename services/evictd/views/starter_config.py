@@ -9,12 +9,12 @@ from typing import Any
 
 import msgspec
 import yaml
-from msgspec import structs
 
 from evictd.config import Loaded
 from evictd.config.compile import supports_last_resort
 from evictd.config.errors import KeyPath
 from evictd.config.file_editing import add_entries, append_settings, replace_settings
+from evictd.core import structs
 from evictd.core.demo_node_detection import DEMO_PATTERN
 from evictd.core.formatting import sanitize_text
 from evictd.core.identity import format_workload_key

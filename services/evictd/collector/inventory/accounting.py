@@ -3,11 +3,12 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from heapq import nlargest
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector.inventory import growth
 from evictd.collector.inventory.remedies import add_remedy
 from evictd.collector.sources.disk import FileSystem, build_signals
+from evictd.core import structs
 from evictd.core.disk_items import ItemKind, ItemState, compute_rate
 from evictd.core.signals.data_disks import describe_file_system, mount_point_of
 from evictd.core.signals.disk_levels import is_low

@@ -11,7 +11,7 @@ from datetime import datetime
 from itertools import chain, islice
 from pathlib import Path
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector.disk_usage import Scan
 from evictd.collector.inventory.accounting import LISTED_BYTES_MIN, Consumer, Survey, deduct
@@ -20,6 +20,7 @@ from evictd.collector.sources import disk
 from evictd.collector.sources.disk import DiskUsage
 from evictd.collector.sources.host_paths import Location
 from evictd.collector.tree_sizes import PENDING, UNREADABLE, TreeSize, TreeSizes
+from evictd.core import structs
 from evictd.core.disk_items import ItemKind, ItemState
 from evictd.core.formatting import qualified_name
 from evictd.core.signals.data_disks import describe_file_system

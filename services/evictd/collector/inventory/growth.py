@@ -5,8 +5,7 @@ from bisect import bisect_left
 from collections.abc import Mapping
 from datetime import datetime
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.usage_history import (
     DAY_SECONDS,
     Series,

@@ -2,8 +2,7 @@
 
 from enum import StrEnum
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.disk_items import ItemKind, ItemState
 from evictd.core.formatting import quote_for_shell
 from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS

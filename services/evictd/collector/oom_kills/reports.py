@@ -4,9 +4,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from msgspec import structs, to_builtins
+from msgspec import to_builtins
 
 from evictd.collector.oom_kills.limits import Limit
+from evictd.core import structs
 from evictd.core.advice import Excess, advise, build_offender, offender_details
 from evictd.core.bounded import store_recent
 from evictd.core.causes import format_amount, format_period

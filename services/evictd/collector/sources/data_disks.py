@@ -9,12 +9,13 @@ import stat
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector.sources import disk
 from evictd.collector.sources.disk import FileSystem
 from evictd.collector.sources.host_paths import HostPaths
 from evictd.collector.sources.kernel_files import read_mounts
+from evictd.core import structs
 from evictd.core.errors import HostError
 from evictd.core.signals.data_disks import DISKS_MAX, mount_point_of, name_disk
 from evictd.infra.mounts import NETWORK_KINDS, Mount, find_mount

@@ -10,11 +10,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from pathlib import Path
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector.sources import kernel_files
 from evictd.collector.sources.kernel_files import read_mounts
 from evictd.collector.sources.tree_walk import BLOCK_BYTES
+from evictd.core import structs
 from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
 from evictd.core.observations import AMOUNT_MAX

@@ -10,10 +10,9 @@ from datetime import timedelta
 from itertools import islice
 from pathlib import Path
 
-from msgspec import structs
-
 from evictd.collector.sources import kernel_files
 from evictd.collector.sources.workloads import list_pids
+from evictd.core import structs
 from evictd.core.errors import HostError
 from evictd.core.formatting import sanitize_text
 from evictd.core.observations import TRACKED_PROCESSES_MAX

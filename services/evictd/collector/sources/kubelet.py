@@ -3,10 +3,11 @@
 from collections.abc import Iterable
 
 import msgspec
-from msgspec import Struct, field, structs
+from msgspec import Struct, field
 
 from evictd.collector.observation import Readings
 from evictd.collector.sources.disk import detect_layout
+from evictd.core import structs
 from evictd.core.signals import kubelet_summary
 from evictd.core.signals.filesystems import CONTAINERFS, IMAGEFS, NODEFS
 from evictd.core.signals.kubelet_summary import NodeSummary, RuntimeFileSystems, Summary

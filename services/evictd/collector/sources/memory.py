@@ -13,10 +13,11 @@ from collections.abc import Mapping
 from functools import lru_cache
 from pathlib import Path
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector.sources import kernel_files
 from evictd.collector.sources.kernel_files import is_host_root
+from evictd.core import structs
 from evictd.core.errors import HostError
 from evictd.core.observations import AMOUNT_MAX
 from evictd.core.signals.names import WITH_SWAP_CACHE

@@ -8,13 +8,14 @@ import time
 from collections.abc import Callable, Collection, Iterable, Sequence
 from pathlib import Path
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector.sources import kernel_files, psi
 from evictd.collector.sources.memory import KIBIBYTE, MEMORY_MAX_BYTES, read_cgroup_usage
 from evictd.collector.sources.pids import read_reached_limit
 from evictd.collector.sources.starvation import StarvationMeter, count_refaults
 from evictd.collector.sources.swap_limit import read_swap_limit
+from evictd.core import structs
 from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
 from evictd.core.observations import AMOUNT_MAX

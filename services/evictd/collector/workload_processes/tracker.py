@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.collector.sources.workloads import list_pids
 from evictd.collector.workload_processes.growth import (
@@ -18,6 +18,7 @@ from evictd.collector.workload_processes.growth import (
 )
 from evictd.collector.workload_processes.procfs import ProcessFiles
 from evictd.collector.workload_processes.roles import Position, find_long_lived, find_position
+from evictd.core import structs
 from evictd.core.errors import HostError
 from evictd.core.workload_processes import Scope
 from evictd.runtimes import WorkloadPaths

@@ -9,8 +9,6 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
-from msgspec import structs
-
 from evictd.config.errors import ConfigProblem, ConfigurationError, SourceLocation
 from evictd.config.kubelet.flags import (
     Entry,
@@ -40,6 +38,7 @@ from evictd.config.parser import (
     parse_documents,
     signal_names,
 )
+from evictd.core import structs
 from evictd_schemas.configuration import Configuration
 
 FIELD_SECTIONS = (

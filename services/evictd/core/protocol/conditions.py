@@ -6,8 +6,9 @@ The controller owns two conditions, Failed and TargetEvicted, and copies both to
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.protocol.constants import (
     PRESSURE_REQUESTERS,
     ConditionReason,

@@ -13,8 +13,9 @@ from enum import StrEnum
 from itertools import takewhile
 from typing import TypeAlias
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol import targets
 from evictd.core.protocol.constants import (

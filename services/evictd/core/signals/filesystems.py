@@ -9,9 +9,9 @@ from enum import StrEnum
 from functools import lru_cache
 from typing import TypeVar
 
-import msgspec
 from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.signals.data_disks import file_system_of, mount_point_of
 from evictd.core.signals.names import (
     ALLOCATABLE_MEMORY_AVAILABLE,
@@ -159,7 +159,7 @@ def with_allocatable(thresholds: Iterable[Threshold]) -> tuple[Threshold, ...]:
     """Append an `allocatableMemory.available` copy of each hard `memory.available` threshold."""
     kept = tuple(thresholds)
     copies = tuple(
-        msgspec.structs.replace(threshold, signal=ALLOCATABLE_MEMORY_AVAILABLE)
+        structs.replace(threshold, signal=ALLOCATABLE_MEMORY_AVAILABLE)
         for threshold in kept
         if threshold.signal == MEMORY_AVAILABLE and threshold.hard
     )
@@ -222,7 +222,7 @@ def _copy_threshold(
     None if there is none.
     """
     matching = [item for item in thresholds if item.signal == source and item.hard is hard]
-    return msgspec.structs.replace(matching[-1], signal=target) if matching else None
+    return structs.replace(matching[-1], signal=target) if matching else None
 
 
 def _table_key(layout: Layout | None) -> LayoutKind:

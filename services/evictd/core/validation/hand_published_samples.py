@@ -9,8 +9,7 @@ from datetime import datetime, timedelta
 from difflib import get_close_matches
 from uuid import NAMESPACE_URL, uuid5
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.observations import sequence_of
 from evictd.core.signals.names import SIGNALS, find_signal
 from evictd.core.time import add_seconds

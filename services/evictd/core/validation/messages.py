@@ -8,8 +8,8 @@ from datetime import timedelta
 from enum import StrEnum
 
 import msgspec
-from msgspec import structs
 
+from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.constants import (
     EXPECTED_MAX,

@@ -8,8 +8,9 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 
 import msgspec
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.signals.threshold_settings import parse_threshold_value
 from evictd.core.signals.thresholds import Amount, Share
 from evictd.doctor.checks.findings import Finding, Severity, note, ok, problem

@@ -4,11 +4,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from msgspec import structs
-
 from evictd.app.credentials import broker_address, state_directory_of
 from evictd.client import connect
 from evictd.config import is_owned
+from evictd.core import structs
 from evictd.core.errors import EvictdError
 from evictd.doctor.checks.broker import BrokerFacts
 from evictd.doctor.checks.running_workers import StackFacts

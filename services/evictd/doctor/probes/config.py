@@ -6,8 +6,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from msgspec import structs
-
 from evictd.app.config_examination import AcceptedConfig, examine_config
 from evictd.app.host_sample import HostSample, sample_host
 from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
@@ -16,6 +14,7 @@ from evictd.app.reference_fallback import UNUSABLE
 from evictd.app.startup_requirements import find_startup_problems
 from evictd.app.unread_file import find_unread_file
 from evictd.config import Loaded, load, rules_of
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE, SWAP_AVAILABLE
 from evictd.core.signals.thresholds import Threshold

@@ -9,10 +9,10 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import anyio
-from msgspec import structs
 
 from evictd.app.host_discovery import engine_address
 from evictd.app.runtimes import runtimes
+from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.errors import EvictdError
 from evictd.doctor.checks.engine import EngineFacts, SocketFacts

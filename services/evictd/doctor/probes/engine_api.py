@@ -12,8 +12,9 @@ import aiodocker
 import aiohttp
 import anyio
 import msgspec
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.errors import PeerError
 from evictd.runtimes.docker.client import CONNECT_SECONDS, create_client
 from evictd.runtimes.docker.models import RestartPolicy

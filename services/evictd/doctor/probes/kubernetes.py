@@ -2,11 +2,12 @@
 
 from typing import TYPE_CHECKING
 
-from msgspec import Raw, Struct, structs
+from msgspec import Raw, Struct
 
 from evictd.collector.sources.kubelet import SUMMARY_ENDPOINT
 from evictd.config import rules_of
 from evictd.config.loader import load_kubelet_thresholds
+from evictd.core import structs
 from evictd.core.errors import EvictdError
 from evictd.core.signals.kubelet_summary import Summary, readings
 from evictd.doctor.checks.kubernetes import (

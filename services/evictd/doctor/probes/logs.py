@@ -7,9 +7,9 @@ from functools import partial
 from pathlib import Path
 
 import anyio
-from msgspec import structs
 
 from evictd.app.host_discovery import engine_address
+from evictd.core import structs
 from evictd.core.errors import EvictdError, HostError
 from evictd.core.formatting import qualified_name
 from evictd.doctor.checks.logs import LogFacts

@@ -8,8 +8,9 @@ from collections.abc import Hashable, Iterable, Sequence
 from enum import IntEnum
 from operator import attrgetter
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.identity import service_key
 from evictd.core.pods import pod_reference
 from evictd.core.usage_history import OUTSIDE

@@ -3,8 +3,7 @@
 from array import array
 from collections.abc import Collection, Mapping
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import process_pods
 from evictd.core.identity import find_former_name

@@ -9,8 +9,9 @@ from collections.abc import Sequence
 from datetime import datetime
 from itertools import pairwise
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.usage_history import UsageHistory
 
 SPACINGS_SECONDS = (4.0, 30.0, 300.0)

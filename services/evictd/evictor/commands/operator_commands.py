@@ -8,8 +8,7 @@ from datetime import datetime
 from enum import StrEnum
 from itertools import chain
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Publish

@@ -2,8 +2,9 @@
 
 from collections.abc import Sequence
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.causes import format_period
 from evictd.core.effects import EventDetails
 from evictd.core.formatting import qualified_name

@@ -2,8 +2,7 @@
 
 from collections.abc import Iterator
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.keep_entries import keeps_container

@@ -6,8 +6,7 @@ Corresponds to the kubelet's `reclaimNodeLevelResources`. The responder runs the
 from collections.abc import Iterable, Mapping, Sequence
 from uuid import NAMESPACE_URL, uuid5
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Publish, Retract
 from evictd.core.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, OrderKind, OrderState

@@ -10,8 +10,7 @@ from collections.abc import Callable, Sequence
 from functools import cache, partial
 from itertools import chain, filterfalse
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.advice import offender_annotations, offender_details
 from evictd.core.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION
 from evictd.core.compiled_config import Mode

@@ -6,8 +6,7 @@ record then bars further stops for its sake until `EXPIRY_SECONDS` have passed. 
 the victim of a full host, has no beneficiary, and is always repeated.
 """
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.causes import Rule
 from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name

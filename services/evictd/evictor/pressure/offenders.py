@@ -1,7 +1,6 @@
 """Describe the cause of pressure, so that reports and notifications can advise on it."""
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.advice import Excess, Offender, build_offender
 from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import PID_AVAILABLE, Resource, resource_of

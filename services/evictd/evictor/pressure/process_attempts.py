@@ -2,8 +2,7 @@
 
 from math import ceil
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.identity import service_key
 from evictd.core.pods import pod_reference

@@ -4,8 +4,7 @@ If the process still runs, nothing has changed, and the usual selection follows.
 the service may be broken, so its workload is evicted and restored whatever the pressure is now.
 """
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.causes import FALLBACK_ANNOTATION, NOTE_ANNOTATION
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect

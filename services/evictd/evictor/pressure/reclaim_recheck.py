@@ -5,8 +5,7 @@ result arrives in time, a victim is selected. Memory and PID pressure are still 
 meantime.
 """
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Emit, WakeAt
 from evictd.core.orders import OrderState

@@ -7,8 +7,7 @@ threshold evict an unlisted workload or a host process.
 import math
 from collections.abc import Sequence
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import LastResort
 from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_STARVED, Resource, resource_of

@@ -3,8 +3,7 @@
 from collections.abc import Sequence
 from enum import StrEnum
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Publish
 from evictd.core.formatting import describe_breach, format_limit

@@ -6,8 +6,9 @@ The messages and annotations of pressure evictions match the kubelet's `eviction
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Publish
 from evictd.core.formatting import format_kubelet_threshold

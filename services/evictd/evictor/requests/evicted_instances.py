@@ -4,8 +4,7 @@ An incomplete observation cannot prove that an instance is gone, so a stopped vi
 the merged view with its last statistics. It would then outrank every running candidate.
 """
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.host_processes import process_uids
 from evictd.core.pods import is_active

@@ -1,7 +1,6 @@
 """Cut a hard eviction's grace period short when the host may not survive the wait."""
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect
 from evictd.core.signals.names import PSI_MEMORY_FULL, PSI_STARVED, Resource

@@ -8,8 +8,7 @@ controller's updates. `wait_reason` tells the pass whether to wait for an evicti
 from collections.abc import Callable
 from typing import TypeVar
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.backoff import back_off_seconds
 from evictd.core.bounded import keep_newest
 from evictd.core.causes import CAUSE_ANNOTATION, cause_annotations

@@ -8,8 +8,9 @@ period. It becomes hard, without a grace period, only when the kernel is about t
 from collections.abc import Iterable
 from operator import attrgetter
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.causes import GROWTH_ANNOTATION, format_amount, format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract

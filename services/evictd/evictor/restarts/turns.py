@@ -2,8 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.identity import service_key
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.restore.dependencies import READY_SECONDS, is_ready

@@ -6,8 +6,7 @@ Otherwise an operator has to free it, and may still be moving the workload's fil
 
 from collections.abc import Iterator
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import format_rounded

@@ -12,8 +12,7 @@ from collections.abc import Collection
 from typing import TypeAlias
 from uuid import NAMESPACE_URL, uuid5
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.addresses import AddressChanges, compare_with_records
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, Retract

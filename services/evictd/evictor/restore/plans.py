@@ -6,8 +6,7 @@ A plan outlives the restore by `HEALTHY_SECONDS`, so that the next eviction can 
 import math
 from collections.abc import Iterator
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.causes import Rule
 from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name

@@ -2,8 +2,7 @@
 
 from collections.abc import Sequence
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.holds import format_hold_expiry
 from evictd.core.pods import pod_reference

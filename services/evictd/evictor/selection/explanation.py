@@ -6,8 +6,9 @@ verified by ranking again.
 
 from collections.abc import Iterator
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import MEMORY, STORAGE, priority

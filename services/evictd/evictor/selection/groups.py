@@ -16,8 +16,7 @@ from heapq import heappop, heappush
 from itertools import chain
 from typing import TypeAlias
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import service_key
 from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode, eligible_uids

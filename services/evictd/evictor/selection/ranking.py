@@ -9,9 +9,9 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from datetime import datetime
 from itertools import pairwise
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
-from evictd.core import pods
+from evictd.core import pods, structs
 from evictd.core.compiled_config import Profile, Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import MEMORY, STORAGE, effective_request, priority

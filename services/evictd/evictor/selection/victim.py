@@ -1,7 +1,6 @@
 """Select the victim for a threshold with the policy that applies to its resource."""
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.evictor.inputs import PassContext

@@ -8,8 +8,9 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import TypeAlias
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.effects import BusEffect
 from evictd.core.formatting import qualified_name
 from evictd.core.holds import find_hold
@@ -101,26 +102,13 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     commands: CommandRecords = CommandRecords()
     responders: dict[str, Registration] = {}
 
-    def with_last_pass(self, **changes: object) -> "EvictorState":
-        return structs.replace(self, last_pass=structs.replace(self.last_pass, **changes))
-
-    def with_breaches(self, **changes: object) -> "EvictorState":
-        return structs.replace(self, breaches=structs.replace(self.breaches, **changes))
-
-    def with_usage(self, **changes: object) -> "EvictorState":
-        return structs.replace(self, usage=structs.replace(self.usage, **changes))
-
-    def with_leaks(self, **changes: object) -> "EvictorState":
-        return structs.replace(self, leaks=structs.replace(self.leaks, **changes))
-
-    def with_disk(self, **changes: object) -> "EvictorState":
-        return structs.replace(self, disk=structs.replace(self.disk, **changes))
-
-    def with_evictions(self, **changes: object) -> "EvictorState":
-        return structs.replace(self, evictions=structs.replace(self.evictions, **changes))
-
-    def with_commands(self, **changes: object) -> "EvictorState":
-        return structs.replace(self, commands=structs.replace(self.commands, **changes))
+    with_last_pass = structs.build_updater("last_pass", LastPass)
+    with_breaches = structs.build_updater("breaches", BreachRecords)
+    with_usage = structs.build_updater("usage", UsageRecords)
+    with_leaks = structs.build_updater("leaks", LeakRecords)
+    with_disk = structs.build_updater("disk", DiskRecords)
+    with_evictions = structs.build_updater("evictions", EvictionRecords)
+    with_commands = structs.build_updater("commands", CommandRecords)
 
     def request(self, topic: str) -> TrackedRequest | None:
         """Return the evictor's request on this topic, if any."""

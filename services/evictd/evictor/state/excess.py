@@ -4,8 +4,9 @@ import math
 from itertools import pairwise
 from typing import TypeAlias
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.restart_level import MemoryUse
 
 SUSTAINED_SECONDS = 30.0

@@ -3,8 +3,9 @@
 from collections.abc import Iterable, Mapping
 from typing import TypeAlias
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.backoff import BACK_OFF_SECONDS_MAX
 from evictd.core.bounded import keep_newest
 from evictd.core.formatting import qualified_name

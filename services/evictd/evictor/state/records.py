@@ -10,8 +10,9 @@ from collections.abc import Iterator
 from datetime import datetime
 from enum import StrEnum
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process

@@ -2,8 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE, PSI_STARVED
 from evictd.core.starvation import measure_starvation, starvation_limit

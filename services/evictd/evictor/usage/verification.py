@@ -7,8 +7,7 @@ it independent of what the other workloads do in the meantime.
 
 from enum import StrEnum
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.causes import format_amount
 from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import STALL_SIGNALS

@@ -6,8 +6,9 @@ A warning never stops anything. It lasts until the instance ends, or its growth 
 from collections.abc import Iterator, Sequence
 from functools import cache
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.baseline import WINDOW_SECONDS
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules

@@ -5,8 +5,7 @@ The host is not short of anything, so no threshold is met. A warning never stops
 
 from collections.abc import Iterable, Iterator
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.advice import Excess, Offender, build_offender, suggest_setting
 from evictd.core.causes import format_amount
 from evictd.core.formatting import qualified_name

@@ -5,8 +5,9 @@ from datetime import datetime
 from typing import Any
 
 import msgspec
-from msgspec import Raw, structs
+from msgspec import Raw
 
+from evictd.core import structs
 from evictd.core.validation.authorship import is_hand_published
 from evictd.core.validation.decoding import Decoded, decode
 from evictd.infra.bus import Delivery

@@ -9,6 +9,7 @@ from contextvars import ContextVar
 
 import msgspec
 
+from evictd.core import structs
 from evictd.core.effects import (
     BusEffect,
     Emit,
@@ -143,7 +144,7 @@ class Publisher:
         LOGGER.log(level, "%s", sanitize_text(text), extra=extra)
         sequence = self._sequences.get(event.source, self._epoch.epoch) + 1
         self._sequences[event.source] = sequence
-        numbered = msgspec.structs.replace(event, sequence=sequence)
+        numbered = structs.replace(event, sequence=sequence)
         self._send(topic, msgspec.json.encode(numbered), retain=False)
 
     def republish(self) -> None:
@@ -167,7 +168,7 @@ class Publisher:
     def _add_revision(self, message: OwnedMessage) -> OwnedMessage:
         if "rev" not in type(message).__struct_fields__:
             return message
-        return msgspec.structs.replace(message, epoch=self._epoch.epoch, rev=self._epoch.next_rev())
+        return structs.replace(message, epoch=self._epoch.epoch, rev=self._epoch.next_rev())
 
     def _send(self, topic: str, payload: bytes, *, retain: bool) -> None:
         self._bus.publish(topic, payload, retain=retain, publisher=self._listener)

@@ -15,8 +15,8 @@ import anyio
 import msgspec
 import structlog
 from anyio.abc import TaskGroup
-from msgspec import structs
 
+from evictd.core import structs
 from evictd.core.addresses import (
     Addresses,
     build_event_details,

@@ -13,8 +13,8 @@ from typing import Any
 
 import anyio
 from anyio.abc import TaskGroup
-from msgspec import structs
 
+from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, Stop, StopOutcome, StopResult
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import refers_to

@@ -14,8 +14,9 @@ from contextlib import suppress
 from functools import partial
 
 import anyio
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.errors import HostError
 from evictd.core.observations import AMOUNT_MAX
 from evictd.core.orders import TAKEN_NAMES_MAX, TRUNCATE_LOGS

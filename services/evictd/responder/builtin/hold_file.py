@@ -7,8 +7,8 @@ from pathlib import Path
 
 import anyio
 import structlog
-from msgspec import structs
 
+from evictd.core import structs
 from evictd.core.errors import HostError
 from evictd.core.holds import find_hold, format_hold_expiry, is_hold_active, parse_hold_file
 from evictd.core.time import in_utc

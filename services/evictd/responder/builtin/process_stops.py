@@ -7,8 +7,7 @@ needs a `Stopped` record, without which it could not be restored.
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.effects import Publish
 from evictd.core.workload_processes import ProcessOutcome, Scope, find_scope, pair_with_workloads

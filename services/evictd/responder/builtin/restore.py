@@ -9,8 +9,8 @@ from typing import Any
 
 import anyio
 from anyio.abc import TaskGroup
-from msgspec import structs
 
+from evictd.core import structs
 from evictd.core.effects import Emit, StartOutcome
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import identify_stopped, index_by_name

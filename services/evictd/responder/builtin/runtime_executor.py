@@ -15,8 +15,8 @@ from typing import Any
 
 import anyio
 import structlog
-from msgspec import structs
 
+from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult, Tick
 from evictd.core.errors import EvictdError
 from evictd.core.formatting import qualified_name

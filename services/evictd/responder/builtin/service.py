@@ -12,8 +12,8 @@ from typing import Any
 
 import anyio
 from anyio.abc import TaskGroup
-from msgspec import structs
 
+from evictd.core import structs
 from evictd.core.effects import Assigned, OwnedMessage, Publish, Stop, Tick
 from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import DEFAULT_RESPONDER

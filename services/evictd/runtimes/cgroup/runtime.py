@@ -14,8 +14,9 @@ from functools import partial
 from pathlib import Path
 
 import anyio
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import HostError
 from evictd.core.restart_level import is_stop_forbidden

@@ -3,8 +3,7 @@
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.workload_kinds import apply_kind
 from evictd.core.workload_policy import EvictionAction, RestorePolicy
 from evictd.runtimes.cgroup.mounts import normalize_limit

@@ -12,8 +12,8 @@ from functools import partial
 from pathlib import Path
 
 import anyio
-from msgspec import structs
 
+from evictd.core import structs
 from evictd.core.effects import StopOutcome, StopResult
 from evictd.core.errors import HostError
 from evictd.infra.concurrency import RunBlocking

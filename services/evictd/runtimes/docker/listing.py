@@ -7,8 +7,9 @@ from math import inf
 from pathlib import Path
 
 import anyio
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.errors import PeerError
 from evictd.core.formatting import qualified_name

@@ -10,8 +10,9 @@ import socket
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.runtimes.docker.models import ContainerDetails, Networking
 from evictd.runtimes.docker.naming import SERVICE, WorkloadName
 

@@ -13,8 +13,8 @@ from functools import partial
 from pathlib import Path
 
 import anyio
-from msgspec import structs
 
+from evictd.core import structs
 from evictd.core.backoff import BackOff
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError, PeerError

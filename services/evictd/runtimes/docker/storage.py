@@ -7,8 +7,8 @@ from functools import partial
 from pathlib import Path
 
 import anyio
-from msgspec import structs
 
+from evictd.core import structs
 from evictd.core.errors import PeerError
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.docker import naming

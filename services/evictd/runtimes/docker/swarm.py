@@ -10,8 +10,9 @@ from math import ceil, inf
 from typing import Generic, TypeVar
 
 import anyio
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.errors import PeerError
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.labels import (

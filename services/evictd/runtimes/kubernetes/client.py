@@ -15,8 +15,9 @@ from urllib.parse import quote
 
 import anyio
 import msgspec
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.errors import InputError, PeerError
 from evictd.core.redaction import redact
 from evictd.infra.concurrency import DECODE_ERRORS

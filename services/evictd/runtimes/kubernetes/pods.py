@@ -7,8 +7,9 @@ from typing import Any, TypeAlias
 from uuid import UUID
 
 import msgspec
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.formatting import qualified_name
 from evictd.core.label_values import NEAR_PREFIX
 from evictd.core.observations import AMOUNT_MAX

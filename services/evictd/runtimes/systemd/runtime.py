@@ -14,9 +14,10 @@ from math import ceil
 from pathlib import Path
 
 import anyio
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from evictd.config.validation.units import unit_patterns
+from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError
 from evictd.core.pods import PROTECTED_ANNOTATION

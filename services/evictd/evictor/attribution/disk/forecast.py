@@ -8,8 +8,7 @@ from collections.abc import Collection, Sequence
 from enum import Enum, auto
 from math import inf
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.signals.names import Resource, resource_of
 from evictd_schemas import DiskDecline, DiskGrowth
 

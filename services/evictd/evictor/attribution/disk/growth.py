@@ -9,8 +9,9 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.orders import TRUNCATE_LOGS
 from evictd.core.pods import pod_reference
 from evictd.core.signals.data_disks import file_system_of, signals_of

@@ -4,8 +4,9 @@ from collections.abc import Callable, Sequence
 from itertools import takewhile
 from typing import Protocol
 
-from msgspec import Struct, structs, to_builtins
+from msgspec import Struct, to_builtins
 
+from evictd.core import structs
 from evictd.core.causes import describe_shortfall
 from evictd.core.effects import EventDetails
 from evictd.core.formatting import qualified_name

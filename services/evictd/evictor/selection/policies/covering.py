@@ -7,8 +7,7 @@ therefore applies this rule under `skipUnhelpfulEvictions`. It needs no usage hi
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.causes import Rule, format_amount
 from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import resource_of

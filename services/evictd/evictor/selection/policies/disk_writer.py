@@ -1,7 +1,6 @@
 """Stop the workloads that are filling a disk, whatever their rank, since a stop frees no space."""
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.causes import GROWTH_ANNOTATION, format_period
 from evictd.core.formatting import qualified_name
 from evictd.core.signals.filesystems import signals_on_same_disk

@@ -4,8 +4,7 @@ import math
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import PROCESS_NAMESPACE
 from evictd.core.identity import service_key

@@ -7,8 +7,7 @@ operator who is not looking.
 import math
 from enum import IntEnum
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.effects import Emit
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import service_key

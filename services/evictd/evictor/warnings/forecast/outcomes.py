@@ -3,8 +3,7 @@
 import math
 from collections.abc import Mapping, Sequence
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.host_processes import is_host_process
 from evictd.core.pods import MEMORY, is_critical, pod_reference

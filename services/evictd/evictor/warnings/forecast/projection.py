@@ -6,8 +6,7 @@ may no longer cover it then, and a hold may have expired.
 
 from collections.abc import Mapping
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.pods import usage_of
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.time import Now, add_seconds, observation_moment

@@ -7,8 +7,7 @@ selection on a `projection` of the node at that time. Only the first step runs o
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.signals.names import MEMORY_AVAILABLE, resource_of
 from evictd.evictor.attribution.tracking import TRACKED_SIGNALS

@@ -6,8 +6,9 @@ started the workload. The state is stored, so its field names must not change.
 
 from collections.abc import Sequence
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.addresses import Addresses, find_changes, index_addresses
 from evictd.core.bounded import keep_newest, store_recent
 from evictd.core.formatting import qualified_name

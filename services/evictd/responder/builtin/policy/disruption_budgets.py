@@ -6,8 +6,9 @@ workload anyway, and the ranking makes a better choice than the OOM killer.
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.compiled_config import Budget, Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import identify_stopped

@@ -2,8 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.drains import describe_drain, format_restore_command
 from evictd.core.effects import Emit, Publish, emit
 from evictd_schemas import Observation, Stopped, topics

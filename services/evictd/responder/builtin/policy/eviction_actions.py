@@ -3,8 +3,7 @@
 A hard eviction never waits for a webhook, because a host under pressure cannot afford the delay.
 """
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import RequestType

@@ -8,8 +8,9 @@ the repeated "been".
 import re
 from datetime import datetime, timedelta
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.backoff import doubled_seconds
 from evictd.core.pods import is_active
 from evictd.core.protocol.constants import (

@@ -6,8 +6,7 @@ all effects of the current phase, so the restart resumes after a worker crash.
 
 from typing import TypeAlias
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.backoff import BACK_OFF_SECONDS_MAX, back_off_seconds
 from evictd.core.effects import StartResult, Stop, Tick, WakeAt
 from evictd.core.pods import pod_reference

@@ -3,8 +3,7 @@
 from collections.abc import Iterable, Sequence
 from datetime import timedelta
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.backoff import back_off_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import StartOutcome, StartResult

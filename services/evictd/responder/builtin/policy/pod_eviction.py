@@ -8,8 +8,7 @@ record or restart.
 
 from datetime import timedelta
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.effects import PodEvictionOutcome, StopOutcome, StopResult
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.protocol.responders import responder_status

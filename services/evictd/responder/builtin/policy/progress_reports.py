@@ -6,8 +6,7 @@ possible delay was set before a reboot, and is treated as expired.
 
 from datetime import datetime, timedelta
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.drains import record_drain

@@ -4,8 +4,7 @@ Most workloads get a `Stopped` record, which takes over. A Swarm task has none, 
 replaces it. Its journaled state is kept instead, even after its Eviction has been deleted.
 """
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.time import Now, add_seconds, truncate_to_second
 from evictd.core.workload_kinds import Kind

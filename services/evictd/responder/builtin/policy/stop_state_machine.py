@@ -10,8 +10,7 @@ even if its Eviction is deleted or replaced.
 
 from typing import assert_never
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import (
     Assigned,

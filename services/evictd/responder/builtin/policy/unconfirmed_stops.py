@@ -5,8 +5,7 @@ recorded as `Stopped`. The workload is polled until it exits or a timeout expire
 stops a workload.
 """
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.pods import DEFAULT_GRACE_SECONDS
 from evictd.core.time import Now
 from evictd.responder.builtin.policy.progress_reports import began_boot_seconds

@@ -12,6 +12,7 @@ from zlib import crc32
 import msgspec
 from msgspec import Raw, Struct
 
+from evictd.core import structs
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.kernel_values import read_boot_id
 from evictd.infra.state_file import StateFile
@@ -110,7 +111,7 @@ class ImageUsageStore:
 
     def _add_elapsed_time(self, content: _Content) -> UsageSnapshot:
         elapsed, saved = self._elapsed_seconds(content), content.remembered
-        return msgspec.structs.replace(
+        return structs.replace(
             saved,
             unused_seconds={key: age + elapsed for key, age in saved.unused_seconds.items()},
             arrived_seconds={key: age + elapsed for key, age in saved.arrived_seconds.items()},

@@ -2,8 +2,7 @@
 
 from collections.abc import Sequence
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.keep_entries import explain_suspension
 from evictd.core.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
 from evictd.runtimes.docker.container_to_pod import identify_listed

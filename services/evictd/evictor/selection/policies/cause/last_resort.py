@@ -1,7 +1,6 @@
 """Let `lastResort: evict` evict an unlisted workload or a host process that causes pressure."""
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.compiled_config import LastResort
 from evictd.core.host_processes import is_host_process
 from evictd.evictor.eligibility import find_last_resort

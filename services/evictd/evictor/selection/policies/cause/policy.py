@@ -9,8 +9,7 @@ applies it to the ranking, unless `processes` finds a single process to end.
 from collections.abc import Mapping
 from functools import partial
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.causes import (
     CAUSE_ANNOTATION,
     GROWTH_ANNOTATION,

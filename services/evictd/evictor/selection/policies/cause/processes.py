@@ -2,8 +2,7 @@
 
 from collections.abc import Sequence
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.causes import (
     CAUSE_ANNOTATION,
     GROWTH_ANNOTATION,

@@ -8,8 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from heapq import nlargest
 from itertools import takewhile
 
-from msgspec import structs
-
+from evictd.core import structs
 from evictd.core.causes import Rule, describe_cause, format_amount
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
