@@ -71,6 +71,7 @@ nav:
       - Incident benchmark: benchmarks/incident-benchmark.md
   - Development:
       - Architecture: development/architecture.md
+      - From sample to restore: development/from-sample-to-restore.md
       - Attribution: development/attribution.md
       - Testing: development/testing.md
       - Releasing: development/releasing.md
