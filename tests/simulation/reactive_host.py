@@ -113,9 +113,10 @@ class ReactiveHost(SimulatedMachine):
             self._tasks.cancel_scope.cancel()
 
     async def restart_evictor(self):
-        """Restart the evictor, which then needs a new usage history."""
+        """Restart the evictor, which keeps only its retained messages, as the real one does."""
         self._scopes[Role.EVICTOR].cancel()
         await anyio.sleep(1)
+        del self._node.journals[Role.EVICTOR]
         self._tasks.start_soon(self._run_worker, Role.EVICTOR)
         await self.run(600, step=100)
 
