@@ -25,46 +25,25 @@ PATHS = {
     "announced": "breaches.announced",
     "clear_since": "breaches.clear_since",
     "warned": "breaches.postponed_until_boot_seconds",
-    "usage": "usage.samples",
-    "usage_history": "usage.histories",
-    "growth": "usage.growth",
-    "starvation": "usage.starvation",
-    "leaks": "leaks.suspected",
-    "leak_check_boot_seconds": "leaks.next_check_boot_seconds",
-    "leak_reports": "leaks.reported_boot_seconds",
     "writing": "disk.growth_tracker",
     "losses": "disk.declines",
     "relieved": "disk.stopped_writers",
     "reclaiming": "disk.pending_reclaim",
     "reclaimed": "disk.reclaim_outcomes",
     "fruitless": "disk.reclaim_attempts",
-    "removal_boot_seconds": "disk.removal_boot_seconds",
-    "disk_trends": "disk.trends",
-    "disk_warnings": "disk.warnings",
     "own": "evictions.requests",
     "spent": "evictions.finished_request_uids",
     "leaving": "evictions.target_uids",
-    "orphans": "evictions.orphans",
     "following": "evictions.follower_queues",
     "failed": "evictions.failures",
     "victims": "evictions.recent_victims",
-    "evicted": "evictions.evicted_uids",
     "gone": "evictions.last_victim_exit",
-    "reliefs": "evictions.reliefs",
-    "process_evictions": "evictions.processes",
     "wishes": "commands.received",
     "answers": "commands.statuses",
     "returns": "restores",
-    "excesses": "restart_excesses",
-    "workloads": "last_pass.workloads",
-    "restart_turns": "restart_turns",
-    "own_limits": "own_limits",
-    "steering": "steering",
-    "forecasts": "forecasts",
-    "responders": "responders",
     "decision": "decision",
 }
-"""Each field with its path in `EvictorState`. A test checks that none is missing."""
+"""Each released field with its path in `EvictorState`. Do not add to these."""
 
 
 History: TypeAlias = Mapping[str, WorkloadEvictions]
@@ -86,6 +65,8 @@ class Returns(RestoreState, frozen=True, kw_only=True):
 
 class _Methods(Struct, frozen=True, kw_only=True):
     history: History = {}
+    later: Any = EvictorState()
+    """Carries the state that was added after the release. Its content is not an interface."""
 
     def request(self, topic: str) -> Any:
         return _to_state(self).request(topic)
@@ -132,7 +113,8 @@ def _to_plan(state: EvictorState) -> Any:
     falls = {key: record.stops for key, record in records if record.stops}
     history = {key: record.evictions for key, record in records if record.evictions}
     state = structs.replace(state, restores=Returns(**structs.asdict(state.restores), falls=falls))
-    return Plan(history=history, **{name: attrgetter(path)(state) for name, path in PATHS.items()})
+    fields = {name: attrgetter(path)(state) for name, path in PATHS.items()}
+    return Plan(history=history, later=state, **fields)
 
 
 def _to_restores(plan: Any) -> RestoreState:
@@ -148,7 +130,7 @@ def _to_restores(plan: Any) -> RestoreState:
 
 
 def _to_state(plan: Any) -> EvictorState:
-    state = EvictorState()
+    state: EvictorState = plan.later
     for name, path in PATHS.items():
         group, _, member = path.partition(".")
         value = getattr(plan, name)
