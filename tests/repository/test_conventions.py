@@ -87,3 +87,22 @@ def test_source_imports_only_the_preferred_names(nodes):
 
 def test_no_module_is_named_after_two_subjects(nodes):
     assert not {path for path, _ in nodes if "_and_" in path}
+
+
+def test_struct_updates_name_their_fields_or_take_typed_keywords(nodes):
+    """mypy cannot check a dictionary of changes. Only settings are copied by computed names."""
+    computed = re.compile(r"/(config/|_deprecated/|core/structs|cli/client_config|app/reference_f)")
+    unchecked = []
+    for path, function in nodes:
+        if not isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef):
+            continue
+        keywords = function.args.kwarg
+        is_typed = keywords and ast.unparse(keywords.annotation).startswith("Unpack[")
+        unchecked += [
+            f"{path}:{call.lineno}"
+            for call in ast.walk(function)
+            if isinstance(call, ast.Call) and getattr(call.func, "attr", "") == "replace"
+            for item in call.keywords
+            if item.arg is None and not (is_typed and ast.unparse(item.value) == keywords.arg)
+        ]
+    assert not [place for place in unchecked if not computed.search(place)]

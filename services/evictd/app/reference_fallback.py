@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
+from typing import TypedDict, Unpack
 
 from evictd.app.config_files import ConfigText
 from evictd.app.credentials import NO_LOGIN, bridge_settings
@@ -190,7 +191,17 @@ def _turn_off(usable: UsableConfig, *keys: str) -> UsableConfig:
     return replace(usable, omitted=(*usable.omitted, *keys))
 
 
-def _with_settings(usable: UsableConfig, **settings: object) -> UsableConfig:
+class _Connections(TypedDict, total=False):
+    """The fields of a `Configuration` that a fallback can replace."""
+
+    broker: str | None
+    broker_password: str | None
+    broker_tls: Tls
+    bridge: Bridge
+    gateway: Gateway
+
+
+def _with_settings(usable: UsableConfig, **settings: Unpack[_Connections]) -> UsableConfig:
     configuration = structs.replace(usable.loaded.configuration, **settings)
     return replace(usable, loaded=replace(usable.loaded, configuration=configuration))
 

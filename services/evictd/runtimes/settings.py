@@ -6,7 +6,7 @@ MQTT message can trigger them.
 
 import re
 from collections.abc import Callable
-from typing import TypeAlias
+from typing import TypeAlias, TypeVar
 
 import msgspec
 from msgspec import Struct, field
@@ -25,6 +25,8 @@ from evictd.core.workload_policy import EvictionAction, parse_priority, qualify_
 from evictd_schemas import DeclaredResponder, Pod, Resources
 from evictd_schemas.configuration import Configuration, Requests, Workload
 from evictd_schemas.reclaim import UnusedImages as UnusedImagesSection
+
+T = TypeVar("T")
 
 BUILD_CACHE_SECONDS = 86_400.0
 """How long profile `kubelet` keeps unused build cache by default."""
@@ -206,23 +208,27 @@ def apply_settings(pod: Pod, settings: WorkloadSettings | None) -> Pod:
     """
     if settings is None:
         return pod
-    fields: dict[str, object] = {
-        "priority": settings.priority,
-        "protected": True if settings.enable is False else settings.protect,
-        "restore": settings.restore,
-        "action": settings.action,
-        "group": settings.group,
-        "restart_above": settings.restart_above,
-        "evict_processes": _merge_evict_processes(pod, settings),
-        "eviction_responders": settings.responders,
-        "requests": {**pod.requests, **settings.requests},
-    }
+    configured = structs.replace(
+        pod,
+        labelled=pod.labelled or settings.named,
+        priority=_prefer(settings.priority, pod.priority),
+        protected=settings.enable is False or _prefer(settings.protect, pod.protected),
+        restore=_prefer(settings.restore, pod.restore),
+        action=_prefer(settings.action, pod.action),
+        group=_prefer(settings.group, pod.group),
+        restart_above=_prefer(settings.restart_above, pod.restart_above),
+        evict_processes=_prefer(_merge_evict_processes(pod, settings), pod.evict_processes),
+        eviction_responders=_prefer(settings.responders, pod.eviction_responders),
+        requests={**pod.requests, **settings.requests},
+    )
     if settings.depends_on is not None:
-        fields["depends_on"] = tuple(dict.fromkeys((*settings.depends_on, *pod.attached_to)))
-        fields["inferred_dependencies"] = ()
-    overrides = {name: value for name, value in fields.items() if value is not None}
-    configured = structs.replace(pod, labelled=pod.labelled or settings.named, **overrides)
+        depends_on = tuple(dict.fromkeys((*settings.depends_on, *pod.attached_to)))
+        configured = structs.replace(configured, depends_on=depends_on, inferred_dependencies=())
     return _with_webhooks(configured, settings.webhooks)
+
+
+def _prefer(setting: T | None, current: T) -> T:
+    return current if setting is None else setting
 
 
 def _merge_evict_processes(pod: Pod, settings: WorkloadSettings) -> bool | None:

@@ -1,7 +1,7 @@
 """Collect the results of a scenario and format them as a table or a JSON document."""
 
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, TypedDict, Unpack
 
 import msgspec
 from msgspec import Struct
@@ -66,6 +66,15 @@ class TimelineEntry(Struct, frozen=True, kw_only=True, rename="camel"):
     cleanup_seconds: int | None = None
     admission: dict[str, bool] = {}
     notifiers: dict[str, int | None] = {}
+
+
+class Annotations(TypedDict, total=False):
+    """The fields of a `TimelineEntry` that are known only after its step."""
+
+    note: str
+    cleanup_seconds: float | None
+    admission: dict[str, bool]
+    notifiers: dict[str, int]
 
 
 class Timeline:
@@ -143,7 +152,7 @@ class Timeline:
         )
         self._requests, self._messages = [], []
 
-    def annotate(self, index: int, **fields: object) -> None:
+    def annotate(self, index: int, **fields: Unpack[Annotations]) -> None:
         """Update fields, such as the note, of the simulation output row at `index`."""
         self.entries[index] = structs.replace(self.entries[index], **fields)
 

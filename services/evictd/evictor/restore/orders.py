@@ -137,8 +137,9 @@ def handle_stopped_record(
         return (restores if existing is None else restores.changed(name, record_cleared=True)), ()
     earliest = next_try_boot_seconds(stopped, now)
     if existing is not None and existing.stopped.uid == stopped.uid:
-        changes = {"stopped": stopped, "record_cleared": False, "not_before_boot_seconds": earliest}
-        return restores.changed(name, **changes), ()
+        return restores.changed(
+            name, stopped=stopped, record_cleared=False, not_before_boot_seconds=earliest
+        ), ()
     before, since = restores, past_boot_seconds(stopped.time, now)
     workload = StoppedWorkload(
         stopped=stopped, since_boot_seconds=since, not_before_boot_seconds=earliest

@@ -122,9 +122,13 @@ class ReplicaRecord(Struct, frozen=True, kw_only=True):
 
     def merge(self, newer: "ReplicaRecord", now: Now) -> "ReplicaRecord":
         """Add a newer record of the same replica."""
-        replaced = ("plan", "beneficiary", "loop_uid")
-        parts = {name: getattr(newer, name) or getattr(self, name) for name in replaced}
-        record = structs.replace(self, stops=self.stops or newer.stops, **parts)
+        record = structs.replace(
+            self,
+            stops=self.stops or newer.stops,
+            plan=newer.plan or self.plan,
+            beneficiary=newer.beneficiary or self.beneficiary,
+            loop_uid=newer.loop_uid or self.loop_uid,
+        )
         if newer.stops:
             record = record.with_stop(newer.stops.published.pod, newer.stops.published.time, now)
         return record.with_evictions(newer.evictions, now) if newer.evictions else record

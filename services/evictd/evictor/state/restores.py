@@ -8,7 +8,7 @@ wall-clock times, which are published in the Decision and survive a restart, and
 import math
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
-from typing import Any, TypeAlias
+from typing import TypeAlias, TypedDict, Unpack
 
 from msgspec import Struct
 
@@ -20,9 +20,10 @@ from evictd.core.identity import find_former_name
 from evictd.core.signals.names import Resource
 from evictd.core.time import Now
 from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.state.records import ReplicaRecord
+from evictd.evictor.state.records import RecentStops, ReplicaRecord
 from evictd_schemas import Number, Order, Pod, PodReference, StopHistory, Stopped
 from evictd_schemas.decision import RestorePlan
+from evictd_schemas.relief import Beneficiary
 
 NAMES_MAX = 1_000
 """Maximum number of workload names tracked.
@@ -136,6 +137,41 @@ Baselines: TypeAlias = Mapping[Resource, Mapping[str, Baseline]]
 """Each pod's reference usage for sizing a later restore, by resource and then by pod UID."""
 
 
+class RecordChanges(TypedDict, total=False):
+    """The fields of a `ReplicaRecord` that can be replaced. mypy compares the two."""
+
+    plan: RestorePlan | None
+    stops: RecentStops | None
+    beneficiary: Beneficiary | None
+    loop_uid: str
+
+
+class StoppedChanges(TypedDict, total=False):
+    """The fields of a `StoppedWorkload` that can be replaced."""
+
+    stopped: Stopped
+    failures: int
+    failed_boot_seconds: float | None
+    not_before_boot_seconds: float
+    retry_boot_seconds: float
+    fits_boot_seconds: float | None
+    free_range: tuple[Number, Number] | None
+    overtaken_boot_seconds: float
+    record_cleared: bool
+    blocker: Blocker | None
+    why: str
+    refusal: str
+
+
+class HistoryChanges(TypedDict, total=False):
+    """The fields of a `StopHistory` that can be replaced."""
+
+    normal_usage: Number | None
+    forgotten: bool
+    reported: bool
+    returned: bool
+
+
 class RestoreState(Struct, frozen=True, kw_only=True):
     """A node's stopped workloads and the progress of restoring them.
 
@@ -175,7 +211,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
                 del records[name]
         return structs.replace(self, records=records)
 
-    def with_parts(self, key: str, **parts: Any) -> "RestoreState":
+    def with_parts(self, key: str, **parts: Unpack[RecordChanges]) -> "RestoreState":
         """Return a copy with the given fields of one record replaced."""
         return self.with_record(key, structs.replace(self.record_of(key), **parts))
 
@@ -193,7 +229,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
         absent = keep_newest({**self.without(name).absent, name: workload}, NAMES_MAX)
         return structs.replace(self, absent=absent)
 
-    def changed(self, name: str, **changes: Any) -> "RestoreState":
+    def changed(self, name: str, **changes: Unpack[StoppedChanges]) -> "RestoreState":
         """Return a copy with the given fields of one stopped workload replaced."""
         changed = structs.replace(self.absent[name], **changes)
         return structs.replace(self, absent={**self.absent, name: changed})
@@ -209,7 +245,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
         assert stops is not None  # noqa: S101 - every stop is counted
         return stops.published
 
-    def with_history(self, name: str, **changes: Any) -> "RestoreState":
+    def with_history(self, name: str, **changes: Unpack[HistoryChanges]) -> "RestoreState":
         """Return a copy with the given fields of one workload's stop history replaced."""
         record, published = self.records[name], structs.replace(self.history_of(name), **changes)
         stops = record.stops and structs.replace(record.stops, published=published)
