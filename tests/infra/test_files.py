@@ -19,10 +19,10 @@ from evictd.infra.files import (
     PROCESS_ID_MAX,
     parse_number,
     parse_pid,
-    parse_process_stat,
     split_lines,
     try_parse_number,
 )
+from evictd.infra.procfs import parse_process_stat
 
 STAT = "7 (a ) name) S 1 1 1 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 4711 0 0\n"
 RECORD = json.dumps({"port": 45_123, "pid": 4711, "started": 99})

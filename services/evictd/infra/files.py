@@ -12,7 +12,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import structlog
-from msgspec import Struct
 
 from evictd.core.errors import HostError
 from evictd.core.time import add_seconds
@@ -25,8 +24,6 @@ DIGITS_MAX = 20
 """Length of `COUNTER_MAX` in digits. Python parses very long numbers slowly or not at all."""
 QUOTED_CHARACTERS_MAX = 40
 """How much of an invalid number an error message quotes."""
-STAT_FIELD_COUNT = 20
-"""Number of fields in `/proc/PID/stat` from the state up to and including the start time."""
 
 QUARANTINE_MARKER = ".damaged-"
 TEMPORARY_SUFFIX = ".new"
@@ -34,16 +31,6 @@ TEMPORARY_SUFFIX = ".new"
 UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 log = structlog.get_logger(__name__)
-
-
-class ProcessStat(Struct, frozen=True, kw_only=True):
-    """A process's state and its start time in clock ticks since boot.
-
-    PID and start time together identify a process even if the PID is reused.
-    """
-
-    state: str
-    start_ticks: int
 
 
 def split_lines(text: str) -> list[str]:
@@ -82,18 +69,6 @@ def parse_pid(word: str, source: object) -> int:
     The kernel reports 0 for a process outside the reader's PID namespace.
     """
     return parse_number(word, source, PROCESS_ID_MAX)
-
-
-def parse_process_stat(text: str, source: object) -> ProcessStat:
-    """Parse fields 3 and 22 of `/proc/PID/stat`, or raise a `HostError` that names `source`.
-
-    Fields are counted from the end of the command name, which may contain spaces and parentheses.
-    """
-    fields = text.rpartition(")")[2].split()
-    if len(fields) < STAT_FIELD_COUNT:
-        raise HostError(f"{printable_path(source)}: the process start time is missing")
-    start_ticks = parse_number(fields[STAT_FIELD_COUNT - 1], f"{source}: start time")
-    return ProcessStat(state=fields[0], start_ticks=start_ticks)
 
 
 def _is_number(word: str) -> bool:

@@ -1,6 +1,7 @@
 """Look up paths in the mount table, which unlike the file systems in it cannot hang."""
 
-from collections.abc import Mapping
+import re
+from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from evictd.infra.files import split_lines
 ANONYMOUS_LOCAL_KINDS = frozenset({"bcachefs", "btrfs", "tmpfs", "ubifs", "zfs"})
 """The local file systems whose device number is not that of a block device."""
 NETWORK_KINDS = frozenset({"nfs", "nfs4", "cifs", "smb3", "9p", "fuse.sshfs", "ceph", "glusterfs"})
+OCTAL_ESCAPE = re.compile(r"\\([0-7]{3})")
 
 
 class Mount(Struct, frozen=True, kw_only=True):
@@ -31,18 +33,54 @@ class Mount(Struct, frozen=True, kw_only=True):
         return not self.device.startswith("0:") or self.kind in ANONYMOUS_LOCAL_KINDS
 
 
+class MountEntry(Struct, frozen=True, kw_only=True):
+    """One line of `/proc/PID/mountinfo`; see proc_pid_mountinfo(5)."""
+
+    id: str
+    device: str
+    root: str
+    point: str
+    mount_options: str
+    kind: str
+    file_system_options: str
+
+    @property
+    def is_overlay_root(self) -> bool:
+        """Whether it is the root file system of a container."""
+        return self.point == "/" and self.kind == "overlay"
+
+    def get_option(self, name: str) -> str | None:
+        """Return the value of one of the file system's options, or None if it is not set."""
+        options = (option.partition("=") for option in self.file_system_options.split(","))
+        return next((_unescape(value) for key, _, value in options if key == name), None)
+
+
+def parse_mountinfo(text: str | None) -> Iterator[MountEntry]:
+    """Yield the mounts in the order of the table, and skip malformed lines."""
+    for line in split_lines(text or ""):
+        if len(words := line.rstrip().split(" ")) >= 5:
+            yield MountEntry(
+                id=words[0],
+                device=words[2],
+                root=_unescape(words[3]),
+                point=_unescape(words[4]),
+                mount_options="".join(words[5:6]),
+                kind=line.partition(" - ")[2].partition(" ")[0],
+                file_system_options=words[-1],
+            )
+
+
 @lru_cache(maxsize=1)
 def parse_mounts(mountinfo: str) -> Mapping[str, Mount]:
     """Map each mount point to the latest mount on it."""
     return {
-        _unescape(words[4]): Mount(
-            device=words[2],
-            read_only=words[-1].partition(",")[0] == "ro",
-            root=_unescape(words[3]),
-            kind=line.partition(" - ")[2].partition(" ")[0],
+        entry.point: Mount(
+            device=entry.device,
+            read_only=entry.file_system_options.partition(",")[0] == "ro",
+            root=entry.root,
+            kind=entry.kind,
         )
-        for line in split_lines(mountinfo)
-        if len(words := line.rstrip().split(" ")) >= 5
+        for entry in parse_mountinfo(mountinfo)
     }
 
 
@@ -60,8 +98,6 @@ def find_mount_point(mounts: Mapping[str, Mount], path: str | Path) -> str | Non
     return point or ("/" if "/" in mounts else None)
 
 
-def _unescape(mount_point: str) -> str:
-    """Decode the octal escapes that mountinfo uses for whitespace and backslashes."""
-    for code, character in (("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")):
-        mount_point = mount_point.replace(code, character)
-    return mount_point
+def _unescape(path: str) -> str:
+    """Decode the octal escapes that mountinfo uses for separators and backslashes."""
+    return OCTAL_ESCAPE.sub(lambda match: chr(int(match[1], 8)), path) if "\\" in path else path

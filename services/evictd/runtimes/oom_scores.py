@@ -97,7 +97,7 @@ class _ScoreChanges:
             return
         except OSError as error:
             # An exiting process has no memory map, and the kernel then gives its files to root.
-            if "VmSize:" in process.read("status"):
+            if process.read_status().get("VmSize") is not None:
                 self._error = error
 
     def finish(self) -> int:

@@ -4,7 +4,8 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from evictd.infra.files import split_lines
+from evictd.infra.mounts import parse_mountinfo
+from evictd.infra.procfs import parse_cgroups
 from evictd.runtimes.cgroup.mounts import try_read_text
 
 FULL_ID = re.compile(r"[0-9a-f]{64}")
@@ -24,11 +25,10 @@ def parse_own_container_id(files: Mapping[str, str]) -> str | None:
     `files` maps `mountinfo` and `cgroup` to their contents in `/proc/self`. Only the mounts in
     `OWN_MOUNTS` are considered, because the host's mount table mentions every container.
     """
-    for line in split_lines(files.get("mountinfo", "")):
-        fields = line.split()
-        if len(fields) > 4 and fields[4] in OWN_MOUNTS and (match := FULL_ID.search(fields[3])):
+    for mount in parse_mountinfo(files.get("mountinfo")):
+        if mount.point in OWN_MOUNTS and (match := FULL_ID.search(mount.root)):
             return match.group()
-    for line in split_lines(files.get("cgroup", "")):
-        if match := FULL_ID.search(line.rpartition("/")[2]):
+    for path in parse_cgroups(files.get("cgroup")).values():
+        if match := FULL_ID.search(path.rpartition("/")[2]):
             return match.group()
     return None

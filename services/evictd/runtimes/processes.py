@@ -8,7 +8,9 @@ from datetime import datetime, timedelta
 from functools import lru_cache
 from pathlib import Path
 
+from evictd.core.errors import HostError
 from evictd.core.formatting import sanitize_text
+from evictd.infra.procfs import ProcessStat, ProcessStatus, parse_cgroups, parse_process_stat
 from evictd.runtimes.interface import instance_uid
 from evictd.runtimes.pidfds import signal_pidfd
 from evictd_schemas import TrackedProcess
@@ -28,8 +30,6 @@ GUEST_CGROUP = re.compile(
 """The part of a cgroup path that names a system container or a virtual machine."""
 READ_BYTES = 16 * 1024
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
-STATE_FIELD, PARENT_FIELD, FLAGS_FIELD, THREADS_FIELD, START_FIELD = 0, 1, 6, 17, 19
-"""Positions in `/proc/PID/stat`, counted from the end of the process's name."""
 PROCESS_ERRORS = (OSError, ValueError, IndexError)
 """A process has exited, cannot be accessed, or has a malformed file."""
 
@@ -73,16 +73,16 @@ class ProcessHandle:
 
     def read_cgroups(self) -> list[str]:
         """Return the process's cgroup in each hierarchy."""
-        return [line.split(":", 2)[-1] for line in self.read("cgroup").splitlines()]
+        return list(parse_cgroups(self.read("cgroup")).values())
 
     def identify(self, boot_id: str) -> tuple[str, str]:
         """Return the process's UID and current name. A zombie counts as exited."""
-        name, fields = self.read_stat()
-        return process_uid(boot_id, self.pid, int(fields[START_FIELD])), sanitize_text(name)
+        stat = self.read_stat()
+        return process_uid(boot_id, self.pid, stat.start_ticks), sanitize_text(stat.name)
 
     def read_start_ticks(self) -> int:
         """Return when the process started, in clock ticks since boot."""
-        return int(self.read_stat()[1][START_FIELD])
+        return self.read_stat().start_ticks
 
     def describe(self, boot_id: str, boot_time: datetime | None = None) -> TrackedProcess:
         """Return all that is needed to identify or exempt the process, but not its usage."""
@@ -100,13 +100,17 @@ class ProcessHandle:
             oom_score_adj=self.read_score(),
         )
 
-    def read_stat(self) -> tuple[str, list[str]]:
-        """Return the process's name, and the fields that follow it."""
-        start, _, rest = self.read("stat").rpartition(")")
-        fields = rest.split()
-        if fields[STATE_FIELD] in "ZX" and int(fields[THREADS_FIELD]) <= 1:
+    def read_stat(self) -> ProcessStat:
+        try:
+            stat = parse_process_stat(self.read("stat"), "stat")
+        except HostError as error:
+            raise ValueError(str(error)) from error
+        if stat.state in "ZX" and stat.threads <= 1:
             raise ProcessLookupError(f"process {self.pid} has exited")
-        return start.partition("(")[2], fields
+        return stat
+
+    def read_status(self) -> ProcessStatus:
+        return ProcessStatus(self.read("status"))
 
 
 @contextmanager

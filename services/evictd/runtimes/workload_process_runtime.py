@@ -29,7 +29,6 @@ from evictd.runtimes.oom_scores import is_cgroup_of
 from evictd.runtimes.process_runtime import SingleProcessRuntime
 from evictd.runtimes.processes import (
     OWN_PROC,
-    PARENT_FIELD,
     PROCESS_ERRORS,
     ProcessHandle,
     open_process,
@@ -114,10 +113,7 @@ class WorkloadProcessRuntime(SingleProcessRuntime):
             uid, name = handle.identify(read_boot_id(self._proc))
             if uid != target.uid:
                 raise ProcessLookupError(f"another process has PID {handle.pid}")
-            parent_pid, pod = (
-                int(handle.read_stat()[1][PARENT_FIELD]),
-                build_target(workload, process),
-            )
+            parent_pid, pod = handle.read_stat().parent_pid, build_target(workload, process)
             is_child = _is_in(handle, workload) and self._is_member(parent_pid, workload)
             is_unsafe = name.startswith(REDIS_PREFIXES) or (
                 name in POSTGRESQL_PROGRAMS and self.may_kill(target)

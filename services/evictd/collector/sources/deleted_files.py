@@ -20,6 +20,7 @@ from evictd.collector.sources.host_paths import HostPaths
 from evictd.collector.sources.tree_walk import BLOCK_BYTES
 from evictd.core.signals.filesystems import CONTAINERFS
 from evictd.infra.files import split_lines
+from evictd.infra.mounts import parse_mountinfo
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.cgroup.mounts import list_subtree, try_read_text
 
@@ -112,15 +113,14 @@ def _find_file_system(
     process: str, mount_id: str, paths: WorkloadPaths, host: HostPaths
 ) -> str | None:
     """Return the monitored file system that stores the files of a process's mount, if any."""
-    for line in split_lines(try_read_text(Path(process, "mountinfo")) or ""):
-        if not line.startswith(f"{mount_id} "):
+    for mount in parse_mountinfo(try_read_text(Path(process, "mountinfo"))):
+        if mount.id != mount_id:
             continue
-        words = line.split(" ")
-        if words[4] == "/" and " - overlay " in line and paths.writable_layer is not None:
+        if mount.is_overlay_root and paths.writable_layer is not None:
             if host.is_unmonitored(paths.writable_layer):
                 return None
             layer = host.locate(paths.writable_layer)
             default = host.file_systems.get(host.devices.get(CONTAINERFS, ""))
             return default if layer is None else layer.file_system
-        return host.file_systems.get(words[2])
+        return host.file_systems.get(mount.device)
     return None

@@ -17,8 +17,8 @@ from evictd.core.errors import HostError
 from evictd.core.formatting import sanitize_text
 from evictd.core.observations import TRACKED_PROCESSES_MAX
 from evictd.core.time import Now
-from evictd.infra.files import parse_number
 from evictd.infra.kernel_values import read_boot_id
+from evictd.infra.procfs import ProcessStatus
 from evictd.runtimes import WorkloadPaths
 from evictd.runtimes.processes import PROCESS_ERRORS, is_in_container, open_process
 from evictd_schemas import HostProcess, TrackedProcess
@@ -32,7 +32,6 @@ HALF_LIFE_SECONDS = 3_600.0
 TRACKED_RISING_MAX = 7
 """The other places go to the largest processes, so that a leak that pauses keeps its history."""
 TRACKED_BYTES_MIN = 1 << 20
-KIBIBYTES_MAX = 1 << 50
 
 
 def scan(
@@ -51,8 +50,8 @@ def scan(
     processes = []
     for pid in ordered:
         with suppress(HostError):
-            status = kernel_files.read_optional(f"{proc}/{pid}/status") or ""
-            if (process := parse_status(pid, status)) is not None:
+            status = ProcessStatus(kernel_files.read_optional(f"{proc}/{pid}/status"))
+            if (process := measure_process(pid, status)) is not None:
                 processes.append(process)
     return processes
 
@@ -66,25 +65,15 @@ def list_members(proc: Path, workloads: Iterable[WorkloadPaths]) -> set[int]:
     return pids
 
 
-def parse_status(pid: int, status: str) -> HostProcess | None:
-    """Parse `/proc/PID/status`; None if it has no name. Raises `HostError`."""
-    lines = f"\n{status}\n"
-
-    def find(key: str) -> str | None:
-        start = lines.find(f"\n{key}:") + 1
-        return lines[start + len(key) + 1 : lines.find("\n", start)].strip() if start else None
-
-    def parse(key: str, default: str) -> int:
-        digits = (find(key) or default).removesuffix(" kB")
-        return parse_number(digits, f"status: {key}", KIBIBYTES_MAX)
-
-    if (name := find("Name")) is None:
+def measure_process(pid: int, status: ProcessStatus) -> HostProcess | None:
+    """Return a process's name and usage; None if it has no name. Raises `HostError`."""
+    if (name := status.get("Name")) is None:
         return None
     return HostProcess(
         name=sanitize_text(name),
         pid=pid,
-        memory_bytes=(parse("RssAnon", "0") + parse("VmSwap", "0")) * 1024,
-        threads=parse("Threads", "1"),
+        memory_bytes=status.parse_bytes("RssAnon") + status.parse_bytes("VmSwap"),
+        threads=status.parse_count("Threads", 1),
     )
 
 
@@ -159,7 +148,7 @@ class ProcessTracker:
         for process in processes:
             with suppress(HostError, *PROCESS_ERRORS), open_process(self._proc, process.pid) as it:
                 uid, name = it.identify(self._boot_id)
-                status = parse_status(process.pid, it.read("status"))
+                status = measure_process(process.pid, it.read_status())
                 if uid == process.uid and status is not None:
                     usage = status.memory_bytes
                     measured.append(structs.replace(process, name=name, memory_bytes=usage))

@@ -22,6 +22,7 @@ from evictd.core.errors import HostError
 from evictd.core.observations import AMOUNT_MAX
 from evictd.core.signals.names import WITH_SWAP_CACHE
 from evictd.infra.files import parse_number, split_lines
+from evictd.infra.mounts import parse_mountinfo
 from evictd.runtimes.cgroup.mounts import Hierarchies
 from evictd_schemas import Number, SignalReading
 
@@ -189,9 +190,8 @@ def is_meminfo_virtualized(proc: Path) -> bool:
     Its values then describe the container and must not be combined with host-wide statistics. The
     mount predates this process, and the mount table is slow to read on a host with many containers.
     """
-    mounts = kernel_files.read_optional(proc / "self/mountinfo") or ""
-    path = f"{proc}/meminfo"
-    return any(line.split(" ")[4:5] == [path] for line in split_lines(mounts) if path in line)
+    mounts = parse_mountinfo(kernel_files.read_optional(proc / "self/mountinfo"))
+    return any(mount.point == f"{proc}/meminfo" for mount in mounts)
 
 
 def parse_meminfo(content: str) -> dict[str, int]:

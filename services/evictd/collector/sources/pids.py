@@ -9,6 +9,7 @@ from pathlib import Path
 from evictd.collector.sources import kernel_files
 from evictd.core.errors import HostError
 from evictd.infra.files import parse_number
+from evictd.infra.procfs import ProcessStatus
 from evictd.runtimes.cgroup.mounts import Hierarchies, try_read_text
 from evictd_schemas import SignalReading
 
@@ -49,8 +50,7 @@ def namespace_warning(proc: Path) -> str | None:
     release = re.match(r"(\d{1,4})\.(\d{1,4})", try_read_text(proc / "sys/kernel/osrelease") or "")
     if release is None or (int(release[1]), int(release[2])) < NAMESPACED_PID_MAX_SINCE:
         return None
-    # NSpid has one ID for each namespace from that of the mount down to that of the process.
-    if not re.search(r"^NSpid:\t\d+\t\d", try_read_text(proc / "self/status") or "", re.MULTILINE):
+    if not ProcessStatus(try_read_text(proc / "self/status")).is_nested:
         return None
     return (
         f"{PIDS} may be too high: the host's pid_max is not visible from the collector's PID"

@@ -11,7 +11,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from evictd.collector.sources import kernel_files, psi
-from evictd.collector.sources.memory import KIBIBYTE, MEMORY_MAX_BYTES, read_cgroup_usage
+from evictd.collector.sources.memory import read_cgroup_usage
 from evictd.collector.sources.pids import read_reached_limit
 from evictd.collector.sources.starvation import StarvationMeter, count_refaults
 from evictd.collector.sources.swap_limit import read_swap_limit
@@ -21,7 +21,8 @@ from evictd.core.formatting import qualified_name
 from evictd.core.observations import AMOUNT_MAX
 from evictd.core.pods import MEMORY
 from evictd.core.starvation import SQUEEZED_FRACTION, is_at_own_limit
-from evictd.infra.files import parse_number, parse_pid, split_lines
+from evictd.infra.files import parse_number, parse_pid
+from evictd.infra.procfs import ProcessStatus
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd_schemas import (
     ContainerStatistics,
@@ -206,35 +207,21 @@ def sum_process_memory(processes: Sequence[int], proc: Path) -> MemoryStatistics
     Shared memory segments are left out, but pages shared after a fork count once per process.
     """
     statuses = [
-        status
+        ProcessStatus(status)
         for process in processes[:PROCESSES_MAX]
         if (status := kernel_files.read_optional(proc / str(process) / "status")) is not None
     ]
     if not statuses:
         return None
-    sizes = [parse_status_bytes(status, "RssAnon") for status in statuses]
+    sizes = [status.parse_bytes("RssAnon") for status in statuses]
     anonymous = sum(sizes)
     return MemoryStatistics(
         working_set_bytes=anonymous,
         rss_bytes=anonymous,
-        swap_bytes=sum(parse_status_bytes(status, "VmSwap") for status in statuses),
+        swap_bytes=sum(status.parse_bytes("VmSwap") for status in statuses),
         estimated=True,
         summed_processes=sum(map(bool, sizes)),  # a zombie has no memory
     )
-
-
-def parse_status_bytes(status: str, key: str) -> int:
-    """Parse a size in `/proc/PID/status`; 0 if absent, as for kernel threads.
-
-    Raises `HostError`.
-    """
-    for line in split_lines(status):
-        name, _, value = line.partition(":")
-        if name == key:
-            digits = value.strip().removesuffix(" kB")
-            maximum = MEMORY_MAX_BYTES // KIBIBYTE
-            return parse_number(digits, f"status: {key}", maximum) * KIBIBYTE
-    return 0
 
 
 def count_processes(paths: WorkloadPaths, proc: Path) -> int | None:

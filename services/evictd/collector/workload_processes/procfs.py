@@ -12,17 +12,11 @@ from heapq import nsmallest
 from itertools import islice, takewhile
 from pathlib import Path
 
-from evictd.collector.sources.host_processes import parse_status
+from evictd.collector.sources.host_processes import measure_process
 from evictd.collector.workload_processes.growth import Member
 from evictd.core.errors import HostError
 from evictd.core.formatting import sanitize_text
-from evictd.runtimes.processes import (
-    FLAGS_FIELD,
-    PARENT_FIELD,
-    PROCESS_ERRORS,
-    START_FIELD,
-    open_process,
-)
+from evictd.runtimes.processes import PROCESS_ERRORS, open_process
 
 FORKED_WITHOUT_EXEC = 0x40
 """The kernel's process flag `PF_FORKNOEXEC`."""
@@ -48,14 +42,15 @@ class ProcessFiles:
         members = {}
         for pid in pids:
             with suppress(HostError, *PROCESS_ERRORS), open_process(self._proc, pid) as handle:
-                name, fields = handle.read_stat()
-                status, program = parse_status(pid, handle.read("status")), PROGRAM.search(name)
+                process = handle.read_stat()
+                status = measure_process(pid, handle.read_status())
+                program = PROGRAM.search(process.name)
                 members[pid] = Member(
                     pid=pid,
-                    parent_pid=int(fields[PARENT_FIELD]),
-                    start_ticks=int(fields[START_FIELD]),
+                    parent_pid=process.parent_pid,
+                    start_ticks=process.start_ticks,
                     name=program[0] if program else "process",
-                    is_fork=bool(int(fields[FLAGS_FIELD]) & FORKED_WITHOUT_EXEC),
+                    is_fork=bool(process.flags & FORKED_WITHOUT_EXEC),
                     memory_bytes=status.memory_bytes if status else 0,
                 )
         return members

@@ -12,7 +12,7 @@ from evictd.core.errors import EvictdError
 from evictd.doctor.probes.processes import BROKERS, Process
 from evictd.infra.broker.directory import BrokerDirectory
 from evictd.infra.bus.address import parse_address
-from evictd.infra.files import parse_process_stat
+from evictd.infra.procfs import parse_process_stat
 from evictd.runtimes import Listing
 from evictd.runtimes.docker.protection import OWN_ROLES
 from evictd.runtimes.processes import PROCESS_ERRORS

@@ -14,6 +14,7 @@ from evictd.core.errors import EvictdError, HostError
 from evictd.core.formatting import qualified_name
 from evictd.doctor.checks.logs import LogFacts
 from evictd.infra.concurrency import in_thread
+from evictd.infra.mounts import parse_mountinfo
 from evictd.runtimes.cgroup.mounts import try_read_text
 from evictd.runtimes.docker import Engine
 from evictd.runtimes.docker.reclaim.log_truncation import (
@@ -84,8 +85,8 @@ def _is_writable(data_root: str, container_ids: Collection[str], responder: Path
     """Test in the responder's mount namespace, or judge by its mounts if that is closed."""
     view = "" if responder is None else f"{responder}/root"
     if responder is not None and not os.access(view, os.X_OK):
-        rows = map(str.split, (try_read_text(responder / "mountinfo") or "").splitlines())
-        options = {row[4]: row[5] for row in rows if len(row) > 5}
+        mounts = parse_mountinfo(try_read_text(responder / "mountinfo"))
+        options = {mount.point: mount.mount_options for mount in mounts}
         for root in (data_root, MOUNTED_DATA_ROOT):
             directory = Path(root, "containers")
             found = (options.get(str(path)) for path in (directory, *directory.parents))

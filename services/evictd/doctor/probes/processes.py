@@ -16,8 +16,9 @@ from evictd.doctor.checks.engine import EvictdInstance
 from evictd.doctor.checks.oom import KILLER_CHECKS, EssentialProcess, OomKiller
 from evictd.doctor.checks.rights import WorkerRights
 from evictd.infra.capabilities import read_capabilities
-from evictd.infra.files import PROCESS_ID_MAX, split_lines, try_parse_number
+from evictd.infra.files import PROCESS_ID_MAX, try_parse_number
 from evictd.infra.kernel_values import read_kernel_value
+from evictd.infra.procfs import ProcessStatus, parse_cgroups
 from evictd.runtimes.cgroup.mounts import exists, locate, try_read_text
 from evictd.runtimes.processes import CONTAINER_ID
 
@@ -124,26 +125,19 @@ def read_process(directory: Path) -> Process | None:
     )
     return Process(
         pid=pid,
-        parent_pid=status.get("PPid"),
-        uid=status.get("Uid"),
+        parent_pid=status.get_number("PPid"),
+        uid=status.get_number("Uid"),
         is_in_unit=_is_in_unit(directory),
         name=name.strip(),
         arguments=tuple(word for word in command.split("\0") if word),
         environment={key: value for key, _, value in variables if key.startswith("EVICTD_")},
-        container=UNKNOWN_CONTAINER * _is_nested(directory) if group is None else group.group(),
+        container=UNKNOWN_CONTAINER * status.is_nested if group is None else group.group(),
     )
 
 
 def _is_in_unit(directory: Path) -> bool:
-    groups = split_lines(try_read_text(directory / "cgroup") or "")
+    groups = parse_cgroups(try_read_text(directory / "cgroup")).values()
     return any(group.endswith(UNIT_CGROUP) for group in groups)
-
-
-def _is_nested(directory: Path) -> bool:
-    """Return whether the process is in a nested PID namespace; see `NSpid` in proc(5)."""
-    status = split_lines(try_read_text(directory / "status") or "")
-    numbers = next((line.split()[1:] for line in status if line.startswith("NSpid:")), [])
-    return len(numbers) > 1
 
 
 def find_oom_killers(
@@ -194,8 +188,8 @@ def find_essential_processes(
             part=part,
             pid=process.pid,
             oom_score_adj=_parse_signed(adjusted),
-            swapped_kib=status.get("VmSwap"),
-            locked_kib=status.get("VmLck"),
+            swapped_kib=status.get_number("VmSwap"),
+            locked_kib=status.get_number("VmLck"),
             reserved_bytes=_reserved_bytes(path, cgroup),
         )
 
@@ -214,7 +208,7 @@ def find_worker(running: Iterable[Process], proc: Path, worker: str) -> Path | N
     own = try_read_text(proc / "self/cgroup")
     return min(
         filter(exists, paths),
-        key=lambda path: (try_read_text(path / "cgroup") != own, _is_nested(path)),
+        key=lambda path: (try_read_text(path / "cgroup") != own, _read_status(path).is_nested),
         default=None,
     )
 
@@ -227,9 +221,9 @@ def read_rights(running: Iterable[Process], proc: Path, worker: str) -> WorkerRi
     return WorkerRights(
         worker=worker,
         capabilities=capabilities,
-        sees_host_processes=not _is_nested(path),
+        sees_host_processes=not _read_status(path).is_nested,
         apparmor_profile=read_apparmor_profile(path),
-        is_root=not _read_status(path).get("Uid"),
+        is_root=not _read_status(path).get_number("Uid"),
         is_in_unit=_is_in_unit(path),
     )
 
@@ -249,10 +243,8 @@ def _component_name(process: Process) -> str | None:
     return "engine" if process.name in ENGINES else None
 
 
-def _read_status(path: Path) -> dict[str, int]:
-    rows = (line.split() for line in split_lines(try_read_text(path / "status") or ""))
-    fields = {words[0].rstrip(":"): try_parse_number(words[1]) for words in rows if len(words) > 1}
-    return {name: amount for name, amount in fields.items() if amount is not None}
+def _read_status(path: Path) -> ProcessStatus:
+    return ProcessStatus(try_read_text(path / "status"))
 
 
 def _parse_signed(word: str) -> int | None:
@@ -263,17 +255,10 @@ def _parse_signed(word: str) -> int | None:
 def _reserved_bytes(path: Path, cgroup: Path) -> int | None:
     """Return the larger of the process's cgroup `memory.min` and `memory.low` (cgroup v2 only)."""
     unified = locate(cgroup).unified
-    line = next(
-        (
-            entry
-            for entry in split_lines(try_read_text(path / "cgroup") or "")
-            if entry.startswith("0::")
-        ),
-        None,
-    )
-    if unified is None or line is None:
+    membership = parse_cgroups(try_read_text(path / "cgroup")).get("")
+    if unified is None or membership is None:
         return None
-    group = unified / line.removeprefix("0::").lstrip("/")
+    group = unified / membership.lstrip("/")
     try:
         amounts = [
             kernel_files.read_amount(group / name) or 0 for name in ("memory.min", "memory.low")

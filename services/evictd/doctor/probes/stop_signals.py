@@ -4,7 +4,6 @@ The signal is lost at a shell that has a child and no trap for it. Any other pro
 handle it, because `/proc` does not show the signals that a process awaits with sigwait(3).
 """
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -26,7 +25,6 @@ from evictd.runtimes.processes import PROCESS_ERRORS, open_process
 
 FORWARDERS = INIT_WRAPPERS | SCRIPT_RUNNERS | {"dumb-init"}
 """These exit with their child. Signalling its whole group, as `tini -g` does, is thus no remedy."""
-STATUS = re.compile(r"^PPid:\s*(\d+)$.*^SigCgt:\s*([0-9a-f]+)$", re.MULTILINE | re.DOTALL)
 DEPTH_MAX = 8
 
 
@@ -66,13 +64,11 @@ def find_lost_signals(
 def _read_nodes(running: Sequence[Process], proc: Path) -> Iterator[_Node]:
     for process in running:
         with suppress(*PROCESS_ERRORS), open_process(proc, process.pid) as handle:
-            if status := STATUS.search(handle.read("status")):
-                yield _Node(
-                    process=process,
-                    parent=int(status[1]),
-                    caught=int(status[2], 16),
-                    start_ticks=handle.read_start_ticks(),
-                )
+            status = handle.read_status()
+            parent, caught = status.get_number("PPid"), status.get_mask("SigCgt")
+            if parent is not None and caught is not None:
+                ticks = handle.read_start_ticks()
+                yield _Node(process=process, parent=parent, caught=caught, start_ticks=ticks)
 
 
 def _follow(signal: int, node: _Node, first_children: Mapping[int, _Node]) -> tuple[str, ...]:

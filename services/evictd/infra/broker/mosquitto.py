@@ -31,7 +31,7 @@ from evictd.infra.broker.bridge import BridgeSettings
 from evictd.infra.broker.directory import BrokerDirectory, NoStorageError
 from evictd.infra.bus.address import Address
 from evictd.infra.concurrency import cancel_and_wait, in_thread
-from evictd.infra.files import parse_process_stat
+from evictd.infra.procfs import parse_process_stat
 
 EXIT_POLL_SECONDS = 0.02
 

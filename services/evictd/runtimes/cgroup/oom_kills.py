@@ -10,13 +10,12 @@ from collections.abc import Iterable
 from collections.abc import Set as AbstractSet
 from pathlib import Path
 
-from evictd.infra.files import try_parse_number
+from evictd.core.errors import HostError
 from evictd.infra.instance_map import InstanceMap
+from evictd.infra.procfs import parse_process_stat
 from evictd.runtimes.cgroup.mounts import list_subtree, try_read_text
 
 OOM_KILL_LINE = re.compile(r"^oom_kill (\d{1,20})$", re.MULTILINE)
-FLAGS_FIELD, PENDING_SIGNALS_FIELD = 6, 28
-"""Positions in `/proc/PID/stat`, counted from the field after the command name."""
 PF_SIGNALED = 0x400
 
 
@@ -51,12 +50,12 @@ class OomKillTracker:
         return _count_kills(memory_cgroup) > survived
 
     def _is_dying(self, pid: int) -> bool:
-        fields = (try_read_text(self._proc / f"{pid}/stat") or "").rpartition(")")[2].split()
-        if len(fields) <= PENDING_SIGNALS_FIELD:
-            return not fields
-        flags = try_parse_number(fields[FLAGS_FIELD]) or 0
-        pending = try_parse_number(fields[PENDING_SIGNALS_FIELD]) or 0
-        return bool(flags & PF_SIGNALED or pending & (1 << (signal.SIGKILL - 1)))
+        text = try_read_text(self._proc / f"{pid}/stat")
+        try:
+            stat = parse_process_stat(text or "", "stat")
+        except HostError:
+            return not text
+        return bool(stat.flags & PF_SIGNALED or stat.pending_signals & (1 << (signal.SIGKILL - 1)))
 
 
 def _count_kills(memory_cgroup: Path | None) -> int:

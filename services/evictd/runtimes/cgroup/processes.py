@@ -14,8 +14,9 @@ from pathlib import Path
 from msgspec import Struct
 
 from evictd.core.errors import HostError
-from evictd.infra.files import parse_number, parse_pid, parse_process_stat, split_lines
+from evictd.infra.files import parse_number, parse_pid, split_lines
 from evictd.infra.kernel_values import read_boot_id
+from evictd.infra.procfs import parse_process_stat
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.cgroup.mounts import Hierarchies, is_directory, try_read_text, unique_paths
 from evictd.runtimes.interface import (

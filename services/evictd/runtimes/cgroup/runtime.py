@@ -22,8 +22,8 @@ from evictd.core.errors import HostError
 from evictd.core.restart_level import is_stop_forbidden
 from evictd.core.workload_policy import RestorePolicy
 from evictd.infra.concurrency import RunBlocking, in_thread
-from evictd.infra.files import split_lines
 from evictd.infra.limits import TokenBucket
+from evictd.infra.procfs import parse_cgroups
 from evictd.infra.scheduling import URGENCY, Urgency, limit_threads
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.cgroup.cache import CgroupCache
@@ -448,8 +448,7 @@ class CgroupRuntime:
 
         Reads `/proc/self/cgroup`, since the configured procfs may use another PID namespace.
         """
-        lines = split_lines(mounts.try_read_text(Path("/proc/self/cgroup")) or "")
-        own_paths = {line.split(":", 2)[2] for line in lines if line.count(":") >= 2}
+        own_paths = parse_cgroups(mounts.try_read_text(Path("/proc/self/cgroup"))).values()
         return any((path + "/").startswith(group.path + "/") for path in own_paths)
 
     def _check_stop_target(self, pod: PodReference) -> tuple[Cgroup, StopOutcome | None]:

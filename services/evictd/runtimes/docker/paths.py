@@ -1,19 +1,15 @@
 """Locate a container's cgroups and writable layer."""
 
-import re
 from pathlib import Path
 
 from msgspec import Struct
 
-from evictd.infra.files import split_lines
+from evictd.infra.mounts import parse_mountinfo
+from evictd.infra.procfs import parse_cgroups
 from evictd.runtimes.cgroup.mounts import Hierarchies, is_directory, try_read_text
 from evictd.runtimes.docker.cgroup_search import CgroupSearch
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.interface import WorkloadPaths, WritableMount
-
-OCTAL_ESCAPE = re.compile(r"\\([0-7]{3})")
-"""Matches an escaped character in a mount path; see proc_pid_mountinfo(5)."""
-UPPERDIR_OPTION = "upperdir="
 
 
 def find_writable_layer(container: ContainerDetails, proc: Path) -> str | None:
@@ -29,21 +25,10 @@ def _read_overlay_upperdir(process_id: int, proc: Path) -> str | None:
     """Return the upper directory of the overlay mounted as the process's root."""
     if not process_id:
         return None
-    for line in split_lines(try_read_text(proc / str(process_id) / "mountinfo") or ""):
-        mount, _, file_system = line.partition(" - ")
-        fields, details = mount.split(), file_system.split()
-        if len(fields) > 4 and fields[4] == "/" and len(details) > 2 and details[0] == "overlay":
-            uppers = (
-                option for option in details[2].split(",") if option.startswith(UPPERDIR_OPTION)
-            )
-            return next(
-                (_unescape(option.removeprefix(UPPERDIR_OPTION)) for option in uppers), None
-            )
+    for mount in parse_mountinfo(try_read_text(proc / str(process_id) / "mountinfo")):
+        if mount.is_overlay_root:
+            return mount.get_option("upperdir")
     return None
-
-
-def _unescape(path: str) -> str:
-    return OCTAL_ESCAPE.sub(lambda match: chr(int(match.group(1), 8)), path)
 
 
 def find_workload_paths(
@@ -102,11 +87,9 @@ def _read_cgroup_paths(container: ContainerDetails, proc: Path) -> dict[str, str
     Paths are cut at the container's level, since the process may have moved to a child cgroup.
     Paths outside this cgroup namespace are ignored.
     """
-    memberships = try_read_text(proc / str(container.state.pid) / "cgroup") or ""
+    memberships = try_read_text(proc / str(container.state.pid) / "cgroup")
     paths: dict[str, str] = {}
-    for line in split_lines(memberships):
-        _, _, rest = line.partition(":")
-        controllers, _, path = rest.partition(":")
+    for controllers, path in parse_cgroups(memberships).items():
         container_path = _truncate_at_container(path, container.id)
         if container_path is not None and not path.startswith("/.."):
             paths |= dict.fromkeys(controllers.split(","), container_path)

@@ -16,8 +16,8 @@ from msgspec import Struct
 
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError
-from evictd.infra import files
 from evictd.infra.concurrency import RunBlocking
+from evictd.infra.procfs import parse_cgroups
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.systemd import Manager, protected_units
@@ -159,8 +159,8 @@ class ContainerUnits:
         """Return the container's unit from its Podman label, or else from its parent cgroup."""
         if (label := container.labels.get(LABEL)) is not None:
             return label
-        text = mounts.try_read_text(self._proc / str(container.state.pid) / "cgroup") or ""
-        paths = (line.split(":", 2)[-1] for line in files.split_lines(text))
+        text = mounts.try_read_text(self._proc / str(container.state.pid) / "cgroup")
+        paths = parse_cgroups(text).values()
         levels = next((path.split("/") for path in paths if container.id in path), [])
         parent = next((before for before, level in pairwise(levels) if container.id in level), "")
         is_unit = parent.endswith(SUFFIX) and protected_units.check_names((parent,)) is None

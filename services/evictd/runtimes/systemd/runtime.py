@@ -24,7 +24,7 @@ from evictd.core.pods import PROTECTED_ANNOTATION
 from evictd.core.restart_level import is_stop_forbidden
 from evictd.core.workload_policy import RestorePolicy
 from evictd.infra.concurrency import RunBlocking, cancel_and_wait, in_thread
-from evictd.infra.files import split_lines
+from evictd.infra.procfs import parse_cgroups
 from evictd.infra.scheduling import limit_threads
 from evictd.runtimes.cgroup import mounts, owners, processes
 from evictd.runtimes.change_monitor import ChangeMonitor, wait_for_change
@@ -474,8 +474,7 @@ class SystemdRuntime:
         return None
 
     def _read_stop_rules(self) -> StopRules:
-        lines = split_lines(mounts.try_read_text(self._paths.own_process / "cgroup") or "")
-        paths = {line.split(":", 2)[2] for line in lines if line.count(":") >= 2}
+        paths = {*parse_cgroups(mounts.try_read_text(self._paths.own_process / "cgroup")).values()}
         return StopRules(
             covers=self._selection.covers,
             own_groups=frozenset(paths - {"/"}),
