@@ -176,3 +176,22 @@ def test_withdrawal_outlasts_a_restart_if_the_controller_may_not_retain_it(
         assert list_running(user) == ["pending"]
         renew(user, retain=True)
         until("the identical requests run again", lambda: list_running(user) == sorted(NAMES))
+
+
+def test_holds_and_registrations_without_the_retain_flag_are_answered(own: Deployment) -> None:
+    user = request_all(own)
+
+    def list_answered() -> list[str]:
+        notices = (event["data"] for event in own.subscriber.events(user.node, "MessageIgnored"))
+        return [notice["topic"] for notice in notices if notice["cause"] == "NotRetained"]
+
+    hold, ended = user.topic("wishes/acme.io/ops/set"), user.topic("wishes/acme.io/ops/ended")
+    registration = user.topic("responders/acme.io/flush")
+    own.publish(ended, {"verb": "Hold"}, retain=True)
+    own.publish(user.topic("responders/acme.io/kept"), {"priority": 10}, retain=True)
+    own.publish(user.topic("wishes/acme.io/ops/once"), {"verb": "Restore"})
+    own.publish(hold, {"verb": "Hold"})
+    own.publish(ended, b"")
+    own.publish(registration, {"priority": 10})
+    until("the last one is answered", lambda: registration in list_answered())
+    assert list_answered() == [hold, ended, registration]

@@ -1,5 +1,7 @@
 """Report misaddressed messages: unknown topics, the workers' own topics and unserved nodes.
 
+The same subscription shows which holds and registrations lack the retain flag.
+
 MQTT has no filter for "everything else", so finding these messages takes `evictd/v1/#`. All
 evaluators on a broker join one shared subscription to it. The broker hands each message to only
 one of them, so a node's share of the traffic does not grow with the number of nodes.
@@ -18,7 +20,11 @@ from aiomqtt import Client
 
 from evictd.core import bridge_topics
 from evictd.core.protocol.constants import ONLINE_STATUSES
-from evictd.core.validation.authorship import INPUT_TOPICS, is_hand_written_output
+from evictd.core.validation.authorship import (
+    INPUT_TOPICS,
+    is_hand_written_output,
+    needs_retain_flag,
+)
 from evictd.core.validation.topic_advice import explain_output_topic, explain_unknown_topic
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.client import SubscriptionRefusedError, subscribe
@@ -35,7 +41,11 @@ RETRY_SECONDS = 5.0
 STATUSES_MAX = 20_000
 
 _WORKERS = (ALL, Role.EVALUATOR, Role.COLLECTOR)
-_CAUSES = ("UnknownTopic", "OutputTopic", "UnservedNode")
+_CAUSES = ("UnknownTopic", "OutputTopic", "UnservedNode", "NotRetained")
+_NOT_RETAINED = (
+    "a restart of evictd can undo this message, because it is not retained;"
+    " publish it again with the retain flag (mosquitto_pub -r)"
+)
 _NOTICES = topics.EVENT.everywhere(worker=Role.EVALUATOR, reason=REASON)
 
 log = structlog.get_logger(__name__)
@@ -58,8 +68,8 @@ class TopicMonitor:
         """Watch the broker for misaddressed messages on a separate connection until cancelled."""
         await run_side_connection(address, "notices", self._subscribe, self._receive, RETRY_SECONDS)
 
-    def inspect(self, topic: str, payload: bytes) -> None:
-        """Publish `MessageIgnored` if a message is on a topic where no worker expects it."""
+    def inspect(self, topic: str, payload: bytes, *, is_retained: bool = True) -> None:
+        """Publish `MessageIgnored` if no worker expects a message, or if it would not last."""
         parsed_topic = topics.parse(topic)
         if parsed_topic is None:
             if payload and not _is_probe_topic(topic) and bridge_topics.parse(topic) is None:
@@ -81,6 +91,8 @@ class TopicMonitor:
                 f" {' or '.join(self._serves)}, or add the node to `serve` in the configuration"
             )
             self._notices.publish(topic, "UnservedNode", explanation)
+        elif not is_retained and needs_retain_flag(parsed_topic, payload):
+            self._notices.publish(topic, "NotRetained", _NOT_RETAINED)
 
     def _track_worker(self, node: str, worker: str, payload: bytes) -> None:
         self._patterns.pop((node, worker), None)
@@ -97,19 +109,19 @@ class TopicMonitor:
         )
 
     def _receive(self, message: Delivery) -> None:
-        self.inspect(message.topic, message.payload)
+        self.inspect(message.topic, message.payload, is_retained=message.listed)
 
     async def _subscribe(self, client: Client) -> None:
         self._patterns.clear()
         statuses = [topics.WORKER.everywhere(worker=worker) for worker in _WORKERS]
         try:
             await subscribe(client, (*statuses, _NOTICES), no_local=False, qos=0)
-            await subscribe(client, (SHARED_FILTER,), no_local=False, qos=0)
+            await subscribe(client, (SHARED_FILTER,), no_local=False, keeps_flag=True, qos=0)
         except SubscriptionRefusedError as error:
             log.info("reporting unknown topics for this node only", reason=str(error))
             with suppress(SubscriptionRefusedError):
                 own = (f"{ROOT}/{self._node}/#",)
-                await subscribe(client, own, no_local=False, listing=False, qos=0)
+                await subscribe(client, own, no_local=False, listing=False, keeps_flag=True, qos=0)
 
 
 def _is_probe_topic(topic: str) -> bool:
