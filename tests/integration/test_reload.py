@@ -242,3 +242,12 @@ def test_command_that_cannot_work_is_reported_everywhere_but_does_not_prevent_th
         results = (node.call("config", "check"), node.ends("doctor"), node.call("reload"))
         for output in (node.log("up"), *(result.stdout + result.stderr for result in results)):
             assert "write [nginx, -s, reload]" in " ".join(output.split())
+
+
+def test_reload_says_that_another_file_is_not_read(node):
+    with node.running("up"):
+        await_observation(node)
+        assert "does not read" not in node.call("reload").stderr
+        other = node.directory / "other.yaml"
+        other.write_text(json.dumps(node.settings | {"mode": "act"}))
+        assert f"evictd does not read {other}" in node.call("reload", "--config", str(other)).stderr

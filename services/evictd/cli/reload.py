@@ -10,6 +10,7 @@ from evictd.app.config_examination import examine_config
 from evictd.app.host_discovery import local_node_name
 from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
 from evictd.app.startup_requirements import find_startup_problems
+from evictd.app.unread_file import find_unread_file
 from evictd.cli.config_loading import (
     find_active_file,
     load_config_quietly,
@@ -18,6 +19,7 @@ from evictd.cli.config_loading import (
 )
 from evictd.cli.connection import BusOptions, bus_options, run_async
 from evictd.cli.output import output_option, print_notice, print_result
+from evictd.cli.service_notices import describe_missed_containers
 from evictd.config.keep_lists import describe_suspensions
 from evictd.config.validation.patterns import match_warnings
 from evictd.config.validation.settings import locate_problem
@@ -28,6 +30,7 @@ from evictd.operations.reload import ReloadResult, reload_node
 from evictd.views.formatting import STRUCTURED, Output, format_list
 from evictd.views.stopped_records import read_stopped_pods
 from evictd_schemas import Observation, topics
+from evictd_schemas.configuration import Configuration
 
 RELOAD_SECONDS = 30.0
 
@@ -72,7 +75,21 @@ def reload_command(bus: BusOptions, output: str) -> None:
         print_warnings(find_keep_warnings(loaded))
     if suspensions := describe_suspensions(configuration.reclaim):
         print_notice(f"warning: {suspensions}")
+    for warning in _explain_lack_of_effect(bus, configuration, result):
+        print_notice(f"warning: {sanitize_text(warning)}")
     print_result(output, result, *map(sanitize_text, _format_result(result)))
+
+
+def _explain_lack_of_effect(
+    bus: BusOptions, configuration: Configuration, result: ReloadResult
+) -> Iterator[str]:
+    """Yield why a successful reload of this host may not have protected it."""
+    if bus.node is not None:
+        return
+    if unread := find_unread_file(bus.file, [result.file]):
+        yield f"evictd does not read {unread}; put its settings into {result.file}"
+    if missed := describe_missed_containers(configuration):
+        yield missed
 
 
 async def _reload(
