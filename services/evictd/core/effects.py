@@ -188,11 +188,19 @@ ControllerEffect: TypeAlias = BusEffect | SaveToHistory
 EventDetails: TypeAlias = dict[str, Any]
 
 
+def has_revision(message: OwnedMessage) -> bool:
+    """Return whether the message's type has the fields `epoch` and `rev`."""
+    return "rev" in type(message).__struct_fields__
+
+
+def with_revision(message: M, epoch: int, rev: int) -> M:
+    """Return a copy of a message for which `has_revision` holds, which mypy cannot express."""
+    return structs.replace(message, epoch=epoch, rev=rev)  # type: ignore[arg-type]
+
+
 def without_revision(message: M) -> M:
     """Zero `epoch` and `rev` so that messages with the same content compare equal."""
-    if "rev" not in type(message).__struct_fields__:
-        return message
-    return structs.replace(message, epoch=0, rev=0)
+    return with_revision(message, 0, 0) if has_revision(message) else message
 
 
 def emit(

@@ -72,9 +72,9 @@ class Annotations(TypedDict, total=False):
     """The fields of a `TimelineEntry` that are known only after its step."""
 
     note: str
-    cleanup_seconds: float | None
+    cleanup_seconds: int | None
     admission: dict[str, bool]
-    notifiers: dict[str, int]
+    notifiers: dict[str, int | None]
 
 
 class Timeline:

@@ -17,6 +17,8 @@ from evictd.core.effects import (
     Publish,
     Retract,
     WakeAt,
+    has_revision,
+    with_revision,
     without_revision,
 )
 from evictd.core.formatting import sanitize_text
@@ -166,9 +168,9 @@ class Publisher:
             self._persist(topic, message)
 
     def _add_revision(self, message: OwnedMessage) -> OwnedMessage:
-        if "rev" not in type(message).__struct_fields__:
+        if not has_revision(message):
             return message
-        return structs.replace(message, epoch=self._epoch.epoch, rev=self._epoch.next_rev())
+        return with_revision(message, self._epoch.epoch, self._epoch.next_rev())
 
     def _send(self, topic: str, payload: bytes, *, retain: bool) -> None:
         self._bus.publish(topic, payload, retain=retain, publisher=self._listener)
