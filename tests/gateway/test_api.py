@@ -46,6 +46,29 @@ async def test_forecast_keeps_the_health_and_names_the_workload(gateway: Running
     _, node = await gateway.call(NODE_URL)
     assert (node["summary"]["health"], node["summary"]["growing"]) == ("Healthy", ["shop/web"])
     assert node["status"]["forecasts"][0]["summary"].startswith("shop/web is growing; evictd will")
+    assert node["summary"]["displayedHealth"] == "At risk"
+    eviction = node["nextEviction"]
+    assert (eviction["basis"], eviction["workload"]) == ("Forecast", "shop/web")
+
+
+async def test_low_disk_has_an_incident_that_names_its_writer(gateway: RunningGateway) -> None:
+    disk = (300 * MIB, 4096 * MIB)
+    recent = {"seconds": 10, "bytes": 45 * MIB, "inodes": 0}
+    logs = {"kind": "Logs", "usedBytes": 200 * MIB, "workloads": ["shop/web"], "recent": recent}
+    gateway.bus.observe(pod("web"), imagefs_available=disk, nodefs_available=disk)
+    gateway.bus.publish_inventory({"kind": "Images", "usedBytes": 900 * MIB}, logs)
+    assert (await gateway.call(NODE_URL))[1]["diskIncident"] is None
+
+    gateway.bus.publish_pressure(signal="imagefs.available")
+    _, node = await gateway.call(NODE_URL)
+    assert node["diskIncident"] == {
+        "signal": "nodefs.available",
+        "isLow": True,
+        "isForecast": False,
+        "cause": {"item": logs, "isFast": True},
+    }
+    assert node["diskAliases"]["imagefs.available"] == ["nodefs.available", "imagefs.available"]
+    assert node["leadingSignal"] == "nodefs.available"
 
 
 async def test_ranking_says_why_a_workload_may_not_be_evicted(gateway: RunningGateway) -> None:

@@ -158,3 +158,12 @@ async def test_evicted_workload_leaves_the_ranking_at_once(gateway: RunningGatew
     gateway.bus.evict(conditions=EVICTED)
     _, node = await gateway.call(NODE_URL)
     assert (node["ranking"]["items"], node["status"]["next"]) == ([], None)
+
+
+async def test_trend_begins_at_the_start_of_the_instance(gateway: RunningGateway) -> None:
+    now = datetime.now(UTC)
+    gateway.bus.observe(measured("new", 300) | {"startTime": now}, measured("old", 200))
+    _, usage = await gateway.call(f"{NODE_URL}/usage")
+    new, old = usage["items"]
+    assert (new["trend"], datetime.fromisoformat(new["startTime"])) == ("started", now)
+    assert (old["trend"], old["startTime"]) == ("steady", None)

@@ -365,9 +365,10 @@ def test_token_prompt_and_gateway_shutdown(page: Page, expected_errors: list[str
 def test_table_of_a_thousand_nodes(page: Page, evictd: WorkerProcesses) -> None:
     def replay_fleet(route: Route) -> None:
         nodes = route.fetch(url=urljoin(route.request.url, "nodes")).json()
-        healthy: dict[str, Any] = nodes["items"][0] | {"health": "Healthy", "demo": False}
+        healthy: dict[str, Any] = nodes["items"][0] | {"demo": False}
+        healthy.update(health="Healthy", displayedHealth="Healthy")
         nodes["items"] = [healthy | {"node": f"edge-{number}"} for number in range(1000)]
-        nodes["items"][700]["health"] = "Unknown"
+        nodes["items"][700].update(health="Unknown", displayedHealth="Unknown")
         route.fulfill(body=f"event: nodes\ndata: {json.dumps(nodes)}\n\n")
 
     page.route("**/api/v1/stream", replay_fleet)

@@ -195,9 +195,18 @@ def test_forecast_leads_with_the_disk_before_any_pressure(
         forecast = {"pod": pod, "signal": "imagefs.available", "exemption": "Unattributed"}
         text = {"summary": "The disk is filling.", "detail": "", "rate": "50Mi per hour"}
         detail["status"]["forecasts"] = [{"forecast": forecast, "seconds": 80_000, **text}]
+        cause = {"item": rest, "isFast": False}
+        incident = {
+            "signal": "nodefs.available",
+            "isLow": False,
+            "isForecast": True,
+            "cause": cause,
+        }
+        detail.update(diskIncident=incident, leadingSignal="nodefs.available")
         route.fulfill(json=detail)
 
-    publish(evictd, 1500, VOLUME, make_item("Rest", 700, trend=change(43_200, 600)))
+    rest = make_item("Rest", 700, trend=change(43_200, 600))
+    publish(evictd, 1500, VOLUME, rest)
     page.route(f"**/api/v1/nodes/{NODE}", add_forecast)
     visit(page, evictd, f"node={NODE}")
     expect(panel(page, "Forecast")).to_contain_text("The disk is filling.")

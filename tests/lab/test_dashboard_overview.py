@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+import msgspec
 import pytest
 from playwright.sync_api import Page, Route, expect
 from tests.lab.browser import (
@@ -21,8 +22,12 @@ from tests.lab.browser import (
     panel,
 )
 from tests.lab.test_dashboard import EXAMPLES, evictd, visit
-from tests.views.bus import EVICTED
+from tests.views.bus import EVICTED, FORECAST
 from tests.worker_processes import WorkerProcesses
+
+from evictd.views.next_eviction import find_next_eviction
+from evictd.views.status import NodeStatus
+from evictd.views.usage_trend import find_usage_trend
 
 __all__ = ["browser", "evictd", "expected_errors", "forbid_blocking_calls", "page"]
 
@@ -72,18 +77,23 @@ def amend_response(page: Page, path: str, amend: Callable[[Json], None]) -> None
 
 
 def add_forecast(detail: Json, name: str, *, is_victim: bool = False, **fields: str) -> None:
-    pod = {"namespace": "shop", "name": name, "uid": name}
-    forecast = {"pod": pod, "signal": "memory.available", "boundary": "Threshold", **fields}
+    """Add a forecast, and let the gateway's rule decide whether it changes the next eviction."""
+    pod = {"namespace": "shop", "name": name, "uid": str(uuid.uuid5(uuid.NAMESPACE_DNS, name))}
+    forecast = FORECAST | {"pod": pod, "victims": [pod] * is_victim, **fields}
     detail["summary"]["growing"].append(f"shop/{name}")
+    detail["summary"]["displayedHealth"] = "At risk"
     detail["status"]["forecasts"].append(
         {
-            "forecast": forecast | ({"victims": [pod]} if is_victim else {}),
+            "forecast": forecast,
             "seconds": 180,
             "summary": f"shop/{name} is growing; evictd will stop it in about 3 min.",
             "detail": "It uses 540Mi and adds 8Mi per second.",
             "rate": "8Mi per second",
         }
     )
+    status, signal = msgspec.convert(detail["status"], NodeStatus), detail["ranking"]["signal"]
+    eviction = find_next_eviction(status, signal, (), None, cause_goes_first=True)
+    detail["nextEviction"] = msgspec.json.decode(msgspec.json.encode(eviction))
 
 
 def test_busy_node_keeps_memory_and_disks_on_the_first_screen(
@@ -176,7 +186,11 @@ def serve_usage(page: Page, *mebibytes: int) -> None:
         start = int(time.time()) - 60 * len(values)
         usage.update(start=start, since=start, stepSeconds=60)
         for item in usage["items"]:
-            item.update(values=values, latest=values[-1])
+            started = item["startTime"] and datetime.fromisoformat(item["startTime"])
+            trend = find_usage_trend(
+                values, values[-1], start_seconds=start, step_seconds=60, started=started
+            )
+            item.update(values=values, latest=values[-1], trend=trend)
 
     amend_response(page, "/usage?*", amend)
 
@@ -325,7 +339,7 @@ def test_drained_node_shows_the_reason_and_the_command(page: Page, evictd: Worke
 
 def test_node_with_a_stuck_workload_is_not_healthy(page: Page, evictd: WorkerProcesses) -> None:
     def add_stuck(detail: Json) -> None:
-        detail["summary"]["stuck"].append("shop/api")
+        detail["summary"].update(stuck=["shop/api"], displayedHealth="Workload stuck")
         detail["status"]["stuck"].append({"message": "shop/api hangs at its memory limit"})
 
     observe(evictd, make_pod("api", 450))

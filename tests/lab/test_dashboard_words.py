@@ -51,22 +51,3 @@ def test_amounts_agree_with_those_in_messages(page: Page, evictd: WorkerProcesse
     for signal, values in (("memory.available", amounts), ("pid.available", [7, 4194304])):
         shown = page.evaluate(script, [signal, [float(value) for value in values]])
         assert shown == [format_rounded(signal, value) for value in values]
-
-
-def test_trend_ignores_the_usage_before_a_stop(page: Page, evictd: WorkerProcesses) -> None:
-    trends = {
-        (100, 100, 100, 200): "rising",
-        (500, 500, None, 100): "falling",
-        (500, 700, 900, 0, 100, 100): "steady",
-        (500, 700, 900, 0, 100, 100, 200): "rising",
-        (500, 700, 900, 0): "steady",
-    }
-    visit(page, evictd)
-    expect(panel(page, "Signals")).to_be_visible()
-    script = """async (series) => {
-        const { describeTrend } = await import("./dashboard/usage.js");
-        const steps = { start: 0, stepSeconds: 15 };
-        return series.map((values) => describeTrend(steps, { values, latest: values.at(-1) }));
-    }"""
-    series = [[value and value << 20 for value in mebibytes] for mebibytes in trends]
-    assert page.evaluate(script, series) == list(trends.values())

@@ -4,10 +4,14 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Struct
 
-from evictd.core.signals.names import Resource, Unit
+from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, Unit
 from evictd.operations.operator_commands import HOLD_SECONDS_MAX
+from evictd.views.disk_incident import DiskIncident
+from evictd.views.displayed_health import DisplayedHealth
+from evictd.views.next_eviction import NextEviction, NextEvictionBasis
 from evictd.views.node_health import NodeHealth
 from evictd.views.status import NodeStatus
+from evictd.views.usage_trend import UsageTrend
 from evictd_schemas import (
     Event,
     Eviction,
@@ -72,6 +76,7 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     `drained` is true while a workload that a drain stopped has not been restored.
     `recovering` is true while the conditions only await the end of their transition period.
     `dataDiskLow` is true while a data disk without a threshold is low.
+    `displayedHealth` refines the health of a healthy or recovering node with these five.
     """
 
     node: str
@@ -92,6 +97,7 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     stuck: tuple[str, ...] = ()
     recovering: bool = False
     data_disk_low: bool = False
+    displayed_health: DisplayedHealth = DisplayedHealth.UNKNOWN
 
 
 class NodeList(Output, frozen=True, kw_only=True):
@@ -171,6 +177,13 @@ class NodeDetail(Output, frozen=True, kw_only=True):
     `evictionReasons` says in words why each of `evictions` was requested, by its UID, and
     `evictionRequesters` by whom. `interruptionReasons` says what each `interruptedReason` of a
     responder means.
+
+    - `nextEviction`: unlike `status.next`, it considers running evictions, forecasts and disks.
+    - `diskIncident`: the disk that needs attention, or null.
+    - `diskAliases`: for each disk signal, those of the same quantity on the same disk. The main
+      one is first.
+    - `lowDataDisks`: the signals of the data disks that are low, but have no threshold.
+    - `leadingSignal`: the signal by which the dashboard lists the workloads at first.
     """
 
     summary: NodeSummary
@@ -183,6 +196,11 @@ class NodeDetail(Output, frozen=True, kw_only=True):
     eviction_reasons: dict[str, str]
     interruption_reasons: dict[str, str]
     eviction_requesters: dict[str, str] = {}
+    next_eviction: NextEviction = NextEviction(basis=NextEvictionBasis.RANKING)
+    disk_incident: DiskIncident | None = None
+    disk_aliases: dict[str, tuple[str, ...]] = {}
+    low_data_disks: tuple[str, ...] = ()
+    leading_signal: str = MEMORY_AVAILABLE
 
 
 class EvictionList(Output, frozen=True, kw_only=True):
@@ -204,6 +222,7 @@ class WorkloadUsage(Output, frozen=True, kw_only=True):
 
     A value is 0 while the workload was not running, and null if nothing was recorded. `latest`
     is the usage in the last few seconds on record. `partOfEvictd` marks evictd's running services.
+    `trend` covers the time since `startTime`, when its latest instance started, if that is known.
     """
 
     workload: str
@@ -211,6 +230,8 @@ class WorkloadUsage(Output, frozen=True, kw_only=True):
     latest: int
     leak: SuspectedLeak | None
     part_of_evictd: bool
+    trend: UsageTrend = UsageTrend.STEADY
+    start_time: Timestamp | None = None
 
 
 class Usage(Output, frozen=True, kw_only=True):

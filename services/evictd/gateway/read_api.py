@@ -4,9 +4,11 @@ from datetime import UTC, datetime
 from http import HTTPStatus
 from itertools import pairwise
 
+from evictd.client import Cache
 from evictd.core import structs
+from evictd.core.formatting import qualified_name
 from evictd.core.plain_words import INTERRUPTIONS, describe_reason, name_participants
-from evictd.core.signals.names import PID_AVAILABLE, SIGNALS, resource_of
+from evictd.core.signals.names import PID_AVAILABLE, SIGNALS, ConditionType, resource_of
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.explanation import explain_ranking
 from evictd.gateway.models import (
@@ -28,8 +30,15 @@ from evictd.gateway.models import (
 from evictd.gateway.routing import NODE_PATH, Access, ApiError, Call, Route, field_errors
 from evictd.gateway.state import GatewayState
 from evictd.infra.clock import SystemClock
+from evictd.views.disk_incident import (
+    NodeDisks,
+    choose_leading_signal,
+    find_disk_incident,
+    is_disk_signal,
+)
 from evictd.views.eligibility import describe_eligibility, describe_restart
 from evictd.views.history import list_requesters
+from evictd.views.next_eviction import Eligibility, find_next_eviction
 from evictd.views.node_snapshot import (
     SIGNAL_ALIASES,
     parse_signal,
@@ -84,14 +93,32 @@ async def list_nodes(call: Call) -> NodeList:
 async def get_node(call: Call) -> NodeDetail:
     """Return a node's status, signals, thresholds, ranking and Evictions."""
     state, node = call.state, call.node
-    pressure = state.cache.get(topics.PRESSURE, node)
     evictions = (await list_evictions(call)).items
+    view, summary = state.cache.select(node), state.summarize(node)
+    observation, pressure = view.get(topics.OBSERVATION, node), view.get(topics.PRESSURE, node)
+    thresholds = () if pressure is None else pressure.thresholds
+    status, ranking = _build_status(state, view, node), _build_ranking(state, view, node, None)
+    disks = NodeDisks(
+        readings={} if observation is None else observation.signals,
+        thresholds=thresholds,
+        inventory=view.get(topics.DISK, node),
+    )
+    incident = find_disk_incident(
+        disks,
+        forecast_signals=[entry.forecast.signal for entry in status.forecasts],
+        stop_signals=[entry.signal for entry in status.down],
+        has_disk_pressure=ConditionType.DISK in summary.conditions,
+    )
+    cause_goes_first = state.get_rules(node).profile.checks_relief
+    rows = [
+        Eligibility(qualified_name(row.pod), row.evictable, row.reason) for row in ranking.items
+    ]
     return NodeDetail(
-        summary=state.summarize(node),
-        status=_build_status(state, node),
+        summary=summary,
+        status=status,
         signals=state.list_signals(node),
-        thresholds=() if pressure is None else pressure.thresholds,
-        ranking=_build_ranking(state, node, None),
+        thresholds=thresholds,
+        ranking=ranking,
         evictions=evictions,
         interruption_reasons=INTERRUPTIONS,
         eviction_reasons={
@@ -100,7 +127,16 @@ async def get_node(call: Call) -> NodeDetail:
         eviction_requesters={
             item.metadata.uid: name_participants(list_requesters(item)) for item in evictions
         },
-        cause_goes_first=state.get_rules(node).profile.checks_relief,
+        cause_goes_first=cause_goes_first,
+        next_eviction=find_next_eviction(
+            status, ranking.signal, rows, incident, cause_goes_first=cause_goes_first
+        ),
+        disk_incident=incident,
+        disk_aliases={
+            name: disks.list_aliases(name) for name in filter(is_disk_signal, disks.readings)
+        },
+        low_data_disks=disks.list_low_data_disks(),
+        leading_signal=choose_leading_signal(disks, incident, ranking.signal),
     )
 
 
@@ -108,7 +144,7 @@ async def get_ranking(call: Call) -> Ranking:
     """List a node's workloads in the order in which they would be evicted now."""
     with field_errors("signal"):
         signal = parse_signal(call.query.signal or None)
-    return _build_ranking(call.state, call.node, signal)
+    return _build_ranking(call.state, call.state.cache.select(call.node), call.node, signal)
 
 
 async def get_disk(call: Call) -> DiskInventory:
@@ -139,8 +175,8 @@ async def list_events(call: Call) -> EventList:
     return EventList(items=call.state.nodes[call.node].list_events(call.query.limit))
 
 
-def _build_status(state: GatewayState, node: str) -> NodeStatus:
-    view, rules, now = state.cache.select(node), state.get_rules(node), datetime.now(UTC)
+def _build_status(state: GatewayState, view: Cache, node: str) -> NodeStatus:
+    rules, now = state.get_rules(node), datetime.now(UTC)
     status, evicted = build_status(view, rules, node, now), state.nodes[node].evicted_uids
     if not evicted:
         return status
@@ -150,8 +186,8 @@ def _build_status(state: GatewayState, node: str) -> NodeStatus:
     return structs.replace(status, next=find_next_victim(order, status.leaving))
 
 
-def _build_ranking(state: GatewayState, node: str, signal: str | None) -> Ranking:
-    observation = state.cache.select(node).get(topics.OBSERVATION, node)
+def _build_ranking(state: GatewayState, view: Cache, node: str, signal: str | None) -> Ranking:
+    observation = view.get(topics.OBSERVATION, node)
     pressure = state.cache.get(topics.PRESSURE, node)
     if observation is None or pressure is None:
         return Ranking(signal=signal or SIGNAL_ALIASES["memory"], items=())

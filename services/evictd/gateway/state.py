@@ -21,6 +21,7 @@ from evictd.gateway.models import NodeList, NodeSummary, Signal
 from evictd.gateway.node_history import LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX, NodeHistory
 from evictd.gateway.usage_recorder import UsageRecorder
 from evictd.views.disk_inventory import list_unenforced_low_signals
+from evictd.views.displayed_health import refine_health
 from evictd.views.forecasts import list_current_forecasts
 from evictd.views.node_health import SILENCE_SECONDS_MIN, NodeHealth, observation_age_seconds
 from evictd.views.nodes import assess_node, list_node_names
@@ -116,7 +117,10 @@ class GatewayState:
         ]
         thresholds = () if pressure is None else pressure.thresholds
         inventory = cache.get(topics.DISK, node)
-        low_signals = inventory and pressure and list_unenforced_low_signals(inventory, pressure)
+        has_low_data_disk = bool(pressure and list_unenforced_low_signals(inventory, thresholds))
+        stuck = () if decision is None else decision.stuck
+        is_drained = any(entry.message.drain for entry in cache.objects(topics.STOPPED, node))
+        is_recovering = health is NodeHealth.PRESSURE and not any(item.met for item in thresholds)
         return NodeSummary(
             node=node,
             health=health,
@@ -134,10 +138,18 @@ class GatewayState:
             evictions=len(find_evicting_uids(cache, node)),
             growing=tuple(dict.fromkeys(qualified_name(item.pod) for item in growing)),
             last_eviction=self.nodes[node].last_eviction if node in self.nodes else None,
-            stuck=tuple(qualified_name(item.pod) for item in decision.stuck) if decision else (),
-            drained=any(entry.message.drain for entry in cache.objects(topics.STOPPED, node)),
-            recovering=health is NodeHealth.PRESSURE and not any(item.met for item in thresholds),
-            data_disk_low=bool(low_signals),
+            stuck=tuple(qualified_name(item.pod) for item in stuck),
+            drained=is_drained,
+            recovering=is_recovering,
+            data_disk_low=has_low_data_disk,
+            displayed_health=refine_health(
+                health,
+                is_recovering=is_recovering,
+                has_stuck_workload=bool(stuck),
+                is_drained=is_drained,
+                has_low_data_disk=has_low_data_disk,
+                has_growth=bool(growing),
+            ),
         )
 
     def list_nodes(self, names: Iterable[str] | None = None) -> NodeList:

@@ -32,6 +32,7 @@ from evictd.operations.name_lookup import (
 )
 from evictd.views.history import find_journal
 from evictd.views.ranking import OWN_COMPONENTS
+from evictd.views.usage_trend import find_usage_trend
 from evictd_schemas import topics
 
 STEPS_MAX = 240
@@ -130,6 +131,7 @@ async def _build_usage(call: Call, saved: UsageHistory) -> Usage:
     observation = call.state.cache.select(node).get(topics.OBSERVATION, node)
     pods = () if observation is None else observation.pods or ()
     own = {qualified_name(pod) for pod in pods if pod.managed_by in OWN_COMPONENTS}
+    starts = dict(sorted((qualified_name(pod), pod.start_time) for pod in pods if pod.start_time))
     names = {*saved.series, *recent.series} - {OUTSIDE}
     own |= _find_former_stack(names - set(map(qualified_name, pods)))
     if query.workload:
@@ -158,6 +160,14 @@ async def _build_usage(call: Call, saved: UsageHistory) -> Usage:
                 latest=latest,
                 leak=leaks.get(name),
                 part_of_evictd=name in own,
+                trend=find_usage_trend(
+                    values,
+                    latest,
+                    start_seconds=grid.start,
+                    step_seconds=grid.step,
+                    started=starts.get(name),
+                ),
+                start_time=starts.get(name),
             )
             found.append((peak, item))
     found.sort(key=lambda entry: -entry[0])

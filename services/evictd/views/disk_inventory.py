@@ -39,7 +39,15 @@ from evictd.views.formatting import (
     format_list,
     format_table,
 )
-from evictd_schemas import Decision, DiskInventory, DiskItem, FileSystemInventory, Pressure, topics
+from evictd_schemas import (
+    Decision,
+    DiskInventory,
+    DiskItem,
+    FileSystemInventory,
+    Pressure,
+    ThresholdStatus,
+    topics,
+)
 
 TOP_ITEMS = 5
 NAME_LENGTH_MAX = 40
@@ -83,17 +91,20 @@ def list_excerpts(
     ):  # The condition outlasts its thresholds.
         names = (name for one in inventory.file_systems for name in one.names)
         signals = [signals_of(name)[0] for name in names if not mount_point_of(name)]
-    signals += list_unenforced_low_signals(inventory, pressure)
+    signals += list_unenforced_low_signals(inventory, pressure.thresholds)
     for system in inventory.file_systems:
         own = (signal for signal in signals if file_system_of(signal) in system.names)
         for signal in {resource_of(signal): signal for signal in reversed([*own])}.values():
             yield DiskExcerpt(signal=signal, file_system=_take_top(system, signal))
 
 
-def list_unenforced_low_signals(inventory: DiskInventory, pressure: Pressure) -> list[str]:
+def list_unenforced_low_signals(
+    inventory: DiskInventory | None, thresholds: Iterable[ThresholdStatus]
+) -> list[str]:
     """Return the data disk signals that are low, but have no threshold to raise a condition."""
-    enforced = {status.signal for status in pressure.thresholds}
-    low = (signal for one in inventory.file_systems for signal in one.low_signals)
+    enforced = {status.signal for status in thresholds}
+    systems = () if inventory is None else inventory.file_systems
+    low = (signal for one in systems for signal in one.low_signals)
     return [signal for signal in low if signal not in enforced]
 
 

@@ -1,7 +1,7 @@
 // List what uses a node's disks. During an incident, also name the cause and chart the disk.
 
 import { age, badge, cappedList, note, panel, placeholder, table } from "./components.js";
-import { findCause, findFileSystem, isInodeSignal, measureItems, sumByWorkload } from "./disks.js";
+import { findFileSystem, isInodeSignal, measureItem, measureItems, sumByWorkload } from "./disks.js";
 import { h } from "./dom.js";
 import { formatAmount, formatBytes, formatDuration } from "./format.js";
 import { signalTitle } from "./signal-table.js";
@@ -20,7 +20,7 @@ const KINDS = {
 };
 const STATES = { Stopped: "stopped by evictd", Exited: "exited", Unused: "unused" };
 
-/** Build the panel. `incident` is the result of `findDiskIncident`. */
+/** Build the panel. `incident` is the result of `getDiskIncident`. */
 export function diskPanel(node, incident, state, now) {
   const { fileSystems, problems, time } = node.disk;
   if (fileSystems.length === 0 && !incident && node.detail.summary.demo) return null;
@@ -45,7 +45,7 @@ export function diskBanner(node, incident) {
   if (!incident?.isLow || incident.isForecast) return null;
   const { signal, reading } = incident;
   const items = measureItems(findFileSystem(node, signal), signal);
-  const cause = findCause(items, reading);
+  const cause = incident.cause && { ...incident.cause, item: measureItem(incident.cause.item, signal) };
   const shortage = describeShortage(reading);
   const [headline, detail] = cause?.isFast
     ? [describeWriter(signal, cause.item), `${describeItem(cause.item)}: ${formatQuantity(signal, cause.item.usage)}. ${shortage}`]
@@ -113,11 +113,17 @@ function workloadTable(items, signal) {
   );
 }
 
+/** The incident and the inventory are fetched separately, so an item's sizes can differ between them. */
+function isSameItem(a, b) {
+  return ["kind", "name", "path", "state"].every((field) => a[field] === b[field]);
+}
+
 function itemList(fileSystem, incident) {
   const { names, usedBytes, availableBytes } = fileSystem;
   const signal = incident?.signal ?? `${names[0]}.available`;
   const items = measureItems(fileSystem, signal);
-  const cause = incident && findCause(items, incident.reading);
+  const causeItem = incident?.cause && items.find((item) => isSameItem(item, incident.cause.item));
+  const cause = causeItem && { ...incident.cause, item: causeItem };
   const ordered = cause ? [cause.item, ...items.filter((item) => item !== cause.item)] : items;
   const columns = { Item: "name", [isInodeSignal(signal) ? "Inodes" : "Size"]: "number size", Growth: "number growth", "How to free it": "remedy" };
   const rows = (selection) => table(columns, selection.map((item) => itemRow(item, signal, cause)));

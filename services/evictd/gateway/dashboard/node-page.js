@@ -4,7 +4,7 @@ import { age, badge, button, nodeLink, placeholder } from "./components.js";
 import { hasOwnHold } from "./commands.js";
 import { isStale } from "./connection.js";
 import { diskBanner, diskPanel } from "./disk-usage.js";
-import { findDiskIncident } from "./disks.js";
+import { getDiskIncident } from "./disks.js";
 import { h } from "./dom.js";
 import { runningPanel, stoppedPanel } from "./evictions.js";
 import { forecastBanner } from "./forecasts.js";
@@ -59,7 +59,7 @@ export function nodePage(state, name, now) {
   if (!node.detail) return [heading, placeholder(node.error ?? "Loading…")];
 
   const staleReason = node.error ?? (summary.health === "Unknown" ? summary.message : null);
-  const incident = findDiskIncident(node);
+  const incident = getDiskIncident(node);
   const [memory, disk] = [usagePanel(node, state, now), diskPanel(node, incident, state, now)];
   return [
     heading,

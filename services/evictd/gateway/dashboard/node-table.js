@@ -3,7 +3,7 @@
 import { age, badge, button, nodeLink, note, panel, placeholder, searchBox, table } from "./components.js";
 import { h } from "./dom.js";
 import { compareNames, formatCount } from "./format.js";
-import { describeHealth, displayedHealth, HEALTH_TONES } from "./summary.js";
+import { describeHealth, HEALTH_TONES } from "./summary.js";
 
 const PAGE_SIZE = 50;
 const HEALTH_ORDER = Object.keys(HEALTH_TONES);
@@ -18,7 +18,7 @@ const COLUMNS = {
 };
 
 export function nodeTableLink(nodes) {
-  const unhealthy = [...nodes.values()].filter((summary) => displayedHealth(summary) !== "Healthy" && !summary.demo).length;
+  const unhealthy = [...nodes.values()].filter((summary) => summary.displayedHealth !== "Healthy" && !summary.demo).length;
   return h("a", { class: "row", href: "#nodes" },
     formatCount(nodes.size, "node"), unhealthy > 0 && badge(`${unhealthy} not healthy`, "warning"),
   );
@@ -29,7 +29,7 @@ export function nodeTable({ nodes, localNode, nodeFilter, nodePage }, now) {
   const heading = h("header", { class: "row" },
     h("h1", { tabindex: -1 }, "Nodes"),
     HEALTH_ORDER.map((value) => {
-      const count = all.filter((summary) => displayedHealth(summary) === value).length;
+      const count = all.filter((summary) => summary.displayedHealth === value).length;
       return count > 0 && badge(`${value}: ${count}`, HEALTH_TONES[value]);
     }),
   );
@@ -58,7 +58,7 @@ export function nodeTable({ nodes, localNode, nodeFilter, nodePage }, now) {
 
 function compareNodes(a, b) {
   return a.demo - b.demo
-    || HEALTH_ORDER.indexOf(displayedHealth(a)) - HEALTH_ORDER.indexOf(displayedHealth(b))
+    || HEALTH_ORDER.indexOf(a.displayedHealth) - HEALTH_ORDER.indexOf(b.displayedHealth)
     || compareNames(a.node, b.node);
 }
 
@@ -68,7 +68,7 @@ function nodeRow(summary, localNode, now) {
     key: node,
     cells: [
       h("div", { class: "row" }, nodeLink(node), node === localNode && badge("local"), demo && badge("demo")),
-      [badge(describeHealth(summary), HEALTH_TONES[displayedHealth(summary)]), note(message), growing.length > 0 && note(`Growing: ${growing.join(", ")}`)],
+      [badge(describeHealth(summary), HEALTH_TONES[summary.displayedHealth]), note(message), growing.length > 0 && note(`Growing: ${growing.join(", ")}`)],
       mode ?? "–",
       workloads,
       evictions,

@@ -1,7 +1,7 @@
 // Show how much of a node's memory, swap and disk space is left.
 
 import { cappedList, note } from "./components.js";
-import { listAliases, listLowDataDisks } from "./disks.js";
+import { listAliases } from "./disks.js";
 import { h, svg } from "./dom.js";
 import { formatBytes } from "./format.js";
 import { describeSignal, signalTitle } from "./signal-table.js";
@@ -28,11 +28,11 @@ function usedPercent({ available, capacity }) {
 
 /** Use the tones of the Health panel, so that a gauge raises no alarm of its own. */
 function chooseTone(node, signal) {
-  const { thresholds, status } = node.detail;
+  const { thresholds, status, lowDataDisks } = node.detail;
   const aliases = listAliases(node, signal).map((reading) => reading.signal);
   if (thresholds.some((threshold) => threshold.met && aliases.includes(threshold.signal))) return "critical";
   const isFilling = status.forecasts.some(({ forecast }) => forecast.boundary === "Threshold" && aliases.includes(forecast.signal));
-  return isFilling || listLowDataDisks(node).includes(signal) ? "warning" : "info";
+  return isFilling || lowDataDisks.includes(signal) ? "warning" : "info";
 }
 
 function gauge(node, reading) {

@@ -4,8 +4,7 @@
 // that node's details are fetched again.
 
 import { nodePath, readStream, request } from "./api.js";
-import { findDiskIncident, listAliases } from "./disks.js";
-import { isDiskSignal, loadSignalTable } from "./signal-table.js";
+import { loadSignalTable } from "./signal-table.js";
 
 const RECONNECT_MS = 2000;
 const REFRESH_PAUSE_MS = 500;
@@ -164,7 +163,7 @@ async function fetchNode(name) {
     const [detail, disk] = await Promise.all([request(path), request(`${path}/disk`)]);
     detail.summary = onGatewayClock(detail.summary);
     const hasNewOutcome = isReload || encodeOutcomes(detail) !== encodeOutcomes(previous.detail);
-    const signal = state.rankingSignal || chooseRankingSignal({ detail, disk });
+    const signal = state.rankingSignal || detail.leadingSignal;
     const [ranking, [series, usage], history, events] = await Promise.all([
       signal === detail.ranking.signal ? detail.ranking : request(`${path}/ranking?signal=${encodeURIComponent(signal)}`),
       isReload || performance.now() >= seriesExpiry ? fetchSeries(path) : [previous.series, previous.usage],
@@ -175,15 +174,6 @@ async function fetchNode(name) {
   } catch (error) {
     return { ...previous, error: error.message };
   }
-}
-
-/** The gateway ranks by the signal under pressure, or else by memory. A disk incident can precede the pressure. */
-function chooseRankingSignal(node) {
-  const { ranking, thresholds } = node.detail;
-  const isOtherPressure = thresholds.some(({ met, signal }) => met && !isDiskSignal(signal));
-  const disk = findDiskIncident(node)?.signal;
-  const canEvict = listAliases(node, disk).some((alias) => thresholds.some(({ signal }) => signal === alias.signal));
-  return canEvict && !isOtherPressure ? disk : ranking.signal;
 }
 
 function encodeOutcomes({ evictions }) {

@@ -1,7 +1,6 @@
 // The top of a node's page: its health, the next workload to be evicted, and the last 24 hours.
 
 import { age, cappedList, note, panel } from "./components.js";
-import { findCause, findFileSystem, listLowDataDisks, measureItems } from "./disks.js";
 import { h } from "./dom.js";
 import { formatAmount, formatCount, formatDay, formatMinute, qualifiedName } from "./format.js";
 import { affectedWorkload, isEvicted, isFailed, isPressureEvent } from "./history.js";
@@ -13,26 +12,15 @@ const DAY_MS = 86400e3;
 const VISIBLE_NOTES = 2;
 const RESOURCES = { MemoryPressure: "Memory", DiskPressure: "Disk", PIDPressure: "PID" };
 
-/** The tone of each health value, most urgent first. */
+/** The tone of each value of `displayedHealth`, most urgent first. */
 export const HEALTH_TONES = {
   Pressure: "critical", "Workload stuck": "critical",
   Unknown: "warning", Degraded: "warning", Drained: "warning",
   "Data disk low": "warning", "At risk": "warning", Recovering: "warning", Healthy: "good",
 };
 
-/** Return the health to display. A node on which growth is heading for trouble is "At risk". */
-export function displayedHealth({ health, growing, drained, stuck, recovering, dataDiskLow }) {
-  if (health !== "Healthy" && !recovering) return health;
-  if (stuck.length > 0) return "Workload stuck";
-  if (drained) return "Drained";
-  if (dataDiskLow) return "Data disk low";
-  if (growing.length > 0) return "At risk";
-  return recovering ? "Recovering" : health;
-}
-
 export function describeHealth(summary) {
-  const value = displayedHealth(summary);
-  return value === "Pressure" ? describePressure(summary) : value;
+  return summary.displayedHealth === "Pressure" ? describePressure(summary) : summary.displayedHealth;
 }
 
 function describePressure({ conditions }) {
@@ -62,8 +50,7 @@ function staleHealth({ observed }, now) {
   ];
 }
 
-function describeOutlook(node) {
-  const [[first], [low]] = [node.detail.status.forecasts, listLowDataDisks(node)];
+function describeOutlook({ status: { forecasts: [first] }, lowDataDisks: [low] }) {
   if (first) return `No pressure yet, but ${describeGrowth(first.forecast)}.`;
   return low ? `${describeSignal(low).label}: low, but without a threshold.` : "No memory, disk or PID pressure.";
 }
@@ -80,10 +67,10 @@ function health(node, now) {
   const unreported = status.conditions.filter(({ message }) => message === "NoObservation");
   const reported = status.conditions.filter((condition) => !unreported.includes(condition));
   return [
-    headline(describeHealth(summary), HEALTH_TONES[displayedHealth(summary)]),
+    headline(describeHealth(summary), HEALTH_TONES[summary.displayedHealth]),
     noteList("stuck workload", status.stuck, ({ message }) => note(message)),
     status.drained && note(`${status.drained.message}. To end the drain, run `, h("code", {}, status.drained.command), "."),
-    summary.health === "Healthy" && note(describeOutlook(node)),
+    summary.health === "Healthy" && note(describeOutlook(node.detail)),
     noteList("suspected leak", status.leaks.filter((leak) => !isForecast(leak)), (leak) => leakNote(leak, now)),
     summary.recovering
       ? note(describeRecovery(node.detail))
@@ -120,21 +107,20 @@ function leakNote({ pod, signal, before, usage, limit, expectedTime }, now) {
 }
 
 function nextVictim(node, diskIncident) {
-  const { summary, status: { next, leaving, mode, holds, forecasts }, ranking, thresholds, causeGoesFirst } = node.detail;
-  const running = leaving.find(({ dryRun }) => !dryRun);
+  const { summary, status: { next, mode, holds }, ranking, thresholds, causeGoesFirst, nextEviction } = node.detail;
+  const { basis, workload, forecast } = nextEviction;
+  const title = headline(workload ?? "None");
   const holdNotes = noteList("hold", holds, (hold) => note(h("strong", {}, "Hold: "), hold));
-  if (running) {
+  if (basis === "Running") {
     const progress = note("Its eviction is running.", next && ` After it: ${qualifiedName(next)}.`);
-    return [headline(qualifiedName(running)), progress, holdNotes];
+    return [title, progress, holdNotes];
   }
-  const forecast = findDecisiveForecast(forecasts.map((entry) => entry.forecast), ranking.signal, next);
-  if (forecast) return [forecastVictim(forecast, mode), holdNotes];
+  if (basis === "Forecast") return [title, forecastNotes(forecast, mode), holdNotes];
   const isDiskLow = diskIncident?.isLow && isDiskSignal(ranking.signal);
+  const describeRanking = () => (next ? describeCandidate(next, ranking, diskIncident) : explainNoVictim(ranking.items));
   return [
-    isDiskLow && !next && causeGoesFirst ? diskVictim(node, diskIncident) : [
-      headline(next ? qualifiedName(next) : "None"),
-      note(next ? describeCandidate(next, ranking, diskIncident) : explainNoVictim(ranking.items)),
-    ],
+    title,
+    note(basis === "DiskWriter" ? describeDiskWriter(nextEviction) : describeRanking()),
     next && mode === "act" && !thresholds.some(({ met }) => met) && note(!diskIncident || isDiskSignal(ranking.signal) ? "It keeps running unless a threshold is met." : "It keeps running unless memory runs low."),
     next && causeGoesFirst && !isDiskLow && note("If a workload grows and causes the pressure, that one goes first."),
     mode !== summary.configuredMode && note("No workload is opted in, so only explicit requests stop one."),
@@ -143,20 +129,9 @@ function nextVictim(node, diskIncident) {
   ];
 }
 
-/** Name the writer that the evictor has yet to confirm, or say why there is none to stop. */
-function diskVictim(node, { signal, reading }) {
-  const cause = findCause(measureItems(findFileSystem(node, signal), signal), reading);
-  const writers = (cause?.isFast && cause.item.workloads) || [];
-  const rows = node.detail.ranking.items.filter(({ pod }) => writers.includes(qualifiedName(pod)));
-  const candidate = rows.find(({ evictable }) => evictable !== "No");
-  if (candidate) {
-    return [headline(qualifiedName(candidate.pod)), note("If it keeps filling the disk, and reclaiming space is not enough.")];
-  }
-  const [row] = rows;
-  return [
-    headline("None"),
-    note(row ? `${qualifiedName(row.pod)} is writing, but may not be evicted: ${row.reason}.` : "Only a workload that is filling the disk is stopped."),
-  ];
+function describeDiskWriter({ workload, exemptWriter, exemption }) {
+  if (workload) return "If it keeps filling the disk, and reclaiming space is not enough.";
+  return exemptWriter ? `${exemptWriter} is writing, but may not be evicted: ${exemption}.` : "Only a workload that is filling the disk is stopped.";
 }
 
 function describeCandidate(next, { signal, items }, diskIncident) {
@@ -166,23 +141,14 @@ function describeCandidate(next, { signal, items }, diskIncident) {
   return `It has priority ${row.priority} and uses ${formatAmount(signal, row.usage)}${resource}.`;
 }
 
-/** A forecast without victims overrules the ranking only if it is about the same shortage or the same workload. */
-function findDecisiveForecast(forecasts, rankedSignal, next) {
-  const isSameShortage = ({ signal, boundary }) =>
-    ["Threshold", "Full"].includes(boundary) && describeSignal(signal).resource === describeSignal(rankedSignal).resource;
-  const concernsRanking = (forecast) => !next || qualifiedName(forecast.pod) === qualifiedName(next) || isSameShortage(forecast);
-  return forecasts.find(({ victims }) => victims) ?? forecasts.find(concernsRanking);
-}
-
-function forecastVictim(forecast, mode) {
+function forecastNotes(forecast, mode) {
   const { pod, victims, outcome } = forecast;
   if (!victims) {
     const text = outcome === "Truncate" ? "Truncating the log makes an eviction unnecessary." : `The growth of ${nameGrower(forecast)} leads to no eviction.`;
-    return [headline("None"), note(text)];
+    return note(text);
   }
   const isVictim = victims.some(({ uid }) => uid === pod.uid);
   return [
-    headline(qualifiedName(isVictim ? pod : victims[0])),
     note(`If ${isVictim ? "it" : qualifiedName(pod)} keeps growing at this rate.`),
     outcome === "EndProcess" && note("Only this process is ended."),
     victims.length > 1 && note(`Evicted together: ${victims.map(qualifiedName).join(", ")}.`),

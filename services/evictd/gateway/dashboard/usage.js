@@ -14,10 +14,6 @@ const RANGES = { "10 min": 600, "1 h": 3600, "24 h": 86_400, "7 d": 604_800, "14
 const LINES_MAX = 6;
 /** Smaller growth is noise, so such workloads are ordered by size. */
 const GROWTH_BYTES_MIN = 8 << 20;
-const STEADY_FRACTION = 0.05;
-/** Records this soon after a start can still contain the peak of the previous instance. */
-const START_MARGIN_SECONDS = 15;
-const TREND_STEPS_MIN = 3;
 
 export function usagePanel({ name, usage, history, detail }, state, now) {
   const ranges = rangeButtons("Usage period", RANGES, "setUsageRange", state.usageSeconds);
@@ -84,19 +80,10 @@ function measureGrowth({ values }) {
   return growth;
 }
 
-/**
- * Compare the latest usage with the median since the last start. A start-up does not move a median.
- *
- * A quick restart leaves no zero among the values, so only `startTime`, which may be null, reveals it.
- */
-export function describeTrend({ start, stepSeconds }, { values, latest }, startTime, now) {
-  const started = startTime ? Date.parse(startTime) : -Infinity;
-  const firstStep = Math.ceil((started / 1000 + START_MARGIN_SECONDS - start) / stepSeconds);
-  if (values.length - firstStep < TREND_STEPS_MIN) return `started ${formatDuration(now - started)} ago`;
-  const sorted = values.slice(Math.max(firstStep, values.lastIndexOf(0) + 1)).filter(Boolean).sort((a, b) => a - b);
-  const median = sorted[Math.floor(sorted.length / 2)] ?? latest;
-  if (latest === 0 || Math.abs(latest - median) < Math.max(GROWTH_BYTES_MIN, median * STEADY_FRACTION)) return "steady";
-  return latest > median ? "rising" : "falling";
+/** Return the trend of the instance that started at `startTime`. The usage is fetched less often, and may predate it. */
+export function describeTrend(item, startTime, now) {
+  const isNew = startTime && (item.trend === "started" || !(Date.parse(item.startTime) >= Date.parse(startTime)));
+  return isNew ? `started ${formatDuration(now - Date.parse(startTime))} ago` : item.trend;
 }
 
 /**

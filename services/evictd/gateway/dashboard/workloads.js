@@ -93,7 +93,7 @@ function memoryTrend({ detail, usage }, { pod, startTime }, item, state, now) {
   const forecast = findForecast(detail, qualifiedName(pod), (signal) => !isDiskSignal(signal));
   return [
     item && sparkline(usage, item, state, now, Boolean(forecast)),
-    note(forecast ? `+${forecast.rate}` : item && describeTrend(usage, item, startTime, now)),
+    note(forecast ? `+${forecast.rate}` : item && describeTrend(item, startTime, now)),
   ];
 }
 
