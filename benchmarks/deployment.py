@@ -12,11 +12,11 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from tests.integration.conftest import Mosquitto
-from tests.worker_processes import ROLES, TIMEOUT_SECONDS, WorkerProcesses, until
 
 from benchmarks.sandbox import enter_sandbox
 from benchmarks.workloads import CgroupLauncher, DockerLauncher, Launcher, build_idle_command
+from lab.mosquitto import Mosquitto
+from lab.worker_processes import ROLES, TIMEOUT_SECONDS, WorkerProcesses, until
 
 THRESHOLD_MIB = 200
 NODE = "bench"

@@ -26,9 +26,6 @@ import anyio
 import msgspec
 import yaml
 from aiohttp import ClientError, ClientSession
-from tests.integration.conftest import free_port
-from tests.mqtt_packets import encode_publish, with_length
-from tests.worker_processes import WorkerProcesses, until
 
 from benchmarks.deployment import run_in_background
 from benchmarks.footprint import read_cpu_seconds, read_memory_mib
@@ -37,6 +34,9 @@ from evictd.fleet.logins import Login, LoginRole
 from evictd.infra.broker.acl import new_password, password_line
 from evictd.infra.bus.mqtt import STATUS_SECONDS
 from evictd_schemas import topics
+from lab.mqtt_packets import encode_publish, with_length
+from lab.ports import free_port
+from lab.worker_processes import WorkerProcesses, until
 
 HOST = "127.0.0.1"
 INTERVAL_SECONDS = 10

@@ -9,11 +9,10 @@ from collections import Counter
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.lab.control_plane import CHART, Namespace, run_control_plane
-from tests.lab.mock_kubelet import run_mock_kubelet
-from tests.worker_processes import WorkerProcesses
-
 from benchmarks.footprint import MEMORY_FIELDS, SETTLE_SECONDS, read_cpu_seconds, read_memory_mib
+from lab.kubernetes.control_plane import CHART, Namespace, run_control_plane
+from lab.kubernetes.mock_kubelet import run_mock_kubelet
+from lab.worker_processes import WorkerProcesses
 
 CONTAINER = {
     "name": "main",

@@ -21,11 +21,11 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
-from tests.integration.conftest import Mosquitto
-from tests.lab.conftest import CappedCgroup, make_capped_cgroup
-from tests.lab.node import NAME, ROOT, Subscriber, request
-from tests.mqtt_packets import CONNECT, encode_publish
-from tests.worker_processes import ROLES, WorkerProcesses, until
+from lab.cgroups import CappedCgroup, make_capped_cgroup
+from lab.mosquitto import Mosquitto
+from lab.mqtt_packets import CONNECT, encode_publish
+from lab.node import NAME, ROOT, Subscriber, request
+from lab.worker_processes import ROLES, WorkerProcesses, until
 
 Message = tuple[str, bytes]
 """A topic relative to the node, and a payload."""

@@ -15,11 +15,9 @@ import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
-from tests.worker_processes import until
+from lab.cgroups import CGROUPS, IS_CGROUP_V1, MEMORY_CGROUPS
+from lab.worker_processes import until
 
-CGROUPS = Path("/sys/fs/cgroup")
-IS_CGROUP_V1 = (CGROUPS / "memory").is_dir()
-MEMORY_CGROUPS = CGROUPS / "memory" if IS_CGROUP_V1 else CGROUPS
 CGROUP_VARIABLE = "BENCHMARK_CGROUP"
 PROCESS_NAME = "benchmark"
 """Tells the benchmark apart from its Python workloads."""

@@ -30,19 +30,18 @@ from statistics import linear_regression
 from threading import Event, Lock
 from typing import Any, NamedTuple
 
-from tests.lab.node import request
-from tests.worker_processes import (
+from benchmarks.deployment import THRESHOLD_MIB, build_parser, prepare_host, run_evictd
+from benchmarks.footprint import read_memory_mib
+from benchmarks.reaction.measurement import PYTHON, read_counter
+from benchmarks.workloads import Launcher
+from lab.node import request
+from lab.worker_processes import (
     TIMEOUT_SECONDS,
     MosquittoSubscriber,
     ReceivedMessage,
     WorkerProcesses,
     until,
 )
-
-from benchmarks.deployment import THRESHOLD_MIB, build_parser, prepare_host, run_evictd
-from benchmarks.footprint import read_memory_mib
-from benchmarks.reaction.measurement import PYTHON, read_counter
-from benchmarks.workloads import Launcher
 
 HOG = "import signal, sys; block = b'x' * (int(sys.argv[1]) << 20); signal.pause()"
 OVERSHOOT_MIB = 50

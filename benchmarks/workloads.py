@@ -10,9 +10,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from tests.worker_processes import until
-
-from benchmarks.sandbox import MEMORY_CGROUPS
+from lab.cgroups import MEMORY_CGROUPS
+from lab.worker_processes import until
 
 IDLE = ("sleep", "infinity")
 BUSY = ("/usr/bin/sh", "-c", "while :; do :; done")

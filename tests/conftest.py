@@ -1,4 +1,4 @@
-"""Global test setup: import path, clean environment, and guards against blocking and real I/O."""
+"""Global test setup: a clean environment, and guards against blocking and real I/O."""
 
 import asyncio
 import gc
@@ -18,9 +18,6 @@ from blockbuster import BlockBuster
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 from looptime._internal import plugin as looptime_plugin
-
-if (root := str(Path(__file__).parents[1])) not in sys.path:
-    sys.path.insert(0, root)
 
 # Ignore the developer's own evictd and container engine settings.
 for name in tuple(os.environ):

@@ -5,12 +5,12 @@ from math import inf
 
 import click
 
-from benchmarks.incidents.generator import CAUSES, Incident, generate
-from benchmarks.incidents.host import Host
-from benchmarks.incidents.patterns import GIB
-from benchmarks.incidents.policies import POLICIES, run_policy
 from benchmarks.incidents.report import format_tables
-from benchmarks.incidents.scoring import GroundTruth, Score
+from lab.incidents.generator import CAUSES, Incident, generate
+from lab.incidents.host import Host
+from lab.incidents.patterns import GIB
+from lab.incidents.policies import POLICIES, run_policy
+from lab.incidents.scoring import GroundTruth, Score
 
 
 def describe(incident: Incident) -> str:

@@ -3,8 +3,8 @@
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from benchmarks.incidents.generator import CAUSES, SYSTEM
-from benchmarks.incidents.scoring import FirstVictim, Score
+from lab.incidents.generator import CAUSES, SYSTEM
+from lab.incidents.scoring import FirstVictim, Score
 
 OUTCOMES = ("Healthy, with an eviction", "Needless", "Avoidable", "Relieved", "Restored")
 HOST_LEAK = "exempt-leak of a host process"

@@ -12,7 +12,6 @@ import time
 from pathlib import Path
 
 from playwright.sync_api import sync_playwright
-from tests.lab.conftest import DockerEngine
 
 from benchmarks.long_run.host import BusyHost
 from benchmarks.outcomes.docker.disk.host import add_ballast, format_disk, run_engine
@@ -21,7 +20,9 @@ from benchmarks.outcomes.docker.engine import load_images
 from benchmarks.outcomes.docker.names import PROJECT
 from benchmarks.outcomes.docker.single_container import CONFIGURATION, run_single_container
 from benchmarks.reaction.compose import IN_SINGLE, build_images
-from benchmarks.sandbox import CGROUPS, enter_sandbox
+from benchmarks.sandbox import enter_sandbox
+from lab.cgroups import CGROUPS
+from lab.docker_engine import DockerEngine
 
 MEMORY_MIB, FREE_DISK_MIB = 1536, 1000
 SETTINGS = {

@@ -4,10 +4,9 @@ import json
 import sched
 from pathlib import Path
 
-from tests.lab.compose_stack import ComposeStack
-from tests.lab.conftest import DockerEngine
-
 from benchmarks.outcomes.docker.names import PROJECT
+from lab.compose_stack import ComposeStack
+from lab.docker_engine import DockerEngine
 
 JOB_SECONDS, DEPLOYMENT_SECONDS, FLOOD_SECONDS = 7.4, 180, 990
 """The intervals, which give about 490 jobs, 20 deployments and four floods an hour."""

@@ -15,7 +15,8 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from benchmarks.sandbox import CGROUPS, IS_CGROUP_V1, MEMORY_CGROUPS, enter_sandbox
+from benchmarks.sandbox import enter_sandbox
+from lab.cgroups import CGROUPS, IS_CGROUP_V1, MEMORY_CGROUPS
 
 MIB = 1 << 20
 CAPACITY_MIB = 2048

@@ -13,14 +13,14 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.worker_processes import until
-
 from benchmarks.outcomes.host import Host
 from benchmarks.outcomes.runs import earlyoom_command
 from benchmarks.outcomes.scenarios import SERVICE, Part, Scenario
+from lab.paths import PROGRAMS
+from lab.worker_processes import until
 
 POLICIES = ("evictd", "earlyoom", "none")
-RUN = str(Path(__file__).resolve().parent / "programs/run.sh")
+RUN = str(PROGRAMS / "run.sh")
 EVICTD = (sys.executable, "-m", "evictd")
 RESPONDER = "example.com/drain"
 DAEMON_MIB = 70

@@ -24,7 +24,7 @@ class Part(Enum):
 
 @dataclass(frozen=True)
 class Workload:
-    """A program, given as the arguments of `programs/run.sh`.
+    """A program, given as the arguments of `lab/programs/run.sh`.
 
     With `start_seconds`, it starts that far into the incident. A host process is not in any of the
     cgroups that evictd manages. A workload that is not listed in its configuration is no candidate.

@@ -16,12 +16,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from tests.lab.compose_stack import FULL, ROOT, SMALL, TOPICS, ComposeStack, build_image
-from tests.lab.conftest import ENGINE_CACHE, PREPARATION_SECONDS, DockerEngine, run_builder
-
 from benchmarks import comparison
 from benchmarks.deployment import NODE
 from benchmarks.workloads import Launcher
+from lab.compose_stack import FULL, SMALL, TOPICS, ComposeStack, build_image
+from lab.docker_engine import ENGINE_CACHE, PREPARATION_SECONDS, DockerEngine, run_builder
+from lab.paths import ROOT
 
 MEMORY_MIB = 1536
 """The stack runs on the virtual host too, and takes about the additional 512 MiB."""

@@ -8,29 +8,32 @@ import argparse
 import shutil
 import sys
 import tempfile
-from dataclasses import replace
 from pathlib import Path
 
-from tests.guest.boots import PLAIN, PROJECT, SYSTEMD
-from tests.guest.qemu import Guest
+from lab.guest.boot import PLAIN_INIT, SYSTEMD_INIT, Boot
+from lab.guest.qemu import Guest
+from lab.paths import ROOT
 
 SCENARIO = "benchmarks/reaction/guest_scenario.py"
 PYTEST_ARGUMENTS = ("-s", "--timeout=0", "--disable-warnings", "-Wdefault")
-BOOTS = {"systemd": SYSTEMD, "thrashing": PLAIN}
+INITS = {"systemd": SYSTEMD_INIT, "thrashing": PLAIN_INIT}
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("scenario", choices=BOOTS)
+    parser.add_argument("scenario", choices=INITS)
     name = parser.parse_args().scenario
     earlyoom = shutil.which("earlyoom") or sys.exit("run `apt-get install earlyoom` first")
-    boot = replace(
-        BOOTS[name], memory_mib=768, extra_paths=(PROJECT / "benchmarks", Path(earlyoom))
+    boot = Boot(
+        name=name,
+        init=INITS[name],
+        memory_mib=768,
+        scenarios=(f"{SCENARIO}::test_{name}",),
+        seconds_max=1500,
+        extra_paths=(ROOT / "benchmarks", Path(earlyoom)),
     )
     with tempfile.TemporaryDirectory() as directory:
-        result = Guest(
-            boot, (*PYTEST_ARGUMENTS, f"{SCENARIO}::test_{name}"), Path(directory)
-        ).wait()
+        result = Guest(boot, (*PYTEST_ARGUMENTS, *boot.scenarios), Path(directory)).wait()
     print(result.console)
     sys.exit(not any(scenario.passed for scenario in result.scenarios.values()))
 

@@ -17,9 +17,9 @@ from benchmarks.reaction.measurement import (
     print_runs,
     read_counter,
 )
-from benchmarks.sandbox import CGROUPS
 from benchmarks.workloads import CgroupLauncher, Launcher, SystemdLauncher
 from evictd.infra.tuning.process_protection import lock_memory
+from lab.cgroups import CGROUPS
 
 WORKLOADS = 50
 RATES = [50.0] * 5

@@ -9,11 +9,10 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from statistics import median
 
-from tests.worker_processes import WorkerProcesses
-
 from benchmarks.deployment import run_in_background
 from benchmarks.reaction.compose import ComposeDeployment
 from benchmarks.reaction.measurement import Run
+from lab.worker_processes import WorkerProcesses
 
 WINDOW_SECONDS = 1.0
 

@@ -135,7 +135,7 @@ def test_dev_packages_come_from_pyproject(sh: Script) -> None:
 
 PARALLEL_OPTIONS = "--dist loadfile --no-loadscope-reorder"
 README_TEST = "tests/integration/test_readme.py"
-QUICK_TESTS = f"{README_TEST} tests/core/ tests/house/"
+QUICK_TESTS = f"{README_TEST} tests/core/ tests/house/ benchmarks/tests/"
 
 
 @pytest.mark.parametrize(

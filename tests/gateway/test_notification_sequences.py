@@ -3,12 +3,12 @@
 from datetime import timedelta
 
 import pytest
-from benchmarks.incidents.notifications import deliver_events
 from tests.evictor.default_host import DAY, HOUR, MIB
 
 from evictd.core.advice import Excess, Offender, advise, offender_details
 from evictd.simulation.clock import START
 from evictd_schemas import Event, Pod
+from lab.incidents.notifications import deliver_events
 
 pytestmark = pytest.mark.looptime
 BACK = "shop/app was stopped; it is running again"

@@ -6,38 +6,14 @@ ones are in `scenario_*.py`, which pytest does not collect on the host.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
-from pathlib import Path
+from dataclasses import replace
 
-PROJECT = Path(__file__).parents[2]
-
-
-@dataclass(frozen=True, kw_only=True)
-class Boot:
-    """One boot configuration. `scenarios` are pytest paths or node IDs, run in order."""
-
-    name: str
-    init: str
-    memory_mib: int
-    scenarios: tuple[str, ...]
-    seconds_max: int
-    """Timeout for the whole guest run, allowing for a busy host."""
-    extra_paths: tuple[Path, ...] = ()
-    """Further files and directories to copy into the guest's working directory."""
-    script: str | None = None
-    """Shell commands to run instead of the scenarios."""
-    qemu_options: tuple[str, ...] = ()
-    counts_instructions: bool = False
-    """Whether it has one CPU, whose instructions drive the clock. Emulation then delays nothing."""
-    has_images: bool = False
-    """Whether a third disk holds the images of the Compose stack."""
-    is_exclusive: bool = False
-    """Whether it runs after the other boots instead of beside them."""
-
+from lab.guest.boot import PLAIN_INIT, SYSTEMD_INIT, Boot
+from lab.paths import ROOT
 
 PLAIN = Boot(
     name="plain",
-    init="/sbin/guest-plain",
+    init=PLAIN_INIT,
     memory_mib=2048,
     scenarios=(
         "tests/guest/scenario_kernel.py",
@@ -52,7 +28,7 @@ PLAIN = Boot(
 )
 SYSTEMD = Boot(
     name="systemd",
-    init="/sbin/init",
+    init=SYSTEMD_INIT,
     memory_mib=1280,
     scenarios=(
         "tests/guest/scenario_systemd.py",
@@ -64,11 +40,11 @@ SYSTEMD = Boot(
 )
 COMPOSE = Boot(
     name="compose",
-    init="/sbin/init",
+    init=SYSTEMD_INIT,
     memory_mib=1920,
     scenarios=("tests/guest/scenario_compose.py",),
     seconds_max=4500,
-    extra_paths=tuple(PROJECT / name for name in ("README.md", "docker-compose.yml", "examples")),
+    extra_paths=tuple(ROOT / name for name in ("README.md", "docker-compose.yml", "examples")),
     has_images=True,
     is_exclusive=True,  # evictd races against leaks
 )
@@ -82,11 +58,11 @@ PROCESSES = replace(
 )
 INSTALLATION = Boot(
     name="installation",
-    init="/sbin/init",
+    init=SYSTEMD_INIT,
     memory_mib=1280,
     scenarios=("tests/guest/scenario_installation.py",),
     seconds_max=2400,
-    extra_paths=tuple(PROJECT / name for name in ("README.md", "constraints.txt")),
+    extra_paths=tuple(ROOT / name for name in ("README.md", "constraints.txt")),
     is_exclusive=True,  # evictd races against a leak
 )
 BOOTS = {boot.name: boot for boot in (PLAIN, SYSTEMD, INSTALLATION, COMPOSE, SINGLE, PROCESSES)}

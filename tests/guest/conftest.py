@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterator
 import pytest
 from tests.guest import machine
 from tests.guest.boots import BOOTS
-from tests.guest.qemu import Guest, GuestResult, collect_scenarios
 from tests.guest.stock_host import StockHost
 from tests.lab.conftest import capped_cgroup  # noqa: F401  # for the scenarios
-from tests.lab.timeouts import TIMEOUT_FACTOR
 
 from evictd.runtimes.docker import client, runtime
+from lab.guest.qemu import Guest, GuestResult, collect_scenarios
+from lab.timeouts import TIMEOUT_FACTOR
 
 RESULTS = pytest.StashKey[dict[str, GuestResult]]()
 ENGINE_DEADLINES = (

@@ -10,7 +10,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from tests.guest.units import systemctl, unit_property
-from tests.lab.conftest import run_program
+
+from lab.docker_engine import run_program
 
 PROC = Path("/proc")
 MEMORY_USER = Path(__file__).with_name("memory_user.py")

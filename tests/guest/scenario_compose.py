@@ -35,7 +35,8 @@ from tests.guest.stock_host import (
     leaking_build,
     run_stock_host,
 )
-from tests.lab.compose_stack import ROOT
+
+from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(900, func_only=True)
 

@@ -13,10 +13,10 @@ from typing import Any
 import pytest
 from tests.guest import bare_image
 from tests.lab.conftest import until
-from tests.lab.node import Node
 from tests.lab.projects import HOLD
 
 from evictd.infra.kernel_values import read_kernel_integer
+from lab.node import Node
 
 THRESHOLD_MIB = 400
 HELD_MIB = {"db": 200, "batch": 450, "web": 60}

@@ -16,13 +16,14 @@ from typing import Any
 
 import pytest
 from tests.guest import bare_image, machine
-from tests.guest.boots import PROJECT
 from tests.guest.machine import MEMORY_USER, PROC, run
 from tests.guest.podman import CONTENT, IMAGE, SETTINGS, SOCKET, podman
 from tests.guest.units import list_broker_users, systemctl, unit_property
-from tests.worker_processes import until
 
-PAGE = PROJECT / "docs/deployments/installation.md"
+from lab.paths import ROOT
+from lab.worker_processes import until
+
+PAGE = ROOT / "docs/deployments/installation.md"
 CONFIGURATION = Path("/etc/evictd/evictd.yaml")
 STATE, RUNTIME = Path("/var/lib/evictd"), Path("/run/evictd")
 OPERATOR = "ada"
@@ -38,7 +39,7 @@ def shell(script: str, *, check: bool = True) -> str:
     """Run commands in the checkout as a user with sudo, and return all their output."""
     finished = subprocess.run(
         ("runuser", "-u", OPERATOR, "--", "sh", "-ec", script),
-        cwd=PROJECT,
+        cwd=ROOT,
         env={"PATH": os.environ["PATH"]},
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

@@ -14,12 +14,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.conftest import CAP_BYTES
-from tests.lab.node import Node
 from tests.lab.test_memory_pressure import assert_only_greedy_is_evicted
 from tests.lab.workloads import MIB, MemoryLoad
 
 from evictd.collector.sources import memory as sources_memory
+from lab.cgroups import CAP_BYTES
+from lab.node import Node
 
 THRESHOLD_MIB = 400
 BELOW_MIB = 80

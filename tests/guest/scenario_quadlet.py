@@ -19,7 +19,6 @@ from tests.guest.podman import (
     podman_service,
 )
 from tests.guest.units import off_loop, systemctl, unit_property
-from tests.lab.node import Node
 from tests.lab.projects import HOLD
 from tests.runtimes.runtime_contract import listed
 from tests.runtimes.systemd.systemd_double import select_units
@@ -29,6 +28,7 @@ from evictd.core.effects import StartResult, StopResult
 from evictd.runtimes import Workload
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.systemd import Manager, SystemdRuntime
+from lab.node import Node
 
 QUADLETS = Path("/etc/containers/systemd")
 SLICE = Path("/run/systemd/system/quadlets.slice")

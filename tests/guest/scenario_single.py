@@ -27,7 +27,8 @@ from tests.guest.stock_host import (
     container,
     run_stock_host,
 )
-from tests.lab.compose_stack import ROOT
+
+from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(900, func_only=True)
 

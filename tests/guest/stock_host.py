@@ -18,12 +18,14 @@ from typing import Any
 from tests.guest import machine
 from tests.guest.machine import MEMORY_USER, PROC, run
 from tests.guest.units import systemctl
-from tests.lab.compose_stack import FULL, ROOT, TOPICS, WORKERS
-from tests.worker_processes import MosquittoSubscriber, ReceivedMessage, until
+
+from lab.compose_stack import FULL, TOPICS, WORKERS
+from lab.paths import PROGRAMS, ROOT
+from lab.worker_processes import MosquittoSubscriber, ReceivedMessage, until
 
 NODE = "guest"
 IMAGE = "python:3.12-slim"
-LEAKER = ROOT / "tests/lab/leaker.py"
+LEAKER = PROGRAMS / "leaker.py"
 BROKER_PROFILE = Path(__file__).with_name("mosquitto.apparmor")
 IMAGE_DISK = "/dev/vdc"
 DATA_ROOT = Path("/var/lib/docker")

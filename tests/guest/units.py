@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import TypeVar
 
 from anyio import to_thread
-from tests.worker_processes import until
+
+from lab.worker_processes import until
 
 CALL_SECONDS = 100
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from uuid import uuid4
 
-from tests.worker_processes import (
+from lab.worker_processes import (
     ROLES,
     TIMEOUT_SECONDS,
     MosquittoSubscriber,

@@ -8,9 +8,10 @@ from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
-from tests.integration.conftest import free_port
 from tests.integration.deployment import LOCAL_NODE, Deployment, until
 from tests.integration.fake_cgroups import Workload, create_cgroups
+
+from lab.ports import free_port
 
 
 @dataclass

@@ -6,7 +6,6 @@ from contextlib import asynccontextmanager, closing, suppress
 from pathlib import Path
 
 import pytest
-from tests.integration.conftest import Mosquitto
 from tests.integration.test_doctor import parse_findings, run_cli
 
 from evictd.doctor.checks.broker_features import check_features
@@ -14,6 +13,7 @@ from evictd.doctor.probes.broker_connection import probe_broker
 from evictd.doctor.probes.broker_features import Feature, probe_features
 from evictd.infra.bus.address import Address, parse_address
 from evictd.infra.bus.client import connect
+from lab.mosquitto import Mosquitto
 
 
 @asynccontextmanager

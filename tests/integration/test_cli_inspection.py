@@ -8,7 +8,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import msgspec
-from tests.integration.conftest import Mosquitto
 
 from evictd.client import connect
 from evictd.config import load_text, rules_of
@@ -31,6 +30,7 @@ from evictd_schemas import (
     SignalReading,
     topics,
 )
+from lab.mosquitto import Mosquitto
 
 NODE = "reading-1"
 FULL_DISK_NODE = "reading-2"

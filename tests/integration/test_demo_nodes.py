@@ -10,9 +10,10 @@ from uuid import uuid4
 
 import msgspec
 import pytest
-from tests.integration.conftest import Mosquitto
 from tests.integration.deployment import ROLES, TIMEOUT_SECONDS, Deployment, until
 from tests.pressure_examples import EXAMPLES, PressureExample
+
+from lab.mosquitto import Mosquitto
 
 ROOT = Path(__file__).parents[2]
 

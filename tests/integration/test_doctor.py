@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.integration.conftest import Mosquitto
 from tests.integration.deployment import Deployment
 from tests.sockets import bind
 
@@ -24,6 +23,7 @@ from evictd.doctor.probes.broker_connection import probe_broker
 from evictd.infra.broker import OwnedBroker, access_list
 from evictd.infra.bus.address import parse_address
 from evictd_schemas import Registration, WorkerStatus, topics
+from lab.mosquitto import Mosquitto
 
 NODE = "doctor-1"
 AS_CURRENT_USER = "from evictd.cli import main; main()"

@@ -5,7 +5,6 @@ from typing import Any
 
 import anyio
 import pytest
-from tests.integration.conftest import Mosquitto
 
 from evictd.client import Cache, connect
 from evictd.infra.bus.address import parse_address
@@ -15,6 +14,7 @@ from evictd.responder.api import skip_restore
 from evictd.responder.broker_connection import serve_registered
 from evictd.responder.in_process_supervisor import run_embedded
 from evictd_schemas import Registration, topics
+from lab.mosquitto import Mosquitto
 
 NODE = "edge-7"
 DRAIN = Responder(name="acme.io/drain", respond=skip_restore)

@@ -8,8 +8,6 @@ from pathlib import Path
 import pytest
 import yaml
 from click.testing import CliRunner, Result
-from tests.integration.conftest import free_port
-from tests.worker_processes import until
 
 from evictd.cli.fleet import fleet_command
 from evictd.config import load
@@ -17,6 +15,8 @@ from evictd.core.errors import InputError
 from evictd.doctor.checks.certificates import check_certificates
 from evictd.doctor.probes.certificates import probe_certificates
 from evictd.fleet import certificates
+from lab.ports import free_port
+from lab.worker_processes import until
 
 PROTECTION = "# The database must stay.\nworkloads: {shop/db: {protect: true}}  # agreed\n"
 

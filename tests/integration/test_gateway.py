@@ -12,10 +12,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.integration.conftest import Mosquitto
 from tests.integration.deployment import LOCAL_NODE, TIMEOUT_SECONDS, Deployment, until
 from tests.integration.fake_cgroups import create_cgroups
 from tests.integration.scenarios.conftest import settings
+
+from lab.mosquitto import Mosquitto
 
 EXAMPLES = Path(__file__).parents[2] / "examples/messages"
 TOKEN = "test-token"  # noqa: S105

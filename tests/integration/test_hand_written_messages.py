@@ -9,7 +9,6 @@ import pytest
 from aiomqtt import Client
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.reasoncodes import ReasonCode
-from tests.integration.conftest import Mosquitto
 from tests.integration.contract.conftest import NodeClient, uid
 from tests.integration.deployment import LOCAL_NODE, ROLES, Deployment, until
 from tests.integration.scenarios.conftest import settings
@@ -18,6 +17,7 @@ from evictd.client import connect
 from evictd.core.errors import PeerError
 from evictd.infra.bus.unknown_topic_monitor import SHARED_FILTER
 from evictd_schemas import topics
+from lab.mosquitto import Mosquitto
 
 ACL = (Path(__file__).parents[2] / "deploy/mosquitto/acl").read_text()
 WEB = {"namespace": "shop", "name": "web", "stats": {"memory": {"workingSetBytes": "512Mi"}}}

@@ -6,7 +6,8 @@ from contextlib import closing
 
 from tests.integration.deployment import until
 from tests.integration.monitored_node import run_monitored_node
-from tests.worker_processes import MosquittoSubscriber
+
+from lab.worker_processes import MosquittoSubscriber
 
 DISCOVERY = "homeassistant/device/evictd-edge-7/config"
 DEVICE = "evictd-ha/edge-7/edge-7"

@@ -6,9 +6,9 @@ from contextlib import closing, suppress
 
 import pytest
 from tests.integration.link_endpoints import STATUS, StubEvictor, command_topic, running
-from tests.mqtt_packets import encode_publish, with_length
 
 from evictd.infra.bus import Delivery, mqtt
+from lab.mqtt_packets import encode_publish, with_length
 
 RECEIVE_MAXIMUM = 3
 RETAINED = Delivery(topic=command_topic("hold"), payload=b"x" * 200_000, listed=True)

@@ -5,10 +5,11 @@ import socket
 from dataclasses import dataclass, field
 
 import pytest
-from tests.integration.conftest import free_port
 from tests.integration.deployment import Deployment, until
 from tests.integration.fake_cgroups import create_cgroups
 from tests.integration.monitored_node import run_webhook
+
+from lab.ports import free_port
 
 
 @dataclass(kw_only=True)

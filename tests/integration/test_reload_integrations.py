@@ -7,7 +7,6 @@ from uuid import uuid4
 import msgspec
 import pytest
 from anyio.from_thread import start_blocking_portal
-from tests.integration.conftest import free_port
 from tests.integration.deployment import ROLES, until
 from tests.integration.fake_cgroups import create_cgroups
 from tests.integration.monitored_node import run_webhook
@@ -15,6 +14,7 @@ from tests.integration.test_referenced_files import Node
 from tests.runtimes.docker.image_engine import ImageEngine
 
 from evictd_schemas import Event
+from lab.ports import free_port
 
 pytestmark = pytest.mark.timeout(240)
 

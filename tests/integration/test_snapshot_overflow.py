@@ -5,7 +5,6 @@ from pathlib import Path
 
 import pytest
 from tests.bus_recorder import BusRecorder
-from tests.integration.conftest import Mosquitto
 from tests.integration.link_endpoints import (
     NODE,
     StubEvictor,
@@ -15,6 +14,7 @@ from tests.integration.link_endpoints import (
 
 from evictd.infra.bus import Delivery
 from evictd_schemas import topics
+from lab.mosquitto import Mosquitto
 
 REQUESTS = [
     topics.REQUEST.at(NODE, domain="acme.io", key="drain", namespace="shop", name=f"web-{number}")

@@ -9,8 +9,6 @@ from typing import Any
 
 import pytest
 from aiomqtt import MqttError
-from tests.integration.conftest import free_port
-from tests.worker_processes import TIMEOUT_SECONDS, until
 
 from evictd.app.credentials import bridge_settings, broker_address
 from evictd.client import connect
@@ -21,6 +19,8 @@ from evictd.fleet.certificates import create_certificates
 from evictd.infra.broker import OwnedBroker
 from evictd.infra.bus import client as mqtt
 from evictd_schemas.configuration import Configuration
+from lab.ports import free_port
+from lab.worker_processes import TIMEOUT_SECONDS, until
 
 VALID = {"ca": "ca.crt", "certificate": "client.crt", "key": "client.key"}
 Broker = tuple[Path, int]

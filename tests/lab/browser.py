@@ -9,8 +9,9 @@ from pathlib import Path
 
 import pytest
 from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
-from tests.lab.conftest import ENGINE_SCRIPT, DockerEngine
-from tests.worker_processes import TIMEOUT_SECONDS
+
+from lab.docker_engine import ENGINE_SCRIPT, DockerEngine
+from lab.worker_processes import TIMEOUT_SECONDS
 
 TOKEN = "0123456789abcdef" * 3
 DESKTOP, PHONE = 1280, 390

@@ -20,9 +20,11 @@ from typing import Any
 
 import pytest
 import yaml
-from tests.lab.compose_stack import FULL, ROOT, TOPICS, ComposeStack, build_stack
-from tests.lab.conftest import ENGINE_SCRIPT
-from tests.lab.node import REQUESTER
+
+from lab.compose_stack import FULL, TOPICS, ComposeStack, build_stack
+from lab.docker_engine import ENGINE_SCRIPT
+from lab.node import REQUESTER
+from lab.paths import ROOT
 
 OWNER = 1234
 IDLE = "trap 'exit 0' TERM; sleep 600 & wait"

@@ -19,11 +19,11 @@ from typing import Any
 
 import yaml
 from tests.integration.fake_cgroups import FakeCgroups, create_cgroups
-from tests.worker_processes import TIMEOUT_SECONDS, WorkerProcesses, until
 
 from evictd.fleet.directory import FleetDirectory
 from evictd.fleet.logins import Login, LoginRole
 from evictd.infra.broker import owned_address
+from lab.worker_processes import TIMEOUT_SECONDS, WorkerProcesses, until
 
 HOST, PORT = "192.0.2.1", 8883
 EVICTD = (sys.executable, "-m", "evictd")

@@ -19,9 +19,11 @@ from typing import Any
 
 import yaml
 from tests.lab.compose_checkout import IDLE
-from tests.lab.compose_stack import IMAGE, ROOT, build_stack
-from tests.lab.conftest import ENGINE_SCRIPT
 from tests.lab.single_container import SingleContainer
+
+from lab.compose_stack import IMAGE, build_stack
+from lab.docker_engine import ENGINE_SCRIPT
+from lab.paths import ROOT
 
 BUILT_IMAGE = "evictd:built"
 SHOP = {"shop-app-1", "shop-db-1", "shop-worker-1"}

@@ -7,8 +7,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.lab.compose_stack import ComposeStack
-from tests.lab.conftest import ENGINE_SCRIPT, until
+from tests.lab.conftest import until
+
+from lab.compose_stack import ComposeStack
+from lab.docker_engine import ENGINE_SCRIPT
 
 RECEIVER = """
 import http.server

@@ -5,7 +5,8 @@ from pathlib import Path
 from uuid import uuid4
 
 import pytest
-from tests.lab.conftest import make_capped_cgroup
+
+from lab.cgroups import make_capped_cgroup
 
 
 @pytest.fixture

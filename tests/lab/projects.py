@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from tests.worker_processes import until
+from lab.worker_processes import until
 
 HOLD = """
 import signal, sys, threading

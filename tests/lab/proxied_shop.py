@@ -12,10 +12,11 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from tests.lab.compose_stack import ComposeStack
 from tests.lab.notification_receiver import receive_notifications
 from tests.lab.projects import HOLD, WAIT_FOR_RELEASE
 from tests.lab.single_container import SingleContainer, run_single_container
+
+from lab.compose_stack import ComposeStack
 
 SERVER = """
 import socket, sys

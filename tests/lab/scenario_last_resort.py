@@ -5,11 +5,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from tests.lab.node import Node, condition, request
 from tests.lab.pid_namespace import host, score_of
 from tests.lab.workloads import MIB, MemoryLoad, workloads
 
 from evictd.responder.builtin import steering
+from lab.node import Node, condition, request
 
 __all__ = ["host"]
 

@@ -12,7 +12,9 @@ from typing import Any
 
 import yaml
 from tests.lab.compose_checkout import OWNER, run_on_host
-from tests.lab.compose_stack import ROOT, ComposeStack
+
+from lab.compose_stack import ComposeStack
+from lab.paths import ROOT
 
 SINGLE = ROOT / "deploy/compose.single.yml"
 CONNECT = "docker exec evictd evictd client-config -o script | sh"

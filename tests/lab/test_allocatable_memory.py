@@ -3,10 +3,11 @@
 from pathlib import Path
 from typing import Any
 
-from tests.lab.conftest import CAP_BYTES
-from tests.lab.node import Node
 from tests.lab.test_memory_pressure import allocate_until_eviction, settings
 from tests.lab.workloads import MemoryLoad, workloads
+
+from lab.cgroups import CAP_BYTES
+from lab.node import Node
 
 SIGNAL = "allocatableMemory.available"
 

@@ -7,10 +7,11 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
-from tests.lab.conftest import CGROUPS
-from tests.lab.node import Node, request
 from tests.lab.podman.service import podman_service
 from tests.lab.projects import act_mode_settings, compose_project, service
+
+from lab.cgroups import CGROUPS
+from lab.node import Node, request
 
 pytestmark = pytest.mark.timeout(300, func_only=True)
 

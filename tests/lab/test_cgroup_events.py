@@ -10,7 +10,6 @@ from unittest.mock import patch
 from uuid import uuid4
 
 import pytest
-from tests.lab.node import RESPONDER, Node, request
 from tests.lab.test_cgroup_runtime import CgroupBench
 from tests.lab.test_memory_pressure import settings
 from tests.lab.workloads import MIB, MemoryLoad, workloads
@@ -23,6 +22,7 @@ from evictd.responder.builtin.runtime_executor import RuntimeExecutor
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.cgroup import runtime as cgroup_runtime
 from evictd.runtimes.cgroup.cache import CgroupCache
+from lab.node import RESPONDER, Node, request
 
 
 def limit_memory(directory: Path) -> None:

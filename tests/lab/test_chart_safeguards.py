@@ -8,12 +8,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.integration.conftest import free_port
-from tests.lab.control_plane import CHART, ControlPlane
-from tests.lab.mock_kubelet import MockKubelet, run_mock_kubelet
 from tests.lab.test_kubectl import Release, wait
 
 from evictd.infra.openssl import run_openssl
+from lab.kubernetes.control_plane import CHART, ControlPlane
+from lab.kubernetes.mock_kubelet import MockKubelet, run_mock_kubelet
+from lab.ports import free_port
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 

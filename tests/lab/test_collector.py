@@ -14,7 +14,6 @@ from typing import Any
 
 import msgspec
 import pytest
-from tests.lab.timeouts import TIMEOUT_FACTOR
 
 from evictd.collector.schedule import KernelPsiTrigger, register_trigger
 from evictd.collector.service import Collector
@@ -28,6 +27,7 @@ from evictd.infra.worker.inbox import Inbox
 from evictd.runtimes.cgroup.runtime import CgroupRuntime
 from evictd_schemas import Event, Observation, Pod, topics
 from evictd_schemas.sources import MemorySource, PidSource, Sources
+from lab.timeouts import TIMEOUT_FACTOR
 
 NODE = "lab"
 MIB = 1 << 20

@@ -16,12 +16,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.compose_stack import (
+
+from lab.compose_stack import (
     COMPOSE,
     FULL,
     IMAGE,
     ONE_SHOT,
-    ROOT,
     SMALL,
     TOPICS,
     WITH_PROXY,
@@ -29,7 +29,9 @@ from tests.lab.compose_stack import (
     ComposeStack,
     build_stack,
 )
-from tests.lab.observations import NODE, OTHERS, observation
+from lab.docker_engine import ENGINE_SCRIPT
+from lab.observations import NODE, OTHERS, observation
+from lab.paths import ROOT
 
 # Allows five workers to start on two cores. Image builds in fixtures are not counted.
 pytestmark = pytest.mark.timeout(180, func_only=True)
@@ -123,7 +125,7 @@ def assert_only_the_host_can_read(running: ComposeStack) -> None:
     service = running.workers[-1]
     address = running.compose("port", service, "18880").strip()
     assert address.startswith("127.0.0.1:")
-    on_host = (str(ROOT / "tests/lab/engine/engine.sh"), "inside", sys.executable, "-c")
+    on_host = (str(ENGINE_SCRIPT), "inside", sys.executable, "-c")
     running.until(
         "the API answers", lambda: running.attempt(*on_host, FETCH_NODES, address).stdout == "200"
     )
@@ -139,7 +141,7 @@ def test_up_fails_on_a_typo_that_the_dashboard_reports(
     shutil.copy(ROOT / FULL[0], tmp_path)
     (tmp_path / "deploy/evictd.local.yaml").write_text("mdoe: act\n")
     stack = replace(system, checkout=tmp_path)
-    on_host = (str(ROOT / "tests/lab/engine/engine.sh"), "inside", "curl", "-s", "--noproxy", "*")
+    on_host = (str(ENGINE_SCRIPT), "inside", "curl", "-s", "--noproxy", "*")
     try:
         started = stack.attempt(*stack.command, "up", "-d", "--no-build")
         assert started.returncode
@@ -213,7 +215,7 @@ def test_demo_profile_selects_a_victim(system: ComposeStack) -> None:
 def test_published_port_rejects_anonymous_clients(system: ComposeStack) -> None:
     with system.up() as running:
         refused = running.attempt(
-            *(str(ROOT / "tests/lab/engine/engine.sh"), "inside"),
+            *(str(ENGINE_SCRIPT), "inside"),
             *("mosquitto_sub", "-h", "127.0.0.1", "-p", "18830", "-E", "-t", "health"),
         )
     assert "not authori" in (refused.stdout + refused.stderr).lower()

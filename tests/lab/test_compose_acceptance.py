@@ -37,12 +37,13 @@ from tests.lab.compose_checkout import (
     wait_until_running,
     write_configuration,
 )
-from tests.lab.compose_stack import FULL, ROOT, TOPICS, WITH_PROXY, ComposeStack
 from tests.lab.conftest import until
-from tests.lab.node import request
 from tests.lab.test_eviction_order import engine_process, suspended
 
 from evictd.infra.kernel_values import read_kernel_integer
+from lab.compose_stack import FULL, TOPICS, WITH_PROXY, ComposeStack
+from lab.node import request
+from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(300, func_only=True)
 

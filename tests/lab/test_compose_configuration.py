@@ -12,7 +12,9 @@ from typing import Any
 
 import pytest
 from tests.lab.compose_checkout import CONNECT, OWNER, run_cli, run_on_host
-from tests.lab.compose_stack import FULL, ROOT, ComposeStack, build_stack
+
+from lab.compose_stack import FULL, ComposeStack, build_stack
+from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 

@@ -20,10 +20,11 @@ from tests.lab.compose_checkout import (
     wait_until_observed,
     wait_until_running,
 )
-from tests.lab.compose_stack import WORKERS, ComposeStack
-from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, DockerEngine, make_engine
 from tests.lab.small_disk import FAULTS, SmallDisk, create_image
 from tests.rigs.images.registry import build_layer
+
+from lab.compose_stack import WORKERS, ComposeStack
+from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, DockerEngine, make_engine
 
 pytestmark = pytest.mark.timeout(600)
 

@@ -10,17 +10,10 @@ from typing import Any
 
 import pytest
 import yaml
-from tests.lab.compose_stack import (
-    COMPOSE,
-    FULL,
-    SMALL,
-    TOPICS,
-    WITH_PROXY,
-    ComposeStack,
-    build_stack,
-)
-from tests.lab.conftest import PREPARATION_SECONDS, make_engine
-from tests.lab.observations import NODE, OTHERS, observation
+
+from lab.compose_stack import COMPOSE, FULL, SMALL, TOPICS, WITH_PROXY, ComposeStack, build_stack
+from lab.docker_engine import PREPARATION_SECONDS, make_engine
+from lab.observations import NODE, OTHERS, observation
 
 pytestmark = pytest.mark.timeout(180, func_only=True)
 

@@ -16,7 +16,8 @@ from tests.lab.compose_checkout import (
     subscribe,
     wait_until_observed,
 )
-from tests.lab.compose_stack import ComposeStack
+
+from lab.compose_stack import ComposeStack
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 

@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.node import Node
 from tests.lab.projects import (
     HOLD,
     WAIT_FOR_RELEASE,
@@ -20,6 +19,8 @@ from tests.lab.projects import (
     service,
     wait_for_allocation,
 )
+
+from lab.node import Node
 
 THRESHOLD_MIB = 800
 GRACE_SECONDS = 10

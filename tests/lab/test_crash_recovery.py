@@ -7,8 +7,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from tests.lab.node import REQUESTER, RESPONDER, Node, request
 from tests.lab.workloads import MemoryLoad, workloads
+
+from lab.node import REQUESTER, RESPONDER, Node, request
 
 GRACE_SECONDS = 9
 """Shorter than both runtimes' defaults, which `hardRequesters` permits."""

@@ -17,7 +17,6 @@ from urllib.parse import quote, urljoin
 
 import pytest
 from playwright.sync_api import Locator, Page, Route, expect
-from tests.integration.conftest import free_port
 from tests.lab.browser import (
     TOKEN,
     browser,
@@ -29,9 +28,10 @@ from tests.lab.browser import (
     sign_in,
 )
 from tests.views.bus import EVICTED
-from tests.worker_processes import TIMEOUT_SECONDS, WorkerProcesses, until
 
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from lab.ports import free_port
+from lab.worker_processes import TIMEOUT_SECONDS, WorkerProcesses, until
 
 __all__ = ["browser", "expected_errors", "forbid_blocking_calls", "page"]
 

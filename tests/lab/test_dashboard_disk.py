@@ -18,7 +18,8 @@ from tests.lab.browser import (
     panel,
 )
 from tests.lab.test_dashboard import run_evictd, visit
-from tests.worker_processes import WorkerProcesses
+
+from lab.worker_processes import WorkerProcesses
 
 __all__ = ["browser", "expected_errors", "forbid_blocking_calls", "page"]
 

@@ -20,9 +20,10 @@ from tests.lab.browser import (
     panel,
 )
 from tests.lab.compose_checkout import default_settings, run_cli, run_stack
-from tests.lab.compose_stack import ComposeStack
-from tests.lab.conftest import DockerEngine
 from tests.lab.projects import compose_project, service
+
+from lab.compose_stack import ComposeStack
+from lab.docker_engine import DockerEngine
 
 __all__ = ["expected_errors", "forbid_blocking_calls", "page"]
 

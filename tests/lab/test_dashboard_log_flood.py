@@ -18,10 +18,11 @@ from tests.lab.browser import (
     page,
     panel,
 )
-from tests.lab.compose_stack import build_stack
-from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 from tests.lab.projects import service
 from tests.lab.single_container import SINGLE, SingleContainer, run_single_container
+
+from lab.compose_stack import build_stack
+from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 
 __all__ = ["expected_errors", "forbid_blocking_calls", "page"]
 

@@ -11,7 +11,6 @@ from pathlib import Path
 
 import pytest
 from playwright.sync_api import Page, expect
-from tests.integration.conftest import free_port
 from tests.lab.browser import (
     TOKEN,
     browser,
@@ -22,10 +21,12 @@ from tests.lab.browser import (
     panel,
     sign_in,
 )
-from tests.lab.conftest import DockerEngine
-from tests.lab.node import Node
 from tests.lab.projects import act_mode_settings, compose_project, service
-from tests.worker_processes import TIMEOUT_SECONDS, until
+
+from lab.docker_engine import DockerEngine
+from lab.node import Node
+from lab.ports import free_port
+from lab.worker_processes import TIMEOUT_SECONDS, until
 
 __all__ = ["browser", "expected_errors", "forbid_blocking_calls", "page"]
 

@@ -20,13 +20,14 @@ from tests.lab.browser import (
     panel,
 )
 from tests.lab.compose_checkout import CANDIDATE, run_on_host, run_stack
-from tests.lab.compose_stack import build_stack
-from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 from tests.lab.projects import service
 from tests.lab.single_container import SINGLE, run_single_container
 from tests.lab.small_disk import SmallDisk, create_image
 from tests.rigs.images.host import connect
 from tests.rigs.images.registry import build_layer
+
+from lab.compose_stack import build_stack
+from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 
 __all__ = ["expected_errors", "forbid_blocking_calls", "page"]
 

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import pytest
 import yaml
-from tests.lab.compose_stack import IMAGE, ROOT, ComposeStack
-from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, DockerEngine, run_builder
+
+from lab.compose_stack import IMAGE, ComposeStack
+from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, DockerEngine, run_builder
+from lab.paths import ROOT
 
 TRIAL_SECONDS = 400
 pytestmark = pytest.mark.timeout(TRIAL_SECONDS + 60, func_only=True)

@@ -15,14 +15,15 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.conftest import CGROUPS, ENGINE_SCRIPT, make_engine
-from tests.lab.node import Node
 from tests.lab.projects import main_process, release
-from tests.worker_processes import until
 
 from evictd.core.orders import HOST_RECLAIM_STEPS, OPT_IN_RECLAIM_STEPS
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.settings import ReclaimOptions, UnusedImages
+from lab.cgroups import CGROUPS
+from lab.docker_engine import ENGINE_SCRIPT, make_engine
+from lab.node import Node
+from lab.worker_processes import until
 
 DISK_MIB = 96
 INODES = 4_500

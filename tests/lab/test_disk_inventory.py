@@ -10,11 +10,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.compose_stack import FULL, WITH_PROXY, ComposeStack, build_stack
-from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
-from tests.lab.node import Node
 from tests.lab.podman.service import podman_service
 from tests.lab.single_container import run_single_container
+
+from lab.compose_stack import FULL, WITH_PROXY, ComposeStack, build_stack
+from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
+from lab.node import Node
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 

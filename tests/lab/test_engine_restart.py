@@ -21,9 +21,11 @@ from tests.lab.compose_checkout import (
     wait_until_observed,
     wait_until_running,
 )
-from tests.lab.compose_stack import FULL, ROOT, SMALL, WITH_PROXY, ComposeStack, build_stack
-from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 from tests.lab.single_container import CONNECT, SINGLE, run_single_container
+
+from lab.compose_stack import FULL, SMALL, WITH_PROXY, ComposeStack, build_stack
+from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
+from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from tests.lab.node import Node
 from tests.lab.projects import (
     HOLD,
     WAIT_FOR_RELEASE,
@@ -17,6 +16,7 @@ from tests.lab.projects import (
 )
 
 from evictd.evictor.restore.waits import USEFUL_SECONDS
+from lab.node import Node
 
 PROJECT = "ways"
 THRESHOLD_MIB = 1000  # of 1536 for all containers

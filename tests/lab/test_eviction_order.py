@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.node import Node
 from tests.lab.projects import (
     Compose,
     act_mode_settings,
@@ -22,6 +21,8 @@ from tests.lab.projects import (
     service,
     wait_for_allocation,
 )
+
+from lab.node import Node
 
 pytestmark = pytest.mark.timeout(240, func_only=True)
 

@@ -16,8 +16,10 @@ from typing import Any
 import pytest
 import yaml
 from tests.lab.compose_checkout import CANDIDATE, start_workload
-from tests.lab.compose_stack import IMAGE, ROOT, ComposeStack, build_stack
-from tests.lab.conftest import DockerEngine
+
+from lab.compose_stack import IMAGE, ComposeStack, build_stack
+from lab.docker_engine import DockerEngine
+from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 

@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 from msgspec import structs
-from tests.lab.conftest import DockerEngine
 from tests.responder.factories import make_work
 
 from evictd.core.errors import EvictdError, HostError
@@ -16,6 +15,7 @@ from evictd.responder.from_config import build_responders
 from evictd.runtimes import instance_uid
 from evictd_schemas import EvictionSpec, PodTarget, Target
 from evictd_schemas.configuration import ConfiguredResponder
+from lab.docker_engine import DockerEngine
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 from tests.rigs.faults.checks import PROTECTED, EvictionLog
 from tests.rigs.faults.schedule import plan_rounds
-from tests.worker_processes import ReceivedMessage
+
+from lab.worker_processes import ReceivedMessage
 
 SEED, FAULTS = 19, 20
 SABOTAGES = {

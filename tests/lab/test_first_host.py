@@ -14,9 +14,11 @@ from typing import Any
 import pytest
 import yaml
 from tests.lab.compose_checkout import running_workloads
-from tests.lab.compose_stack import IMAGE, ROOT
 from tests.lab.installer import SHOP, Operator, load_built_image, prepare_operator
 from tests.lab.notification_receiver import receive_notifications
+
+from lab.compose_stack import IMAGE
+from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(900, func_only=True)
 

@@ -7,8 +7,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.conftest import ENGINE_SCRIPT, make_engine
 from tests.rigs.images.host import connect
+
+from lab.docker_engine import ENGINE_SCRIPT, make_engine
 
 
 def test_containers_run_under_the_capped_cgroup(docker_engine: Any) -> None:

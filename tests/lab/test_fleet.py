@@ -14,8 +14,9 @@ from typing import Any
 import pytest
 import yaml
 from tests.lab.fleet import EVICTD, LONG_TIMEOUT, Client, Fleet, FleetNode, run_fleet, wait
-from tests.lab.node import request
-from tests.worker_processes import until
+
+from lab.node import request
+from lab.worker_processes import until
 
 pytestmark = pytest.mark.timeout(240)
 

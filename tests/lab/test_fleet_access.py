@@ -4,9 +4,9 @@ from collections.abc import Iterator
 
 import pytest
 from tests.lab.fleet import Fleet, create_network, run_center
-from tests.worker_processes import until
 
 from evictd.fleet.logins import Login, LoginRole
+from lab.worker_processes import until
 
 REQUEST = "evictionrequests/acme.io/mover/shop/web"
 RESPONSES = ("responders/acme.io/save", "evictions/shop/web/responders/acme.io/save")

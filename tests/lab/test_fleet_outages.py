@@ -10,8 +10,9 @@ from pathlib import Path
 import pytest
 import yaml
 from tests.lab.fleet import LONG_TIMEOUT, Fleet, run_fleet, wait
-from tests.lab.node import request
-from tests.worker_processes import until
+
+from lab.node import request
+from lab.worker_processes import until
 
 pytestmark = pytest.mark.timeout(240)
 

@@ -14,7 +14,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from tests.worker_processes import TIMEOUT_SECONDS, until
+
+from lab.worker_processes import TIMEOUT_SECONDS, until
 
 ROOT = Path(__file__).parents[2]
 TEST_TIMEOUT_SECONDS = 800

@@ -14,10 +14,11 @@ from typing import Any
 from urllib.request import Request, urlopen
 
 import pytest
-from tests.integration.conftest import free_port
 from tests.integration.deployment import LOCAL_NODE, TIMEOUT_SECONDS, Deployment, until
 from tests.integration.fake_cgroups import FakeCgroups, create_cgroups
 from tests.lab.small_disk import FAULTS, SmallDisk, mount_small_disk
+
+from lab.ports import free_port
 
 TOKEN = "a-token-for-the-full-disk-tests"  # noqa: S105 - not a secret
 each_fault = pytest.mark.parametrize("fault", FAULTS)

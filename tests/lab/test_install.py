@@ -18,11 +18,13 @@ from tests.lab.compose_checkout import (
     running_workloads,
     wait_until_running,
 )
-from tests.lab.compose_stack import IMAGE, ROOT, load_release
-from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 from tests.lab.installer import SHOP, Operator, load_built_image, prepare_operator
 from tests.lab.notification_receiver import receive_notifications
 from tests.lab.single_container import find_example
+
+from lab.compose_stack import IMAGE, load_release
+from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
+from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(1200, func_only=True)
 

@@ -8,10 +8,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.compose_stack import IMAGE, ROOT
 from tests.lab.installer import BUILT_IMAGE, Operator, load_built_image, prepare_operator
 from tests.lab.notification_receiver import receive_notifications
 from tests.lab.single_container import find_example
+
+from lab.compose_stack import IMAGE
+from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 

@@ -17,10 +17,11 @@ from typing import Any
 
 import pytest
 import yaml
-from tests.integration.conftest import free_port
-from tests.lab.control_plane import CHART, ControlPlane, Namespace
-from tests.lab.mock_kubelet import run_mock_kubelet
-from tests.worker_processes import until
+
+from lab.kubernetes.control_plane import CHART, ControlPlane, Namespace
+from lab.kubernetes.mock_kubelet import run_mock_kubelet
+from lab.ports import free_port
+from lab.worker_processes import until
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 

@@ -11,9 +11,6 @@ from typing import Any
 
 import pytest
 from tests import waiting
-from tests.lab.control_plane import PERMISSIONS, ControlPlane, Namespace
-from tests.lab.mock_kubelet import MockKubelet, run_mock_kubelet
-from tests.worker_processes import MosquittoSubscriber, WorkerProcesses, until
 
 from evictd.collector.kubelet_collector import sample_node
 from evictd.config.loader import load_text
@@ -26,6 +23,9 @@ from evictd.runtimes.kubernetes import client, nodes
 from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
 from evictd_schemas import PodReference
 from evictd_schemas.sources import KubernetesSource
+from lab.kubernetes.control_plane import PERMISSIONS, ControlPlane, Namespace
+from lab.kubernetes.mock_kubelet import MockKubelet, run_mock_kubelet
+from lab.worker_processes import MosquittoSubscriber, WorkerProcesses, until
 
 pytestmark = pytest.mark.timeout(400, func_only=True)
 

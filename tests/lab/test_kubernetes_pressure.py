@@ -13,11 +13,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.integration.conftest import free_port
-from tests.lab.control_plane import CHART, ControlPlane
-from tests.lab.mock_kubelet import MockKubelet, run_mock_kubelet
 from tests.lab.test_kubectl import WITH_RESPONDER, Release, wait
-from tests.worker_processes import until
+
+from lab.kubernetes.control_plane import CHART, ControlPlane
+from lab.kubernetes.mock_kubelet import MockKubelet, run_mock_kubelet
+from lab.ports import free_port
+from lab.worker_processes import until
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 

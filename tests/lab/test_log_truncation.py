@@ -7,10 +7,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.lab.conftest import ENGINE_SCRIPT, make_engine
-from tests.lab.node import Node
 from tests.lab.test_disk_and_pid_pressure import BYTES, DISK_MIB, IDLE, IMAGE, Machine, node_on
-from tests.worker_processes import until
+
+from lab.docker_engine import ENGINE_SCRIPT, make_engine
+from lab.node import Node
+from lab.worker_processes import until
 
 pytestmark = pytest.mark.timeout(240, func_only=True)
 

@@ -6,8 +6,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.node import Node
 from tests.lab.workloads import LOADS, MIB, MemoryLoad, Workload, workloads
+
+from lab.node import Node
 
 THRESHOLD_MIB = 200
 PRIORITIES = {

@@ -7,8 +7,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.node import Node
 from tests.lab.projects import act_mode_settings, compose_project, service
+
+from lab.node import Node
 
 READER = """
 import os, random, sys, time

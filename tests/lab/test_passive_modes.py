@@ -7,8 +7,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.node import RESPONDER, Node, condition, request
 from tests.lab.workloads import MemoryLoad, workloads
+
+from lab.node import RESPONDER, Node, condition, request
 
 CONTAINER = "shop-web-1"
 LOGS_SIGTERM = "trap 'echo SIGTERM' TERM; while :; do sleep 0.1; done"

@@ -8,8 +8,6 @@ from typing import Any
 
 import pytest
 from tests import waiting
-from tests.lab.control_plane import PERMISSIONS, ControlPlane, Namespace
-from tests.lab.mock_kubelet import MockKubelet, run_mock_kubelet
 from tests.responder.factories import make_work
 
 from evictd.core.errors import HostError, PeerError
@@ -27,6 +25,8 @@ from evictd_schemas import (
 )
 from evictd_schemas.configuration import ConfiguredResponder
 from evictd_schemas.sources import KubernetesSource
+from lab.kubernetes.control_plane import PERMISSIONS, ControlPlane, Namespace
+from lab.kubernetes.mock_kubelet import MockKubelet, run_mock_kubelet
 
 pytestmark = pytest.mark.timeout(400, func_only=True)
 

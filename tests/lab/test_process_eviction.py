@@ -8,9 +8,10 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from benchmarks.outcomes.docker.downtime.logs import CRASH_RECOVERY
 from tests.lab.servers.cases import CASES, GUNICORN
 from tests.lab.servers.host import THRESHOLD_MIB, Server, ServerHost, run_servers
+
+from lab.servers import CRASH_RECOVERY
 
 pytestmark = pytest.mark.timeout(180, func_only=True)
 

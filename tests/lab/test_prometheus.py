@@ -10,12 +10,12 @@ from urllib.parse import urlencode
 from urllib.request import urlopen
 
 import pytest
-from tests.integration.conftest import free_port
 from tests.integration.monitored_node import run_monitored_node
-from tests.worker_processes import until
 
 from evictd.gateway.metrics.counters import COUNTERS
 from evictd.gateway.metrics.gauges import GAUGES
+from lab.ports import free_port
+from lab.worker_processes import until
 
 ROOT = Path(__file__).parents[2]
 RULES = ROOT / "deploy/prometheus/alerts.yml"

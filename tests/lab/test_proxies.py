@@ -6,11 +6,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.lab.compose_stack import ROOT, ComposeStack, build_stack
-from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 from tests.lab.projects import HOLD, release
 from tests.lab.proxied_shop import RELOADED, run_shop
 from tests.lab.single_container import find_example
+
+from lab.compose_stack import ComposeStack, build_stack
+from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
+from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 

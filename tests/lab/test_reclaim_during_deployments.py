@@ -20,13 +20,14 @@ from typing import Any
 
 import pytest
 import yaml
-from tests.lab.compose_stack import ROOT
-from tests.lab.conftest import ENGINE_CACHE
-from tests.lab.engine import socket_proxy
-from tests.lab.node import Node
 from tests.rigs.images.host import STORES, Host, run_host
 from tests.rigs.images.registry import Registry, run_registry
-from tests.worker_processes import until
+
+from lab.docker_engine import ENGINE_CACHE
+from lab.engine import socket_proxy
+from lab.node import Node
+from lab.paths import ROOT
+from lab.worker_processes import until
 
 pytestmark = pytest.mark.timeout(400, func_only=True)
 

@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.node import Node, request
 from tests.lab.projects import act_mode_settings, compose_project, service
+
+from lab.node import Node, request
 
 PROJECT = "scale"
 THRESHOLD_MIB = 900  # of 1536 for all containers

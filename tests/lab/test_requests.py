@@ -6,10 +6,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from tests.lab.compose_stack import build_stack
-from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 from tests.lab.notification_receiver import receive_notifications
 from tests.lab.single_container import run_single_container
+
+from lab.compose_stack import build_stack
+from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 

@@ -8,8 +8,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.node import Node, request
 from tests.lab.projects import Compose, act_mode_settings, compose_project, service
+
+from lab.node import Node, request
 
 PROJECT = "home"
 TAKES_MIB = 400

@@ -30,10 +30,12 @@ from tests.lab.compose_checkout import (
     wait_until_observed,
     write_configuration,
 )
-from tests.lab.compose_stack import FULL, ROOT, SMALL, ComposeStack, build_stack
-from tests.lab.conftest import ENGINE_SCRIPT
 from tests.lab.single_container import CONNECT, SingleContainer, find_example, run_single_container
 from tests.pressure_examples import WALKTHROUGH
+
+from lab.compose_stack import FULL, SMALL, ComposeStack, build_stack
+from lab.docker_engine import ENGINE_SCRIPT
+from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 

@@ -13,12 +13,13 @@ from typing import Any
 import pytest
 import yaml
 from tests.lab.compose_checkout import IDLE
-from tests.lab.compose_stack import ROOT, ComposeStack, build_stack
-from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 from tests.lab.single_container import SingleContainer, run_single_container
 from tests.rigs.images.host import Host, connect
 
 from evictd.infra.capabilities import CAP_SYS_PTRACE, read_capabilities
+from lab.compose_stack import ComposeStack, build_stack
+from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
+from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 

@@ -15,7 +15,6 @@ import anyio
 import pytest
 from msgspec import structs
 from tests.lab.test_docker_runtime import DockerBench, is_sigterm_trapped
-from tests.lab.timeouts import TIMEOUT_FACTOR
 from tests.runtimes.runtime_contract import listed
 from tests.waiting import until
 
@@ -25,6 +24,7 @@ from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.responder.builtin.runtime_executor import RuntimeExecutor
 from evictd.runtimes.docker import DockerRuntime, Engine, direct_stop
 from evictd.runtimes.interface import Workload
+from lab.timeouts import TIMEOUT_FACTOR
 
 pytestmark = pytest.mark.timeout(180 * TIMEOUT_FACTOR, func_only=True)
 

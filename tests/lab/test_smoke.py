@@ -26,9 +26,11 @@ from tests.lab.compose_checkout import (
     running_workloads,
     subscribe,
 )
-from tests.lab.compose_stack import ROOT, ComposeStack
-from tests.lab.timeouts import TIMEOUT_FACTOR
 from tests.pressure_examples import EXAMPLES, PUBLISH_ALL
+
+from lab.compose_stack import ComposeStack
+from lab.paths import ROOT
+from lab.timeouts import TIMEOUT_FACTOR
 
 pytestmark = pytest.mark.timeout(480, func_only=True)
 

@@ -3,12 +3,12 @@
 import anyio
 import pytest
 from tests.lab.compose_checkout import IDLE
-from tests.lab.node import Node, request
 from tests.lab.projects import act_mode_settings
-from tests.worker_processes import until
 
 from evictd.core.effects import StopResult
 from evictd.runtimes.docker import DockerRuntime, Engine
+from lab.node import Node, request
+from lab.worker_processes import until
 
 THRESHOLD_MIB = 1200  # of 1536 MiB
 LEAK = """

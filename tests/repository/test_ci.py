@@ -34,8 +34,8 @@ def checkout(tmp_path: Path) -> Path:
     """The two scripts, among programs that only record their calls."""
     shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
     programs = [f".venv/bin/{name}" for name in ("ruff", "mypy", "lint-imports", "mkdocs")]
-    files = dict.fromkeys([*programs, ".ci/tool", "test", "tests/lab/engine/engine.sh"], RECORDER)
-    files["tests/lab/common.sh"] = "install_missing() { :; }"
+    files = dict.fromkeys([*programs, ".ci/tool", "test", "lab/engine/engine.sh"], RECORDER)
+    files["lab/common.sh"] = "install_missing() { :; }"
     files["deploy/environment.sh"] = 'virtual_environment() { :; }; log() { echo "$*" >&2; }'
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)

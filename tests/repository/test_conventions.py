@@ -50,7 +50,31 @@ def test_code_reads_profile_fields_instead_of_comparing_its_name(nodes):
 
 def test_no_test_is_skipped_or_expected_to_fail():
     pattern = re.compile(r"pytest\.(mark\.)?(skip|xfail)")
-    assert not [path for path in ROOT.glob("tests/**/*.py") if pattern.search(path.read_text())]
+    paths = [*ROOT.glob("tests/**/*.py"), *ROOT.glob("benchmarks/tests/*.py")]
+    assert not [path for path in paths if pattern.search(path.read_text())]
+
+
+@pytest.mark.parametrize(
+    ("directory", "forbidden"),
+    [
+        ("tests", {"benchmarks"}),
+        ("benchmarks", {"tests"}),
+        ("lab", {"tests", "benchmarks"}),
+        ("services", {"tests", "benchmarks", "lab"}),
+    ],
+)
+def test_tests_and_benchmarks_share_only_the_lab(directory, forbidden):
+    """import-linter cannot check this, because it skips directories without `__init__.py`."""
+    pattern = re.compile(
+        rf"^ *(from|import) ({'|'.join(forbidden)})\b[\w.]*( import |$| as )", re.MULTILINE
+    )
+    paths = list(ROOT.glob(f"{directory}/**/*.py"))
+    assert paths
+    assert not [path for path in paths if pattern.search(path.read_text())]
+
+
+def test_lab_has_no_fixtures():
+    assert not [path for path in ROOT.glob("lab/**/*.py") if "pytest.fixture" in path.read_text()]
 
 
 def test_no_lab_or_integration_fixture_outlives_its_module():

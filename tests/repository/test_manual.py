@@ -45,7 +45,16 @@ def test_links_resolve(file: Path) -> None:
 
 
 def test_paths_and_anchors_cited_outside_the_manual_exist() -> None:
-    directories = ("services", "schemas", "benchmarks", "deploy", "examples", ".ci", ".github")
+    directories = (
+        "services",
+        "schemas",
+        "lab",
+        "benchmarks",
+        "deploy",
+        "examples",
+        ".ci",
+        ".github",
+    )
     files = [*ROOT.iterdir(), *(file for name in directories for file in (ROOT / name).rglob("*"))]
     cited = {
         (str(file.relative_to(ROOT)), path, anchor)

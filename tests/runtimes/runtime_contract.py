@@ -7,12 +7,12 @@ import re
 from typing import Protocol
 
 import anyio
-from tests.lab.timeouts import TIMEOUT_FACTOR
 
 from evictd.core.effects import StartResult, StopOutcome, StopResult
 from evictd.core.workload_policy import EvictionAction, RestorePolicy
 from evictd.runtimes import Change, ChangeKind, Runtime, Workload
 from evictd_schemas import PodReference
+from lab.timeouts import TIMEOUT_FACTOR
 
 POLL_SECONDS = 0.05
 STARTS = tuple(f"first-{number}" for number in range(15))

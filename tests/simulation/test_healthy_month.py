@@ -4,15 +4,15 @@ import math
 from random import Random
 
 import pytest
-from benchmarks.incidents.notifications import deliver_events
-from benchmarks.incidents.patterns import DAY, GIB, HOUR, MIB, MINUTE
-from benchmarks.incidents.pipeline import RestartablePipeline
 
 from evictd.config import load_text, rules_of
 from evictd.core.effects import Emit
 from evictd.simulation.clock import START, VirtualTime
 from evictd.simulation.pods import build_pod
 from evictd_schemas import Layout, Observation, SignalReading
+from lab.incidents.notifications import deliver_events
+from lab.incidents.patterns import DAY, GIB, HOUR, MIB, MINUTE
+from lab.incidents.pipeline import RestartablePipeline
 
 pytestmark = [pytest.mark.slow, pytest.mark.looptime]
 

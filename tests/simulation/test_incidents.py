@@ -3,19 +3,12 @@
 from dataclasses import replace
 
 import pytest
-from benchmarks.incidents.generator import (
-    CYCLE,
-    Consumer,
-    Growth,
-    Incident,
-    Resource,
-    Restart,
-    generate,
-)
-from benchmarks.incidents.host import Host
-from benchmarks.incidents.patterns import DAY, GIB, HOUR, MIB
-from benchmarks.incidents.policies import run_policy
-from benchmarks.incidents.scoring import FirstVictim, GroundTruth, Outcome
+
+from lab.incidents.generator import CYCLE, Consumer, Growth, Incident, Resource, Restart, generate
+from lab.incidents.host import Host
+from lab.incidents.patterns import DAY, GIB, HOUR, MIB
+from lab.incidents.policies import run_policy
+from lab.incidents.scoring import FirstVictim, GroundTruth, Outcome
 
 pytestmark = pytest.mark.slow
 

@@ -9,18 +9,16 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from tests.lab.compose_stack import ROOT
-from tests.lab.conftest import ENGINE_CACHE, PREPARATION_SECONDS, DockerEngine
-from tests.worker_processes import until
-
 from benchmarks.outcomes.host import Host, enter_host
 from benchmarks.reaction.compose import ARCHIVE_VARIABLE, build_images
 from benchmarks.workloads import EMPTY_TAR
+from lab.docker_engine import ENGINE_CACHE, PREPARATION_SECONDS, DockerEngine
+from lab.paths import PROGRAMS
+from lab.worker_processes import until
 
 SOCKET = Path("/run/docker.sock")
 """The default, which the Compose file mounts. The sandbox has its own `/run`."""
 LAUNCHER = Path(__file__).resolve().with_name("dockerd.sh")
-PROGRAMS = ROOT / "benchmarks/outcomes/programs"
 SERVICE, WORKER, WEB = "redis", "worker", "web"
 SERVICE_DATA_MIB = 896
 """Redis takes about 950Mi to hold it."""

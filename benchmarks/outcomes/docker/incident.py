@@ -16,15 +16,14 @@ from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
-from tests.lab.conftest import DockerEngine
-from tests.worker_processes import until
-
 from benchmarks.outcomes.docker.engine import SERVICE, WEB, WORKER, Neighbors, is_running
 from benchmarks.outcomes.docker.leak import find_leaker, prepare_engine, run_leaker
 from benchmarks.outcomes.docker.scenarios import LEAKER, KernelKills, Scenario
 from benchmarks.outcomes.docker.stack import Stack
 from benchmarks.outcomes.host import Host, count_oom_kills
 from benchmarks.outcomes.runs import earlyoom_command, run_logged
+from lab.docker_engine import DockerEngine
+from lab.worker_processes import until
 
 EVICTD_POLICIES = {"evictd": {}, "evictd-evict": {"lastResort": "evict"}}
 """Each with the settings that differ from the defaults."""

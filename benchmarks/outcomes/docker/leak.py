@@ -7,14 +7,13 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 
-from tests.lab.compose_stack import ROOT
-from tests.lab.conftest import DockerEngine
-from tests.worker_processes import until
-
 from benchmarks.outcomes.docker.engine import read_command
 from benchmarks.outcomes.docker.scenarios import LEAKER, Launch, Scenario
+from lab.docker_engine import DockerEngine
+from lab.paths import PROGRAMS
+from lab.worker_processes import until
 
-PROGRAM = ROOT / "tests/lab/leaker.py"
+PROGRAM = PROGRAMS / "leaker.py"
 COMMAND = ("python3", "-I", "-S", "/leaker.py")
 
 

@@ -40,7 +40,7 @@ class KernelKills(Enum):
 class Scenario:
     """A leak that begins with `available_mib`, or with no ballast if that is None.
 
-    `program` is the arguments of `tests/lab/leaker.py`, and `options` those of `docker run`. A
+    `program` is the arguments of `lab/programs/leaker.py`, and `options` those of `docker run`. A
     leaker that is not listed in evictd's configuration is no candidate. One that `is_replaced` must
     be running again at the end.
     """

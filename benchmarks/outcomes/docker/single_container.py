@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from tests.lab.compose_stack import ROOT, ComposeStack
-from tests.lab.conftest import DockerEngine
-
 from benchmarks.reaction.compose import IN_SINGLE, SINGLE
+from lab.compose_stack import ComposeStack
+from lab.docker_engine import DockerEngine
+from lab.paths import ROOT
 
 CONFIGURATION = Path("evictd-config/evictd.yaml")
 """Relative to the run's directory."""

@@ -7,10 +7,10 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.lab.compose_stack import FULL, ROOT, TOPICS, WORKERS, ComposeStack
-from tests.lab.conftest import DockerEngine
-
 from benchmarks.deployment import NODE
+from lab.compose_stack import FULL, TOPICS, WORKERS, ComposeStack
+from lab.docker_engine import DockerEngine
+from lab.paths import ROOT
 
 SERVICES = ("bus", "oom-guard", *WORKERS)
 """The services that keep running and do work."""

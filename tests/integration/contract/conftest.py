@@ -15,9 +15,10 @@ from typing import Any
 from uuid import uuid4
 
 import pytest
-from tests.integration.conftest import Mosquitto
 from tests.integration.deployment import ROLES, Deployment, until
 from tests.integration.scenarios.conftest import MIB, pod, settings, uid
+
+from lab.mosquitto import Mosquitto
 
 MOVER = "acme.io/mover"
 SAMPLE_INTERVAL_SECONDS = 1

@@ -14,7 +14,8 @@ import pytest
 from tests.integration.deployment import LOCAL_NODE, PROBE, ROLES, Deployment, until
 from tests.integration.fake_cgroups import PARENT, FakeCgroups
 from tests.integration.scenarios.conftest import IDLE_INTERVAL_SECONDS, uid
-from tests.worker_processes import MosquittoSubscriber
+
+from lab.worker_processes import MosquittoSubscriber
 
 pytestmark = pytest.mark.timeout(180)
 ROOT = f"evictd/v1/{LOCAL_NODE}"

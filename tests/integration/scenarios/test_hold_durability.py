@@ -11,11 +11,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.integration.conftest import Mosquitto
 from tests.integration.deployment import LOCAL_NODE, PROBE, TIMEOUT_SECONDS, Deployment, until
 from tests.integration.fake_cgroups import PARENT, FakeCgroups, Workload
 from tests.integration.scenarios.conftest import settings
 from tests.integration.test_gateway import GATEWAY, Api
+
+from lab.mosquitto import Mosquitto
 
 ROOT = f"evictd/v1/{LOCAL_NODE}"
 TOPIC = f"{ROOT}/wishes/acme.io/ann/hold"

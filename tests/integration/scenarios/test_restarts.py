@@ -4,8 +4,9 @@ import json
 from pathlib import Path
 from typing import Any
 
-from tests.integration.conftest import Mosquitto
 from tests.integration.deployment import Deployment, until
+
+from lab.mosquitto import Mosquitto
 
 ALWAYS_BREACHED = {"evictionHard": {"memory.available": "100000Gi"}, "profile": "kubelet"}
 """A memory threshold above the capacity of any test host."""

@@ -8,10 +8,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.integration.conftest import Mosquitto
 from tests.integration.contract.conftest import MOVER, NodeClient
 from tests.integration.deployment import TIMEOUT_SECONDS, Deployment, until
 from tests.integration.scenarios.conftest import settings, uid
+
+from lab.mosquitto import Mosquitto
 
 NAMES = ("withdrawn", "deleted", "pending")
 DRAIN = {"name": "acme.io/drain", "priority": 10000, "startDeadlineSeconds": 3600}

@@ -23,7 +23,7 @@ PODMAN_CGROUP=${PODMAN_CGROUP:-evictd-${PODMAN_FOLDER##*/}}
 PODMAN_CAP_MIB=${PODMAN_CAP_MIB:-1536}
 SOCKET=$PODMAN_FOLDER/run/podman/podman.sock
 export DOCKER_HOST=unix://$SOCKET
-. "$(dirname "$0")/../common.sh"
+. "$(dirname "$0")/../../../lab/common.sh"
 
 packages() {
   lock_cache "$PODMAN_CACHE"

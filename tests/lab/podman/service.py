@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.lab.conftest import ENGINE_CACHE, ENGINE_SCRIPT, PREPARATION_SECONDS, run_program
+from lab.docker_engine import ENGINE_CACHE, ENGINE_SCRIPT, PREPARATION_SECONDS, run_program
 
 SCRIPT = Path(__file__).parent / "podman.sh"
 CREATE_COMMANDS = ("run", "create")

@@ -1,4 +1,4 @@
-# The downtime benchmark's servers, and more from Debian.
+# The servers of lab/server_image, and more from Debian.
 FROM benchmark-servers
 RUN apt-get update && apt-get install --yes --no-install-recommends -o Dpkg::Options::=--force-unsafe-io \
       curl ffmpeg libfcgi-bin libnginx-mod-http-lua npm python3-celery python3-redis python3-uvicorn \

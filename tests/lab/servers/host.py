@@ -16,20 +16,21 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from benchmarks.outcomes.docker.downtime.template import build_servers
-from benchmarks.outcomes.docker.engine import PROGRAMS
-from benchmarks.sandbox import IS_CGROUP_V1, MEMORY_CGROUPS
-from tests.lab.conftest import (
+from tests.lab.projects import act_mode_settings
+from tests.lab.servers.cases import BROKER, BYSTANDER, IMAGE, POSTGRES_IMAGE, REDIS_IMAGE, Case
+
+from lab.cgroups import IS_CGROUP_V1, MEMORY_CGROUPS
+from lab.docker_engine import (
     ENGINE_SCRIPT,
     PREPARATION_SECONDS,
     DockerEngine,
     make_engine,
     run_builder,
 )
-from tests.lab.node import Node
-from tests.lab.projects import act_mode_settings
-from tests.lab.servers.cases import BROKER, BYSTANDER, IMAGE, POSTGRES_IMAGE, REDIS_IMAGE, Case
-from tests.worker_processes import until
+from lab.node import Node
+from lab.paths import PROGRAMS
+from lab.servers import build_servers
+from lab.worker_processes import until
 
 HERE = Path(__file__).parent
 STARTUP_CAP_MIB = 3072

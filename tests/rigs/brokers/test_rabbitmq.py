@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.integration.conftest import free_port
 from tests.integration.test_doctor import parse_findings, run_cli
-from tests.worker_processes import until
 
 from evictd.doctor.probes.broker_features import Feature
+from lab.ports import free_port
+from lab.worker_processes import until
 
 
 def is_listening(port: int) -> bool:

@@ -16,7 +16,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from tests.integration.fake_cgroups import Workload
-from tests.worker_processes import ReceivedMessage
+
+from lab.worker_processes import ReceivedMessage
 
 PROTECTED = "protected"
 """The name of the protected workload."""

@@ -14,9 +14,10 @@ from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from tests.integration.conftest import Mosquitto
 from tests.integration.deployment import Deployment, Subscriber, until
 from tests.rigs.faults.schedule import LAYOUTS, Fault
+
+from lab.mosquitto import Mosquitto
 
 
 class Node:

@@ -20,11 +20,12 @@ from typing import Any
 
 from tests.integration.deployment import until
 from tests.integration.fake_cgroups import PARENT, FakeCgroups, Workload
-from tests.lab.timeouts import TIMEOUT_FACTOR
 from tests.rigs.faults import checks
 from tests.rigs.faults.checks import HELD, PROTECTED, Violation
 from tests.rigs.faults.node import Node
 from tests.rigs.faults.schedule import Fault, Round
+
+from lab.timeouts import TIMEOUT_FACTOR
 
 REQUESTER = "example.com/faults"
 DRAIN = "example.com/drain"

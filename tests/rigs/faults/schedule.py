@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from itertools import count
 from random import Random
 
-from tests.worker_processes import ROLES
+from lab.worker_processes import ROLES
 
 LAYOUTS = {"separate": ROLES, "external": ("up",), "embedded": ("up",)}
 """The evictd processes of each node. Only `embedded` starts its own broker."""

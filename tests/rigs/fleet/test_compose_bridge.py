@@ -6,9 +6,11 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.lab.compose_stack import FULL, ROOT, build_stack
-from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, DockerEngine, make_engine
 from tests.lab.fleet import HOST, Network, run_center
+
+from lab.compose_stack import FULL, build_stack
+from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, DockerEngine, make_engine
+from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(900, func_only=True)
 

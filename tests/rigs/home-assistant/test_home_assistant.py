@@ -13,7 +13,8 @@ from urllib.request import Request, urlopen
 import pytest
 from tests.integration.conftest import broker  # noqa: F401 - a fixture
 from tests.integration.monitored_node import run_monitored_node
-from tests.worker_processes import until
+
+from lab.worker_processes import until
 
 URL = "http://127.0.0.1:8123/"
 

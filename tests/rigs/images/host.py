@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from tests.lab.conftest import DockerEngine, make_engine
-from tests.lab.node import Node
 from tests.lab.podman.service import podman_service
 from tests.rigs.images.registry import Registry, build_layer
 
 from evictd.core.image_gc import usage_percent
+from lab.docker_engine import DockerEngine, make_engine
+from lab.node import Node
 
 STORES = ("classic", "containerd", "podman")
 DISK_MIB = 200

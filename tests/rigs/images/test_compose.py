@@ -5,9 +5,11 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from tests.lab.compose_stack import FULL, ROOT, build_stack
-from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 from tests.rigs.images.host import connect
+
+from lab.compose_stack import FULL, build_stack
+from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
+from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(1200)
 

@@ -10,9 +10,10 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from tests.lab.node import Node
 from tests.rigs.images.host import DISK_MIB, STORES, Host, run_host
 from tests.rigs.images.registry import Registry, build_layer, run_registry
+
+from lab.node import Node
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 

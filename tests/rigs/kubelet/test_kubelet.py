@@ -14,10 +14,18 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.guest.boots import PLAIN, Boot
-from tests.guest.qemu import Guest, ensure_image
-from tests.lab.control_plane import PERMISSIONS, PROGRAMS, Namespace, install, run_control_plane
-from tests.worker_processes import WorkerProcesses, until
+from tests.guest.boots import PLAIN
+
+from lab.guest.boot import Boot
+from lab.guest.qemu import Guest, ensure_image
+from lab.kubernetes.control_plane import (
+    PERMISSIONS,
+    PROGRAMS,
+    Namespace,
+    install,
+    run_control_plane,
+)
+from lab.worker_processes import WorkerProcesses, until
 
 HOST, NODE = "10.0.2.2", "10.0.2.15"
 """The fixed addresses of QEMU's user-mode network."""

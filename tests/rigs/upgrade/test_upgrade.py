@@ -15,11 +15,10 @@ from tests.lab.compose_checkout import (
     start_workload,
     wait_until_observed,
 )
-from tests.lab.compose_stack import ROOT, build_stack, load_release
-from tests.lab.conftest import (  # noqa: F401  # for the fixture
-    ENGINE_SCRIPT,
-    docker_engine,
-)
+from tests.lab.conftest import docker_engine  # noqa: F401  # for the fixture
+
+from lab.compose_stack import build_stack, load_release
+from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(1800)
 

@@ -9,11 +9,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.lab.conftest import DockerEngine
-
 from benchmarks.outcomes.docker.engine import start_dockerd
 from benchmarks.outcomes.host import MIB
-from benchmarks.sandbox import CGROUPS, enter_sandbox
+from benchmarks.sandbox import enter_sandbox
+from lab.cgroups import CGROUPS
+from lab.docker_engine import DockerEngine
 
 MEMORY_MIB = 4096
 """Enough that memory plays no part."""

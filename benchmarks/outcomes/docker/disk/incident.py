@@ -64,7 +64,7 @@ class Incident:
         return self.wait(has_stopped) and self._wait_until(self.elapsed + REACTION_SECONDS)
 
     def start_writer(self, service: str, kind: str) -> None:
-        """Order a key of `WRITERS` in `programs/disk_service.py`. The order outlasts a restart."""
+        """Order a key of `WRITERS` in `lab/programs/disk_service.py`. It outlasts a restart."""
         draft = self._project.directory / FAULTS / "draft"
         draft.write_text(kind)
         draft.rename(draft.with_name(service))

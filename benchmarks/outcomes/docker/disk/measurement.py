@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 import msgspec
-from tests.lab.conftest import DockerEngine
 
 from benchmarks.outcomes.docker.container_events import CONTAINER_LOG, WATCH_CONTAINERS
 from benchmarks.outcomes.docker.disk import host
@@ -30,6 +29,7 @@ from benchmarks.outcomes.docker.downtime.client import Client, run_client
 from benchmarks.outcomes.docker.downtime.outages import find_outages
 from benchmarks.outcomes.docker.single_container import CONFIGURATION, run_single_container
 from benchmarks.outcomes.runs import run_logged
+from lab.docker_engine import DockerEngine
 
 EVICTD, NO_DAEMON = "evictd", "none"
 RESULT = "result.json"

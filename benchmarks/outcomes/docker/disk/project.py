@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.lab.compose_stack import ComposeStack
-from tests.lab.conftest import DockerEngine
-
-from benchmarks.outcomes.docker.engine import HOST_PATHS, PROGRAMS
+from benchmarks.outcomes.docker.engine import HOST_PATHS
 from benchmarks.outcomes.docker.names import APP, FAULTS, PROJECT, WORKER
+from lab.compose_stack import ComposeStack
+from lab.docker_engine import DockerEngine
+from lab.paths import PROGRAMS
 
 DATABASE, PROXY, BYSTANDER, UNLISTED = "redis", "traefik", "idle", "importer"
 """`evictd init` protects the first two because of their names."""

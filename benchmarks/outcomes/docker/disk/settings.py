@@ -3,10 +3,10 @@
 from typing import Any
 
 import yaml
-from tests.lab.compose_stack import ROOT
 
 from benchmarks.outcomes.docker.disk.project import UNLISTED
 from benchmarks.outcomes.docker.names import PROJECT
+from lab.paths import ROOT
 
 CLEANUP_PAGE = ROOT / "docs/guides/image-cleanup.md"
 

@@ -8,12 +8,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TextIO
 
-from tests.worker_processes import until
-
 from benchmarks.outcomes.docker.downtime.outages import Probe, is_steady
-from benchmarks.outcomes.docker.engine import PROGRAMS
 from benchmarks.outcomes.runs import run_logged
-from benchmarks.sandbox import MEMORY_CGROUPS
+from lab.cgroups import MEMORY_CGROUPS
+from lab.paths import PROGRAMS
+from lab.worker_processes import until
 
 STARTUP_SECONDS = 120
 

@@ -5,12 +5,11 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tests.lab.conftest import DockerEngine
-
 from benchmarks.outcomes.docker.container_events import CONTAINER_LOG
 from benchmarks.outcomes.docker.disk.scoring import find_stops
 from benchmarks.outcomes.docker.downtime.client import Client
 from benchmarks.outcomes.docker.downtime.outages import is_steady
+from lab.docker_engine import DockerEngine
 
 FAULT_SECONDS_MAX = 120
 RECOVERY_SECONDS_MAX = 60

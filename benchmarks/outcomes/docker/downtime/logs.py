@@ -7,9 +7,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from benchmarks.outcomes.docker.downtime.scoring import Result
+from lab.servers import CRASH_RECOVERY
 
 SERVICES_LOG, EARLYOOM_LOG, EVENT_LOG = "services.log", "earlyoom.log", "events.jsonl"
-CRASH_RECOVERY = "automatic recovery in progress"
 EARLYOOM_SIGNAL = re.compile(r'sending SIG\w+ to process (\d+) uid \d+ "(.*?)"')
 
 

@@ -21,7 +21,7 @@ from benchmarks.outcomes.docker.downtime.services import PROXY_PORT
 from benchmarks.outcomes.docker.downtime.template import install_template
 from benchmarks.outcomes.docker.engine import is_running, start_dockerd
 from benchmarks.outcomes.host import Host, count_oom_kills, enter_host
-from benchmarks.sandbox import CGROUPS, MEMORY_CGROUPS
+from lab.cgroups import CGROUPS, MEMORY_CGROUPS
 
 CPU_STALL_MAX = 0.25
 SETUP_CPU_SHARES = 8 * 1024

@@ -5,13 +5,13 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import yaml
-from tests.lab.conftest import DockerEngine
 
 from benchmarks.outcomes.docker.downtime.logs import EARLYOOM_LOG
 from benchmarks.outcomes.docker.downtime.services import DATA_STORES, Service
 from benchmarks.outcomes.docker.single_container import CONFIGURATION, run_single_container
 from benchmarks.outcomes.runs import earlyoom_command, run_logged
 from benchmarks.reaction.compose import IN_SINGLE
+from lab.docker_engine import DockerEngine
 
 EVICTD_SETTINGS = {
     "mode": "act",

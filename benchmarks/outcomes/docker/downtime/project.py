@@ -5,17 +5,16 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.lab.compose_stack import ComposeStack
-from tests.lab.conftest import DockerEngine
-
 from benchmarks.outcomes.docker.container_events import CONTAINER_LOG, WATCH_CONTAINERS
 from benchmarks.outcomes.docker.downtime.logs import SERVICES_LOG
 from benchmarks.outcomes.docker.downtime.policies import Policy
 from benchmarks.outcomes.docker.downtime.services import NGINX, PROXY, Service
-from benchmarks.outcomes.docker.downtime.template import IMAGE
-from benchmarks.outcomes.docker.engine import PROGRAMS
 from benchmarks.outcomes.docker.names import FAULTS, PROJECT
 from benchmarks.outcomes.runs import run_logged
+from lab.compose_stack import ComposeStack
+from lab.docker_engine import DockerEngine
+from lab.paths import PROGRAMS
+from lab.servers import IMAGE
 
 NGINX_CONFIGURATION = """
 error_log stderr;

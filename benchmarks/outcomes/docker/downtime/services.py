@@ -1,7 +1,7 @@
 """The services of the Compose project, before a policy changes them.
 
-To add one, install its package in `image/Dockerfile`, and list it here or in a scenario. Behind the
-proxy, it must answer with its name, which it finds in the variable `SERVICE`.
+To add one, install its package in `lab/server_image/Dockerfile`, and list it here or in a scenario.
+Behind the proxy, it must answer with its name, which it finds in the variable `SERVICE`.
 """
 
 from collections.abc import Mapping

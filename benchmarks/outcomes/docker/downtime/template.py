@@ -13,16 +13,15 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.lab.conftest import PREPARATION_SECONDS, DockerEngine, run_builder
-
 from benchmarks.outcomes.docker.disk.host import DISK, enter_disk_host
 from benchmarks.outcomes.docker.engine import load_images, start_dockerd
 from benchmarks.outcomes.docker.parallel import start_module
 from benchmarks.sandbox import make_mounts_private
+from lab.docker_engine import PREPARATION_SECONDS, run_builder
+from lab.servers import IMAGE, build_servers
 
-IMAGE = "benchmark-servers"
 POSTGRES_IMAGE = "benchmark/postgres"
-"""The same image, under a name that `evictd init` recognizes."""
+"""The image of the servers, under a name that `evictd init` recognizes."""
 ARCHIVE, DATA_ROOT, ENGINE = "servers.tar", "docker", "bin"
 ENGINE_PROGRAMS = "docker dockerd docker-proxy containerd containerd-shim-runc-v2 runc"
 
@@ -43,11 +42,6 @@ def create_template() -> Iterator[str]:
             yield str(template)
         finally:
             subprocess.run(["umount", "--lazy", template], check=True)
-
-
-def build_servers(builder: DockerEngine) -> None:
-    context = str(Path(__file__).with_name("image"))
-    builder.docker("build", "--network=host", "-t", IMAGE, context, seconds=PREPARATION_SECONDS)
 
 
 def _save_servers(archive: Path) -> None:

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from benchmarks.outcomes.runs import run_logged
-from benchmarks.sandbox import MEMORY_CGROUPS
+from lab.cgroups import MEMORY_CGROUPS
 
 PORT = 5432
 USER = "postgres"

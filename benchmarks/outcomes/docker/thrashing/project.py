@@ -6,14 +6,14 @@ import pwd
 from contextlib import suppress
 from pathlib import Path
 
-from tests.lab.compose_stack import ComposeStack
-from tests.lab.conftest import DockerEngine
-
-from benchmarks.outcomes.docker.engine import HOST_PATHS, PROGRAMS
+from benchmarks.outcomes.docker.engine import HOST_PATHS
 from benchmarks.outcomes.docker.names import APP, DB, FAULTS, PROJECT, WORKER
 from benchmarks.outcomes.docker.thrashing import database
 from benchmarks.outcomes.host import MIB
-from benchmarks.sandbox import CGROUPS
+from lab.cgroups import CGROUPS
+from lab.compose_stack import ComposeStack
+from lab.docker_engine import DockerEngine
+from lab.paths import PROGRAMS
 
 BYSTANDER = "idle"
 SERVICES = (DB, WORKER, APP, BYSTANDER)
@@ -73,7 +73,7 @@ class Project:
                         (disk / "cgroup.procs").write_text(pid)
 
     def order(self, service: str, job: str) -> None:
-        """Order a job of `programs/batch_job.py`."""
+        """Order a job of `lab/programs/batch_job.py`."""
         draft = self.directory / FAULTS / "draft"
         draft.write_text(job)
         draft.rename(draft.with_name(service))

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from benchmarks.outcomes.docker.thrashing.project import SERVICES, Project
 from benchmarks.outcomes.host import MIB, Host, read_counters
-from benchmarks.sandbox import CGROUPS
+from lab.cgroups import CGROUPS
 
 Row = dict[str, float]
 

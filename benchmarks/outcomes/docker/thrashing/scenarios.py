@@ -13,7 +13,7 @@ class Scenario:
     available_mib: int = 1400
     """At the start. It includes the page cache."""
     job: str
-    """An order for `programs/batch_job.py`."""
+    """An order for `lab/programs/batch_job.py`."""
     clients: int = 32
     requests_per_second: int = 30
     app_job: str | None = None

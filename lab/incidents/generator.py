@@ -33,7 +33,7 @@ from enum import StrEnum
 from math import inf
 from random import Random
 
-from benchmarks.incidents.patterns import (
+from lab.incidents.patterns import (
     ALLOCATION_RATE_MAX,
     DAY,
     GIB,

@@ -1,4 +1,4 @@
-"""Test harness that runs all workers, a broker and a subscriber for one node."""
+"""Run all workers, a broker and a subscriber for one node."""
 
 from __future__ import annotations
 
@@ -7,15 +7,9 @@ from contextlib import AbstractContextManager, closing, contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.integration.conftest import Mosquitto
-from tests.lab.timeouts import TIMEOUT_FACTOR
-from tests.worker_processes import (
-    ROLES,
-    MosquittoSubscriber,
-    ReceivedMessage,
-    WorkerProcesses,
-    until,
-)
+from lab.mosquitto import Mosquitto
+from lab.timeouts import TIMEOUT_FACTOR
+from lab.worker_processes import ROLES, MosquittoSubscriber, ReceivedMessage, WorkerProcesses, until
 
 NAME = "lab"
 ROOT = f"evictd/v1/{NAME}"

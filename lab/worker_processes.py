@@ -1,4 +1,4 @@
-"""Start, kill and observe real evictd processes for end-to-end tests.
+"""Start, kill and observe real evictd processes for end-to-end tests and benchmarks.
 
 Processes are only signalled by PID. Expectations about evictions belong in the tests.
 """
@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from tests.lab.timeouts import TIMEOUT_FACTOR
+from lab.timeouts import TIMEOUT_FACTOR
 
 ROLES = ("collector", "evaluator", "evictor", "controller", "responder")
 TIMEOUT_SECONDS = 40.0 * TIMEOUT_FACTOR

@@ -13,14 +13,6 @@ from collections.abc import Callable
 from functools import cache
 from math import inf
 
-from benchmarks.incidents.collector import INTERVALS, NODE, Collector, HostPods
-from benchmarks.incidents.controller import report_stop
-from benchmarks.incidents.generator import SYSTEM, Resource
-from benchmarks.incidents.host import STEP_SECONDS, Host
-from benchmarks.incidents.notifications import list_messages
-from benchmarks.incidents.patterns import MIB
-from benchmarks.incidents.pipeline import RestartablePipeline
-from benchmarks.incidents.scoring import Outcome
 from evictd.collector.schedule import DROP_FRACTION, delay_after_pressure
 from evictd.config import load_text, rules_of
 from evictd.core.compiled_config import Rules
@@ -41,6 +33,14 @@ from evictd_schemas import (
     Pressure,
 )
 from evictd_schemas.topics import Role
+from lab.incidents.collector import INTERVALS, NODE, Collector, HostPods
+from lab.incidents.controller import report_stop
+from lab.incidents.generator import SYSTEM, Resource
+from lab.incidents.host import STEP_SECONDS, Host
+from lab.incidents.notifications import list_messages
+from lab.incidents.patterns import MIB
+from lab.incidents.pipeline import RestartablePipeline
+from lab.incidents.scoring import Outcome
 
 POLICIES = ("host", "kubelet", "largest")
 RESTORE_SECONDS_MAX = 7200.0

@@ -6,9 +6,6 @@ from uuid import NAMESPACE_OID, uuid5
 
 from msgspec import structs
 
-from benchmarks.incidents.generator import SYSTEM, Resource
-from benchmarks.incidents.host import Host, Usage
-from benchmarks.incidents.patterns import MIB
 from evictd.collector import disk_usage, schedule
 from evictd.collector.sources import memory, psi
 from evictd.simulation.clock import START, VirtualTime
@@ -27,6 +24,9 @@ from evictd_schemas import (
     TrackedProcess,
     VolumeStatistics,
 )
+from lab.incidents.generator import SYSTEM, Resource
+from lab.incidents.host import Host, Usage
+from lab.incidents.patterns import MIB
 
 NODE = "simulated"
 SYSTEM_PID = 100

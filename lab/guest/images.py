@@ -11,13 +11,15 @@ import tempfile
 from pathlib import Path
 
 import yaml
-from tests.lab.compose_stack import FULL, ROOT, build_stack
-from tests.lab.conftest import ENGINE_CACHE, ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
+
+from lab.compose_stack import FULL, build_stack
+from lab.docker_engine import ENGINE_CACHE, ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
+from lab.paths import ROOT
 
 CACHE = ENGINE_CACHE / "guest-images"
 DISK_SIZE = "4G"  # sparse; also holds swap and data files
 DATA_ROOT_MIB = 1024
-INPUTS = ("Dockerfile", *FULL, "tests/lab/engine", "tests/guest/images.py")
+INPUTS = ("Dockerfile", *FULL, "lab/engine", "lab/guest/images.py")
 """What the disk depends on, besides the build context that `.dockerignore` lists."""
 
 

@@ -18,8 +18,9 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-from tests.guest.boots import PROJECT, Boot
-from tests.guest.images import ensure_image_disk
+from lab.guest.boot import Boot
+from lab.guest.images import ensure_image_disk
+from lab.paths import ROOT
 
 SCRIPT = Path(__file__).with_name("guest.sh")
 COPIED_PATHS = (
@@ -28,6 +29,7 @@ COPIED_PATHS = (
     "schemas/evictd_schemas",
     "deploy",
     "docs",
+    "lab",
     "tests",
 )
 """Repository paths copied into the guest. All other dependencies are in the image."""
@@ -57,7 +59,7 @@ chmod +x /usr/local/bin/evictd
 {compile}
 export PYTHONPATH=/job PYTHONUNBUFFERED=1
 export GUEST_RESULTS_DEVICE=/dev/ttyS1 LAB_TIMEOUT_FACTOR={factor}
-exec python3 -m pytest -p tests.guest.reporting -p no:cacheprovider --basetemp=/var/tmp/scenarios \
+exec python3 -m pytest -p lab.guest.reporting -p no:cacheprovider --basetemp=/var/tmp/scenarios \
   -o timeout={seconds} --durations=0 --durations-min=1 --color=no --tb=short -q {arguments}
 """
 """Installs evictd in editable mode and runs the scenarios."""
@@ -124,7 +126,7 @@ def collect_scenarios(boot: Boot) -> list[str]:
     arguments = ("-p", "no:randomly", "--collect-only", "-q", *boot.scenarios)
     finished = subprocess.run(
         [sys.executable, "-m", "pytest", *arguments],
-        cwd=PROJECT,
+        cwd=ROOT,
         capture_output=True,
         text=True,
         timeout=COLLECTION_SECONDS,
@@ -217,7 +219,7 @@ def _write_job(scenarios: Sequence[str], boot: Boot, archive: Path) -> None:
     about = f"Metadata-Version: 2.1\nName: evictd\nVersion: {version('evictd')}\n"
     with tarfile.open(archive, "w") as job:
         for name in COPIED_PATHS:
-            job.add(PROJECT / name, name, filter=_exclude_bytecode)
+            job.add(ROOT / name, name, filter=_exclude_bytecode)
         for path in boot.extra_paths:
             job.add(path, path.name, filter=_exclude_bytecode)
         _add(job, "run", boot.script or run)

@@ -1,4 +1,4 @@
-"""Test harness that runs the Compose files on the lab's Docker Engine."""
+"""Run the Compose files on the lab's Docker Engine."""
 
 from __future__ import annotations
 
@@ -12,15 +12,16 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from tests.lab.conftest import ENGINE_SCRIPT, PREPARATION_SECONDS, DockerEngine, run_builder
-from tests.lab.observations import NODE
-from tests.worker_processes import until
+from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, DockerEngine, run_builder
+from lab.observations import NODE
+from lab.paths import ROOT
+from lab.worker_processes import until
 
-ROOT = Path(__file__).parents[2]
 IMAGE = "evictd:local"
 FULL = ("docker-compose.yml",)
 SMALL = ("compose.small.yml",)
 WITH_PROXY = (*FULL, "deploy/compose.socket-proxy.yml")
+BUILD_OVERRIDE = "lab/engine/compose.build.yml"
 WORKERS = ("collector", "evaluator", "evictor", "controller", "responder", "gateway")
 ONE_SHOT = ("bus-acl", "bus-init", "config-check", "node-name", "startup-check")
 COMPOSE = {"Compose v2": ("docker", "compose"), "docker-compose 1.29": ("docker-compose",)}
@@ -205,7 +206,8 @@ def load_release(engine: Any, commit: str) -> str:
         checkout, archive = Path(directory, "checkout"), Path(directory, "image.tar")
         builder.run("git", "-c", "safe.directory=*", "clone", "--quiet", str(ROOT), str(checkout))
         builder.run("git", "checkout", "--quiet", commit, directory=checkout)
-        files, variables = (*FULL, "tests/lab/engine/compose.build.yml"), {"EVICTD_IMAGE": image}
+        (override,) = checkout.glob(f"**/{BUILD_OVERRIDE}")  # its place differs between releases
+        files, variables = (*FULL, str(override)), {"EVICTD_IMAGE": image}
         stack = ComposeStack(engine=builder, variables=variables, files=files, checkout=checkout)
         stack.compose("build", seconds=PREPARATION_SECONDS)
         builder.docker("save", f"--output={archive}", image, seconds=PREPARATION_SECONDS)
@@ -217,8 +219,7 @@ def load_release(engine: Any, commit: str) -> str:
 def build_image(builder: DockerEngine) -> None:
     """Build the stand-in images, and evictd's image from the checkout."""
     builder.run(str(ENGINE_SCRIPT), "images", seconds=PREPARATION_SECONDS)
-    files = (*FULL, "tests/lab/engine/compose.build.yml")
-    stack = ComposeStack(engine=builder, variables={}, files=files)
+    stack = ComposeStack(engine=builder, variables={}, files=(*FULL, BUILD_OVERRIDE))
     stack.compose("build", seconds=PREPARATION_SECONDS)
 
 

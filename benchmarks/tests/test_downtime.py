@@ -3,13 +3,11 @@
 import json
 
 import pytest
-from aiohttp import web
-from aiohttp.test_utils import RawTestServer
+
 from benchmarks.outcomes.docker.downtime.logs import add_log_counts
 from benchmarks.outcomes.docker.downtime.outages import Outage, Probe, find_outages, is_steady
 from benchmarks.outcomes.docker.downtime.report import format_run, format_table
 from benchmarks.outcomes.docker.downtime.scoring import score
-from benchmarks.outcomes.programs.probe import probe
 
 
 def make_probes(pattern):
@@ -54,16 +52,6 @@ def test_delayed_probe_does_not_shorten_an_outage():
 )
 def test_steady_needs_uninterrupted_answers_after_the_fault(pattern, since, expected):
     assert is_steady(make_probes(pattern), since, 3) is expected
-
-
-async def test_client_tells_errors_from_answers_of_the_wrong_service(capsys):
-    async def respond(request):
-        return web.Response(text="web", status=502 if request.path == "/search/" else 200)
-
-    async with RawTestServer(respond) as server:
-        await probe({name: f"{server.port}/{name}/" for name in ("web", "api", "search")}, None)
-    result = Probe(*json.loads(capsys.readouterr().out))
-    assert (result.failed, result.misdirected) == (["api", "search"], ["api"])
 
 
 def test_table_gives_ranges_and_marks_lasting_harm():

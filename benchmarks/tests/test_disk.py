@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 import yaml
+
 from benchmarks.outcomes.docker.disk.report import format_run, format_table, format_timeline
 from benchmarks.outcomes.docker.disk.scoring import (
     Expectation,

@@ -27,9 +27,9 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from math import inf
 
-from benchmarks.incidents.generator import SYSTEM, Incident
-from benchmarks.incidents.host import Host
-from benchmarks.incidents.patterns import DAY, HOUR
+from lab.incidents.generator import SYSTEM, Incident
+from lab.incidents.host import Host
+from lab.incidents.patterns import DAY, HOUR
 
 USEFUL_DELAY_SECONDS = 60.0
 """A stop that postpones exhaustion by this long is useful even if it does not prevent it."""

@@ -15,13 +15,14 @@ from http.client import HTTPException, HTTPSConnection
 from pathlib import Path
 from typing import Any
 
-from tests.integration.conftest import free_port
-from tests.worker_processes import until
+from lab.paths import ROOT
+from lab.ports import free_port
+from lab.worker_processes import until
 
 VERSION = "1.34.3"
 PREFIX = Path(f"/var/tmp/evictd-kubernetes-{VERSION}")  # noqa: S108  # owned by root
 PROGRAMS = PREFIX / "bin"
-CHART = str(Path(__file__).parents[2] / "deploy" / "helm" / "evictd")
+CHART = str(ROOT / "deploy/helm/evictd")
 INSTALL_SECONDS = 900
 TIMEOUT_SECONDS = 240
 RBAC = "/apis/rbac.authorization.k8s.io/v1"

@@ -7,8 +7,8 @@ from bisect import bisect_right
 from dataclasses import dataclass
 from math import exp, inf
 
-from benchmarks.incidents.generator import Consumer, Growth, Incident, Resource
-from benchmarks.incidents.patterns import GIB, MIB, MINUTE
+from lab.incidents.generator import Consumer, Growth, Incident, Resource
+from lab.incidents.patterns import GIB, MIB, MINUTE
 
 STEP_SECONDS = 1.0
 RUN_SECONDS_MIN = 300.0

@@ -13,10 +13,11 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
-from tests.lab.control_plane import ControlPlane
-from tests.lab.mock_kubelet_exec import serve_exec
+from lab.kubernetes.control_plane import ControlPlane
+from lab.kubernetes.mock_kubelet_exec import serve_exec
+from lab.paths import ROOT
 
-DUMPS = Path(__file__).parents[1] / "fixtures" / "kubelet_dumps"
+DUMPS = ROOT / "tests/fixtures/kubelet_dumps"
 CAPACITY_BYTES = 64 << 30
 
 

@@ -1,0 +1,1 @@
+"""A private Kubernetes control plane, and a kubelet to go with it."""
