@@ -15,7 +15,7 @@ from benchmarks.outcomes.docker.disk.scoring import (
     find_stops,
 )
 from benchmarks.outcomes.docker.disk.settings import edit_configuration
-from benchmarks.outcomes.docker.downtime.outages import Outage
+from benchmarks.outcomes.docker.outages import Outage
 
 QUIET = Result(
     expectation=Expectation(victim="worker"),

@@ -5,9 +5,9 @@ import json
 import pytest
 
 from benchmarks.outcomes.docker.downtime.logs import add_log_counts
-from benchmarks.outcomes.docker.downtime.outages import Outage, Probe, find_outages, is_steady
 from benchmarks.outcomes.docker.downtime.report import format_run, format_table
 from benchmarks.outcomes.docker.downtime.scoring import score
+from benchmarks.outcomes.docker.outages import Outage, Probe, find_outages, is_steady
 
 
 def make_probes(pattern):

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from benchmarks.outcomes.docker.disk.scoring import Stop
-from benchmarks.outcomes.docker.downtime.outages import Outage
+from benchmarks.outcomes.docker.outages import Outage
 from benchmarks.outcomes.docker.thrashing.report import format_run, format_table
 from benchmarks.outcomes.docker.thrashing.scoring import Load, Result, parse_load
 

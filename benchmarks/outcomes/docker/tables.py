@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from benchmarks.outcomes.docker.downtime.outages import Outage
+from benchmarks.outcomes.docker.outages import Outage
 
 
 def format_rows(rows: Sequence[Mapping[str, str]]) -> list[str]:

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import msgspec
 
+from benchmarks.outcomes.docker.client import Client, run_client
 from benchmarks.outcomes.docker.container_events import CONTAINER_LOG, WATCH_CONTAINERS
 from benchmarks.outcomes.docker.disk import host
 from benchmarks.outcomes.docker.disk.incident import Incident
@@ -25,14 +26,17 @@ from benchmarks.outcomes.docker.disk.scenarios import SCENARIOS, Scenario
 from benchmarks.outcomes.docker.disk.scoring import Notification, Result
 from benchmarks.outcomes.docker.disk.settings import edit_configuration
 from benchmarks.outcomes.docker.disk.template import DISK_IMAGE, STARTER_CONFIGURATION
-from benchmarks.outcomes.docker.downtime.client import Client, run_client
-from benchmarks.outcomes.docker.downtime.outages import find_outages
+from benchmarks.outcomes.docker.outages import find_outages
 from benchmarks.outcomes.docker.single_container import CONFIGURATION, run_single_container
+from benchmarks.outcomes.docker.suite import (
+    EVICTD,
+    NO_DAEMON,
+    BaseRun,
+    write_result,
+)
 from benchmarks.outcomes.runs import run_logged
 from lab.docker_engine import DockerEngine
 
-EVICTD, NO_DAEMON = "evictd", "none"
-RESULT = "result.json"
 SITE = "site"
 IDLE_SECONDS = 10
 """Lets evictd take its first measurements, and make its first reclaim on a disk that starts low."""
@@ -40,13 +44,9 @@ RESTORE_SECONDS = 420
 
 
 @dataclass(frozen=True)
-class Run:
+class Run(BaseRun):
     """The arguments of this program, which it receives as JSON."""
 
-    scenario: str
-    policy: str
-    template: str
-    logs: str
     waits_for_restore: bool
 
 
@@ -74,7 +74,7 @@ def measure(run: Run) -> None:
         client.wait_until_steady(0)
         time.sleep(IDLE_SECONDS)
         result = _play(run, project, client, notifications)
-        (logs / RESULT).write_bytes(msgspec.json.format(msgspec.json.encode(result)))
+        write_result(logs, result)
 
 
 def _start_evictd(

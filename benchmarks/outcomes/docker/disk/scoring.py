@@ -9,7 +9,7 @@ no downtime. In `growing-database`, a notification must instead name Redis befor
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from benchmarks.outcomes.docker.downtime.outages import Outage
+from benchmarks.outcomes.docker.outages import Outage
 
 
 @dataclass(frozen=True)

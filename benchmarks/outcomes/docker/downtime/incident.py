@@ -5,10 +5,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from benchmarks.outcomes.docker.client import Client
 from benchmarks.outcomes.docker.container_events import CONTAINER_LOG
 from benchmarks.outcomes.docker.disk.scoring import find_stops
-from benchmarks.outcomes.docker.downtime.client import Client
-from benchmarks.outcomes.docker.downtime.outages import is_steady
+from benchmarks.outcomes.docker.outages import is_steady
 from lab.docker_engine import DockerEngine
 
 FAULT_SECONDS_MAX = 120

@@ -8,9 +8,8 @@ from pathlib import Path
 
 import msgspec
 
+from benchmarks.outcomes.docker.client import run_client
 from benchmarks.outcomes.docker.disk.host import raise_cpu_priority
-from benchmarks.outcomes.docker.disk.measurement import RESULT
-from benchmarks.outcomes.docker.downtime.client import run_client
 from benchmarks.outcomes.docker.downtime.incident import Incident
 from benchmarks.outcomes.docker.downtime.logs import add_log_counts
 from benchmarks.outcomes.docker.downtime.policies import POLICIES
@@ -20,6 +19,10 @@ from benchmarks.outcomes.docker.downtime.scoring import Result, score
 from benchmarks.outcomes.docker.downtime.services import PROXY_PORT
 from benchmarks.outcomes.docker.downtime.template import install_template
 from benchmarks.outcomes.docker.engine import is_running, start_dockerd
+from benchmarks.outcomes.docker.suite import (
+    BaseRun,
+    write_result,
+)
 from benchmarks.outcomes.host import Host, count_oom_kills, enter_host
 from lab.cgroups import CGROUPS, MEMORY_CGROUPS
 
@@ -31,13 +34,9 @@ MEMINFO_PERIOD_SECONDS = 0.05
 
 
 @dataclass(frozen=True)
-class Run:
+class Run(BaseRun):
     """The arguments of this program, which it receives as JSON."""
 
-    scenario: str
-    policy: str
-    template: str
-    logs: str
     can_thrash: bool
 
 
@@ -70,7 +69,7 @@ def measure(run: Run) -> None:
         (MEMORY_CGROUPS / "cgroup.procs").write_text("0")  # so as not to stall with the host
         result = _play(host, scenario, Incident(engine, client, logs), daemon)
     result = add_log_counts(result, logs)
-    (logs / RESULT).write_bytes(msgspec.json.format(msgspec.json.encode(result)))
+    write_result(logs, result)
 
 
 def _play(host: Host, scenario: Scenario, incident: Incident, daemon: int | None) -> Result:

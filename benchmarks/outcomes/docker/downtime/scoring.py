@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from benchmarks.outcomes.docker.downtime.outages import Probe
+from benchmarks.outcomes.docker.outages import Probe
 
 CLIENT_PAUSE_SECONDS_MAX = 1
 

@@ -15,15 +15,19 @@ from typing import Any
 import msgspec
 import yaml
 
+from benchmarks.outcomes.docker.client import Client, run_client
 from benchmarks.outcomes.docker.container_events import CONTAINER_LOG, WATCH_CONTAINERS
 from benchmarks.outcomes.docker.disk.host import raise_cpu_priority, run_engine
-from benchmarks.outcomes.docker.disk.measurement import EVICTD, RESULT
 from benchmarks.outcomes.docker.disk.scoring import OperatorAction, find_stops
 from benchmarks.outcomes.docker.disk.template import DISK_IMAGE
-from benchmarks.outcomes.docker.downtime.client import Client, run_client
-from benchmarks.outcomes.docker.downtime.outages import Outage, find_outages
 from benchmarks.outcomes.docker.names import APP, DB, WORKER
+from benchmarks.outcomes.docker.outages import Outage, find_outages
 from benchmarks.outcomes.docker.single_container import CONFIGURATION, run_single_container
+from benchmarks.outcomes.docker.suite import (
+    EVICTD,
+    BaseRun,
+    write_result,
+)
 from benchmarks.outcomes.docker.thrashing import database
 from benchmarks.outcomes.docker.thrashing.project import DATABASE_FILES, Project
 from benchmarks.outcomes.docker.thrashing.recording import Row, read_row, write_rows
@@ -39,13 +43,9 @@ EVICTD_MIB = 70
 
 
 @dataclass(frozen=True)
-class Run:
+class Run(BaseRun):
     """The arguments of this program, which it receives as JSON."""
 
-    scenario: str
-    policy: str
-    template: str
-    logs: str
     settings: dict[str, Any]
 
 
@@ -79,7 +79,7 @@ def measure(run: Run) -> None:
         project.throttle_reads()
         stack.enter_context(run_logged(WATCH_CONTAINERS, logs / CONTAINER_LOG, engine.environment))
         result = _record(host, project, scenario, client, logs)
-        (logs / RESULT).write_bytes(msgspec.json.format(msgspec.json.encode(result)))
+        write_result(logs, result)
 
 
 def _configure_evictd(project: Project, file: Path, settings: dict[str, Any]) -> None:

@@ -7,8 +7,8 @@ import re
 from dataclasses import dataclass
 
 from benchmarks.outcomes.docker.disk.scoring import Stop
-from benchmarks.outcomes.docker.downtime.outages import Outage
 from benchmarks.outcomes.docker.names import WORKER
+from benchmarks.outcomes.docker.outages import Outage
 
 RECOVERY_SECONDS = 30
 PROGRESS = re.compile(

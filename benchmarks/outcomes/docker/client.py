@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TextIO
 
-from benchmarks.outcomes.docker.downtime.outages import Probe, is_steady
+from benchmarks.outcomes.docker.outages import Probe, is_steady
 from benchmarks.outcomes.runs import run_logged
 from lab.cgroups import MEMORY_CGROUPS
 from lab.paths import PROGRAMS
