@@ -17,6 +17,8 @@ from evictd.collector.schedule import DROP_FRACTION, delay_after_pressure
 from evictd.config import load_text, rules_of
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
+from evictd.core.events.envelope import read_data
+from evictd.core.events.warnings import LeakSuspected
 from evictd.core.host_processes import PROCESS_NAMESPACE
 from evictd.core.time import Now
 from evictd.evictor.inputs import is_hard_threshold
@@ -244,11 +246,11 @@ class ProfileRunner:
                 self._executor.order(order, lambda _signal: 0, self._sample)
             case Emit(event=event):
                 self._events.append(event)
-                if event.data["reason"] == "LeakSuspected":
-                    pod = event.data["pod"]
-                    name = SYSTEM if pod["namespace"] == PROCESS_NAMESPACE else pod["name"]
+                data = read_data(event)
+                if isinstance(data, LeakSuspected) and (pod := data.pod):
+                    name = SYSTEM if pod.namespace == PROCESS_NAMESPACE else pod.name
                     self._outcome.warnings.append((self._host.seconds, name))
-                self._log(f"{event.data['reason']}: {event.data['message']}")
+                self._log(f"{data.reason}: {data.message}")
             case WakeAt(boot_seconds=due) if due > now.boot_seconds:
                 self._wakes[role] = self._time.seconds_of(due)
             case _:

@@ -15,11 +15,10 @@ from click.testing import Result
 from evictd.app import event_log
 from evictd.app.pressure_log import CONDITIONS, PressureLog
 from evictd.collector.oom_kills.reports import KillReporter
-from evictd.core.advice import Excess, build_offender, offender_details
-from evictd.core.effects import emit
+from evictd.core.advice import Excess, build_offender
 from evictd.core.errors import NotFoundError
 from evictd.infra.bus import Delivery
-from evictd_schemas import NodeCondition, OomKill, Pod, PodReference, Pressure, topics
+from evictd_schemas import Event, NodeCondition, OomKill, Pod, PodReference, Pressure, topics
 
 Run = Callable[..., Result]
 NODE = "edge"
@@ -46,18 +45,16 @@ def last_at(hours_ago: float) -> str:
 def event(
     hours_ago: float, reason: str, signal: object = "memory.available", **details: object
 ) -> Delivery:
-    effect = emit(
-        node=NODE,
-        worker=topics.Role.EVICTOR,
-        reason=reason,
-        message="",
+    message = Event(
+        id=f"{reason} {hours_ago}",
+        source="test",
+        type=f"evictd.{reason}.v1",
         time=NOW - timedelta(hours=hours_ago),
-        about=NODE,
-        transition=str(hours_ago),
         subject="shop/web",
-        details={"signal": signal, **details},
+        data={"reason": reason, "message": "", "signal": signal, **details},
     )
-    return Delivery(topic=effect.topic, payload=msgspec.json.encode(effect.event))
+    topic = topics.EVENT.at(NODE, worker="evictor", reason=reason)
+    return Delivery(topic=topic, payload=msgspec.json.encode(message))
 
 
 def oom_kill(hours_ago: float, limit: str = "host") -> Delivery:
@@ -231,7 +228,7 @@ def test_each_hang_counts_and_runs_of_a_job_share_a_line(offline_run: Run, host_
             lacks_restart_policy=True,
         )
         offender = build_offender(pod, Excess.PIDS, peak=64, at_limit=True)
-        return event(hours_ago, "StuckAtLimit", "pid.available", **offender_details(offender))
+        return event(hours_ago, "StuckAtLimit", "pid.available", offender=offender)
 
     record(host_root, hang(9, "stoic_curie"), hang(5, "bold_bell"))
     assert offline_run("report").stdout.splitlines()[1] == (

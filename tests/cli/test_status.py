@@ -426,6 +426,7 @@ def test_reported_file_hold_is_shown_and_its_workload_is_not_next() -> None:
     assert reported.holds == (
         "shop/web is on hold until released, even for hard evictions, by the node's hold file",
     )
+    assert [hold.sender for hold in reported.hold_details] == [None]
     assert reported.next is None
 
 
@@ -436,6 +437,7 @@ def test_hold_that_expires_beyond_the_last_utc_time_is_listed_once() -> None:
     answer = {"wish": "acme.io/ops/hold", "verb": "Hold", "until": "9999-12-31T23:59:59Z"}
     bus.decide(wishes=[{**answer, "state": "InForce", "message": "on hold"}])
     assert node_status(bus).holds == ("on hold, by acme.io/ops",)
+    assert [hold.sender for hold in node_status(bus).hold_details] == ["acme.io/ops"]
 
 
 def test_workload_behind_a_protected_proxy_is_evictable_as_the_cause(host_root: Path) -> None:

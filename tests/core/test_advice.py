@@ -11,8 +11,6 @@ from evictd.core.advice import (
     build_offender,
     find_annotated_offender,
     offender_annotations,
-    offender_details,
-    read_offenders,
     suggest_setting,
 )
 from evictd_schemas import Pod, Reason
@@ -76,21 +74,13 @@ def test_reached_limit_is_doubled() -> None:
     assert advise(offender) == "at its limit of 64 PIDs; set `pids_limit: 128` in its Compose file"
 
 
-def test_offender_passes_through_a_request_and_an_event() -> None:
+def test_offender_passes_through_a_request() -> None:
     offender = build_offender(APP, Excess.MEMORY, normal=MI, peak=9 * MI)
     found = find_annotated_offender(Reason(annotations=offender_annotations(offender)))
-    assert read_offenders(offender_details(found)) == (offender,)
+    assert found == offender
     assert offender.workload == "shop/app"
-
-
-def test_owner_of_a_truncated_log_is_an_offender() -> None:
-    steps = [{"step": "truncateLogs", "taken": ["shop/app"]}, {"step": "x", "taken": ["redis"]}]
-    (offender,) = read_offenders({"steps": steps})
-    assert "max-size: 10m" in advise(offender)
-    assert read_offenders({"steps": steps, "dryRun": True}) == ()
 
 
 @pytest.mark.parametrize("value", [1, "{", {"workload": "a", "excess": "pids", "peak": 10**400}])
 def test_malformed_offender_is_ignored(value: object) -> None:
-    assert read_offenders({"offender": value}) == read_offenders({"steps": value}) == ()
     assert find_annotated_offender(Reason(annotations={"offender": str(value)})) is None

@@ -1,28 +1,17 @@
-"""Titles of events, and the text of evictions."""
-
-import ast
-import re
-from pathlib import Path
+"""The text of evictions."""
 
 import pytest
 
-import evictd
 from evictd.core.formatting import describe_breach
 from evictd.core.plain_words import (
-    EVENT_TITLES,
     INTERRUPTIONS,
     describe_reason,
-    event_title,
     growth_seconds,
     threshold_annotations,
 )
 from evictd.core.protocol.constants import InterruptionReason
 from evictd_schemas import Reason, ThresholdStatus
 
-SOURCE = Path(evictd.__file__).parent
-CAMEL_CASE = re.compile(r"(?=.*[a-z])(?:[A-Z][a-z]*){2,}|Evicted|Restored|Forgotten")
-NOT_EVENTS = {"NoObservation", "InvalidReading", "UnknownField", "GracePeriod"}
-"""Reasons of node conditions, of `MessageIgnored` and of kept images, defined next to events."""
 GROWTH = "shop/app grew from 84Mi to 790Mi in 40 s"
 KUBELET = (
     "The node was low on resource: memory. Threshold quantity: 107374182, available: 104804Ki. "
@@ -38,28 +27,6 @@ def threshold(signal: str, available: float, quantity: int) -> ThresholdStatus:
         available=available,
         quantity=quantity,
     )
-
-
-def find_event_reasons() -> set[str]:
-    """Return the CamelCase strings in every module that builds events."""
-    reasons = set()
-    for file in SOURCE.rglob("*.py"):
-        nodes = list(ast.walk(ast.parse(file.read_text())))
-        if any(isinstance(node, ast.alias) and node.name == "emit" for node in nodes):
-            texts = (node.value for node in nodes if isinstance(node, ast.Constant))
-            reasons |= {text for text in map(str, texts) if CAMEL_CASE.fullmatch(text)}
-    return reasons - NOT_EVENTS
-
-
-def test_every_event_reason_has_a_title() -> None:
-    assert find_event_reasons() == set(EVENT_TITLES)
-
-
-def test_titles_are_distinct_and_plain() -> None:
-    titles = list(EVENT_TITLES.values())
-    assert len(set(titles)) == len(titles)
-    assert [title for title in titles if re.search("[a-z][A-Z]", title)] == []
-    assert event_title("FromAnotherProgram") == "FromAnotherProgram"
 
 
 def test_every_interruption_is_explained() -> None:

@@ -2,10 +2,11 @@
 
 from datetime import timedelta
 
+import msgspec
 import pytest
 from tests.evictor.default_host import DAY, HOUR, MIB
 
-from evictd.core.advice import Excess, Offender, advise, offender_details
+from evictd.core.advice import Excess, Offender, advise
 from evictd.simulation.clock import START
 from evictd_schemas import Event, Pod
 from lab.incidents.notifications import deliver_events
@@ -28,7 +29,7 @@ def event(seconds, reason, subject="shop/app", cause=None, **data):
         data={
             "reason": reason,
             "message": f"{reason} {subject}",
-            **offender_details(cause),
+            "offender": msgspec.to_builtins(cause),
             **data,
         },
     )

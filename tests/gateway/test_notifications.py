@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from evictd.core.events import definition
 from evictd.core.log_advice import AFTER_TRUNCATION
 from evictd.gateway.notifications.loops import LoopFilter
 from evictd.gateway.notifications.notices import RepeatFilter, compose, notice_for_event
@@ -139,8 +140,36 @@ def test_cleanup_is_a_repeat_unless_it_deletes_another_kind_of_data_or_another_l
 
 def test_long_list_of_deleted_images_does_not_displace_the_effects_of_a_truncation():
     steps = [{"step": "truncateLogs", "taken": ["shop/web"]}]
-    text = notice("ReclaimFinished", steps=steps, message="x" * 5_000 + AFTER_TRUNCATION).text
+    summary = "x" * 5_000
+    text = notice(
+        "ReclaimFinished", steps=steps, message=summary + AFTER_TRUNCATION, summary=summary
+    ).text
     assert text == "x" * 1_000 + AFTER_TRUNCATION
+
+
+def test_truncation_by_an_earlier_release_shows_its_whole_message():
+    steps, message = [{"step": "truncateLogs", "taken": ["shop/web"]}], "x" * 1_500 + ". Rotate it."
+    assert notice("ReclaimFinished", steps=steps, message=message).text == message
+
+
+def test_only_the_warnings_of_a_stop_make_it_the_title():
+    misleading = notice(subject="a, and work may have been lost")
+    assert not misleading.may_have_lost_work
+    title, _, _ = compose([misleading, notice(warnings=["it had to be killed"])], omitted=0)
+    assert title.startswith("evictd on edge-7: shop/web was stopped, and work may have been lost")
+
+
+def test_definition_alone_gives_an_event_its_notice(monkeypatch):
+    monkeypatch.setattr(definition, "DEFINITIONS", {})
+
+    class SwapHog(definition.EventData, frozen=True):
+        title = "Heavy swapping"
+        notification = "leak"
+
+    first, repeat = notice("SwapHog", "1"), notice("SwapHog", "2")
+    assert (first.kind, first.title, first.text) == ("leak", "Heavy swapping: shop/web", "event 1")
+    repeats, other = RepeatFilter(3600), notice("SwapHog", "3", "shop/db")
+    assert [repeats.accept(item, 0) for item in (first, repeat, other)] == [True, False, True]
 
 
 def test_kill_is_not_taken_for_a_repeat_of_an_unrelated_one():

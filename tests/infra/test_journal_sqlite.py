@@ -15,8 +15,10 @@ import pytest
 from msgspec import Struct
 from tests.waiting import until
 
-from evictd.core.effects import Emit, Publish, Stop, emit
+from evictd.core.effects import Emit, Publish, Stop
 from evictd.core.errors import HostError
+from evictd.core.events.envelope import emit
+from evictd.core.events.evictions import Evicted
 from evictd.infra.bus.retained_loss_detection import Revision
 from evictd.infra.journal import sqlite, store
 from evictd.infra.journal.interface import Row
@@ -46,10 +48,9 @@ def open_journal(directory: Path) -> SqliteJournal[Count, Effects]:
 
 def event(transition: str) -> Emit:
     return emit(
+        Evicted(message="gone"),
         node=NODE,
         worker=topics.Role.CONTROLLER,
-        reason="Evicted",
-        message="gone",
         time=NOW,
         about="uid",
         transition=transition,

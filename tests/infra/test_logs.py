@@ -10,7 +10,8 @@ from datetime import UTC, datetime
 import pytest
 import structlog
 
-from evictd.core.effects import emit
+from evictd.core.events.definition import DEFINITIONS
+from evictd.core.events.envelope import emit
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.infra import logs
 from evictd_schemas.topics import Role
@@ -39,14 +40,12 @@ def log_event(
     node: str, reason: str, message: str, time: datetime | None = None, **details: object
 ) -> None:
     event = emit(
+        DEFINITIONS[reason](message=message, **details),
         node=node,
         worker=Role.CONTROLLER,
-        reason=reason,
-        message=message,
         time=time or datetime.now(UTC),
         about="",
         transition="",
-        details=details,
     ).event
     extra = {"evictd_event": event, "evictd_node": node}
     logging.getLogger("evictd.events").info("%s on %s: %s", reason, node, message, extra=extra)

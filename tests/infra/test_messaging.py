@@ -11,7 +11,10 @@ import pytest
 from msgspec import structs
 from tests.bus_recorder import BusRecorder
 
-from evictd.core.effects import Publish, Retract, WakeAt, emit
+from evictd.core.effects import Publish, Retract, WakeAt
+from evictd.core.events.envelope import emit
+from evictd.core.events.pressure import EvictionThresholdMet
+from evictd.core.events.restores import Restored
 from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery, Router
 from evictd.infra.clock import LoopClock
@@ -68,10 +71,9 @@ async def test_event_is_logged_on_one_line_with_control_characters_escaped(
     caplog.set_level(logging.INFO, logger="evictd.events")
     harness = MessagingHarness()
     event = emit(
+        EvictionThresholdMet(message="memory.available\n\x1b[2Jis low"),
         node="edge-7",
         worker=Role.EVICTOR,
-        reason="EvictionThresholdMet",
-        message="memory.available\n\x1b[2Jis low",
         time=datetime(2026, 11, 30, tzinfo=UTC),
         about="edge-7",
         transition="1",
@@ -252,10 +254,9 @@ async def test_same_message_can_be_published_after_clearing_its_topic() -> None:
 async def test_events_are_numbered_per_source_keep_their_id_and_are_not_retained() -> None:
     harness = MessagingHarness()
     event = emit(
+        Restored(message="web is back"),
         node=NODE,
         worker=Role.EVICTOR,
-        reason="Restored",
-        message="web is back",
         time=datetime(2026, 1, 1, tzinfo=UTC),
         about="uid",
         transition="1",

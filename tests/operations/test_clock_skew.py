@@ -8,7 +8,7 @@ from tests.views.bus import NODE, FakeBus
 from evictd.client import Cache
 from evictd.operations.drain import explain_undrainable
 from evictd.operations.operator_commands import AddressedCommand, send_command
-from evictd.views.holds import describe_holds
+from evictd.views.holds import summarize_holds
 from evictd.views.node_health import rule_out_clock_skew
 from evictd_schemas import OperatorCommand, topics
 
@@ -50,10 +50,10 @@ async def test_hold_that_expires_early_names_the_clock_and_is_not_shown() -> Non
     reply = await send_command(bus.cache, command, None, print)
     assert reply is not None
     assert "the node's clock is at least 59m" in reply.text
-    assert not list(describe_holds(bus.cache, NODE, now))
+    assert not summarize_holds(bus.cache, NODE, now)
 
 
 def test_hold_that_a_late_clock_keeps_in_force_is_shown() -> None:
     bus, now = FakeBus(), datetime.now(UTC)
     answer_hold(bus, "InForce", now - timedelta(seconds=30))
-    assert list(describe_holds(bus.cache, NODE, now)) == ["InForce, by evictd.io/cli"]
+    assert list(map(str, summarize_holds(bus.cache, NODE, now))) == ["InForce, by evictd.io/cli"]

@@ -12,7 +12,7 @@ from evictd.cli.ranking_input import read_observation
 from evictd.core.errors import InputError
 from evictd.core.holds import CommandVerb
 from evictd.operations.eviction_requests import RequestHandle, RequestWatcher
-from evictd.operations.operator_commands import ANSWERED_REASON, AddressedCommand, ReplyWatcher
+from evictd.operations.operator_commands import AddressedCommand, ReplyWatcher
 from evictd.simulation.recording import read_recording
 from evictd_schemas import OperatorCommand, topics
 
@@ -61,15 +61,15 @@ async def test_malformed_command_reply_is_ignored(odd: Any) -> None:
     )
     watcher = ReplyWatcher(bus.cache, command)
     assert await watcher.next_reply(0.01) is None
-    for message in (event(ANSWERED_REASON, wish=odd), event(ANSWERED_REASON)):
-        bus.publish(topics.EVENT, message, worker="evictor", reason=ANSWERED_REASON)
+    for message in (event("WishAnswered", wish=odd), event("WishAnswered")):
+        bus.publish(topics.EVENT, message, worker="evictor", reason="WishAnswered")
     assert await watcher.next_reply(0.05) is None
     answer = {"wish": command.full_name, "verb": "Hold", "state": "InForce", "message": "held"}
     bus.publish(
         topics.EVENT,
-        event(ANSWERED_REASON, wish=answer),
+        event("WishAnswered", wish=answer),
         worker="evictor",
-        reason=ANSWERED_REASON,
+        reason="WishAnswered",
     )
     reply = await watcher.next_reply(5)
     assert reply is not None

@@ -2,7 +2,7 @@
 
 import pytest
 
-from evictd.core.plain_words import event_title
+from evictd.core.events.definition import event_title
 from evictd.infra.clock import LoopClock
 from evictd.simulation import demo
 

@@ -21,6 +21,7 @@ import msgspec
 import structlog
 
 from evictd.core.compiled_config import Rules
+from evictd.core.events.workers import MessageRejected
 from evictd.infra.bus import Delivery, RetainedSnapshot, Router
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.worker.node_ownership import NODES_MAX
@@ -69,7 +70,7 @@ class DemoRouter(Router):
     filters = (
         topics.DECISION.everywhere(),
         topics.REQUEST.everywhere(domain="evictd.io"),
-        topics.EVENT.everywhere(worker="evaluator", reason="MessageRejected"),
+        topics.EVENT.everywhere(worker="evaluator", reason=MessageRejected.reason),
     )
 
     def __init__(self, rules: Callable[[str], Rules | None], *, evaluates: bool) -> None:

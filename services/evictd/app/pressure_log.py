@@ -20,16 +20,23 @@ from msgspec import Struct
 
 from evictd.app.event_log import RotatingLog, read_records, rotated_path
 from evictd.core import structs
-from evictd.core.advice import Offender, read_offenders
+from evictd.core.advice import Offender
 from evictd.core.bounded import store_recent
 from evictd.core.compiled_config import Mode
+from evictd.core.events.cleanups import CleanupEvent, ReclaimFinished
+from evictd.core.events.definition import EventData, ReportRole, SignalEvent, find_definition
+from evictd.core.events.envelope import read_data
+from evictd.core.events.evictions import EvictionRequested, EvictionResult
+from evictd.core.events.kernel import SystemOOM
+from evictd.core.events.pressure import ThresholdEvent, WouldEvict
+from evictd.core.events.warnings import DiskFilling
 from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.names import ConditionType, condition_of
 from evictd.core.time import in_utc
 from evictd.infra.bus import Delivery, RetainedSnapshot
 from evictd.infra.concurrency import DECODE_ERRORS
-from evictd_schemas import Decision, Event, PodReference, Pressure, topics
+from evictd_schemas import Decision, Event, Pressure, topics
 from evictd_schemas.common import Timestamp
 
 CONDITIONS, ACTIONS, OOM_KILLS, OTHER_NODES = FILES = tuple(
@@ -44,14 +51,8 @@ FINDINGS_MAX = 100
 pressure.
 """
 
-WOULD_EVICT, SYSTEM_OOM = "WouldEvict", "SystemOOM"
-REQUESTED, EVICTED, RESTORED = "EvictionRequested", "Evicted", "Restored"
-PROCESS_EVICTED, LOOP, KILL_LOOP = "ProcessEvicted", "EvictionLoop", "OOMKillLoop"
-RECLAIMED = "ReclaimFinished"
 REMOVED = "Removed"
 """The status that is logged for the conditions of a node whose Pressure message was deleted."""
-OUTCOMES = frozenset({EVICTED, "EvictionFailed", "EvictionCanceled", RESTORED, "Forgotten"})
-"""Reasons of the events that follow an eviction request, possibly after the pressure has ended."""
 
 
 class ConditionChange(Struct, frozen=True, kw_only=True, rename="camel", tag=True):
@@ -84,6 +85,11 @@ class Activity(Struct, frozen=True, kw_only=True, rename="camel", tag=True):
     offenders: tuple[Offender, ...] = ()
 
     @property
+    def definition(self) -> type[EventData]:
+        """The class of the event that this entry records."""
+        return find_definition(self.reason)
+
+    @property
     def condition(self) -> str | None:
         """The node condition that this entry relates to, such as MemoryPressure.
 
@@ -91,7 +97,7 @@ class Activity(Struct, frozen=True, kw_only=True, rename="camel", tag=True):
         """
         if self.at_own_limit:
             return None
-        if self.reason == SYSTEM_OOM:
+        if self.definition is SystemOOM:
             return ConditionType.MEMORY
         return condition_of(self.signal or "")
 
@@ -101,27 +107,14 @@ class Activity(Struct, frozen=True, kw_only=True, rename="camel", tag=True):
 
         None for actual evictions, cleanups, OOM kills, loops and reached limits: all are logged.
         """
-        is_action = self.reason in {*OUTCOMES, REQUESTED, PROCESS_EVICTED, SYSTEM_OOM}
-        is_loop = self.reason in (LOOP, KILL_LOOP)
-        has_truncated = self.reason == RECLAIMED and bool(self.offenders)
-        if is_action or is_loop or self.freed_bytes or has_truncated or self.at_own_limit:
+        is_action = self.definition.report_role in (ReportRole.ACTION, ReportRole.OUTCOME)
+        has_truncated = self.definition is ReclaimFinished and bool(self.offenders)
+        if is_action or self.freed_bytes or has_truncated or self.at_own_limit:
             return None
         return self.reason, self.signal, self.hard, self.workloads
 
 
 Record: TypeAlias = ConditionChange | Activity
-
-
-class _EventData(Struct, frozen=True, kw_only=True, rename="camel"):
-    reason: str
-    message: str
-    signal: str | None = None
-    hard: bool | None = None
-    dry_run: bool = False
-    freed_bytes: int = 0
-    killed: int = 0
-    victims: tuple[PodReference, ...] = ()
-    limit: str | int | None = None
 
 
 class _DecisionOutline(Struct, frozen=True):
@@ -219,7 +212,7 @@ class PressureLog:
             Activity(
                 time=decision.time,
                 node=node,
-                reason=WOULD_EVICT,
+                reason=WouldEvict.reason,
                 message=decision.reason,
                 workloads=tuple(victims),
                 signal=decision.signal,
@@ -228,29 +221,8 @@ class PressureLog:
         )
 
     def _record_event(self, node: str, event: Event) -> None:
-        """Log an event if it reports an OOM kill or a loop, or names a signal or an offender."""
-        data = msgspec.convert(event.data, _EventData)
-        offenders = read_offenders(event.data)[:OFFENDERS_MAX]
-        if data.signal is None and not offenders and data.reason not in (SYSTEM_OOM, LOOP):
-            return
-        if data.dry_run and event.subject and data.reason != REQUESTED:
-            return  # The outcome of a dry-run eviction adds nothing to its request.
-        victims = tuple(map(qualified_name, data.victims))
-        self._record_activity(
-            Activity(
-                time=event.time,
-                node=node,
-                reason=WOULD_EVICT if data.dry_run and data.reason == REQUESTED else data.reason,
-                message=data.message,
-                workloads=(event.subject,) if event.subject else victims,
-                signal=data.signal,
-                hard=data.hard,
-                freed_bytes=data.freed_bytes,
-                killed=data.killed,
-                at_own_limit=data.limit == "workload" or any(item.at_limit for item in offenders),
-                offenders=offenders,
-            )
-        )
+        if (activity := _build_activity(node, event)) is not None:
+            self._record_activity(activity)
 
     def _record_activity(self, activity: Activity) -> None:
         if (finding := activity.finding) is not None:
@@ -258,7 +230,7 @@ class PressureLog:
             if finding in findings or len(findings) >= FINDINGS_MAX:
                 return
             findings.add(finding)
-        self._append(OOM_KILLS if activity.reason == SYSTEM_OOM else ACTIONS, activity)
+        self._append(OOM_KILLS if activity.definition is SystemOOM else ACTIONS, activity)
 
     def _state_of(self, node: str, condition: str | None) -> _ConditionState:
         """Return a node condition's last status and logged entries from a bounded LRU cache."""
@@ -270,6 +242,42 @@ class PressureLog:
         message = record.message[:MESSAGE_LENGTH_MAX]
         log = self._logs[file if record.node == self._local_node else OTHER_NODES]
         log.append(structs.replace(record, time=in_utc(record.time), message=message))
+
+
+def _build_activity(node: str, event: Event) -> Activity | None:
+    """Return the log entry for an event, or None if the report does not list it."""
+    data = read_data(event)
+    if not (data.reason and data.is_in_report):
+        return None
+    offenders = data.offenders[:OFFENDERS_MAX]
+    activity = Activity(
+        time=event.time,
+        node=node,
+        reason=data.reason,
+        message=data.message,
+        workloads=(event.subject,) if event.subject else (),
+        signal=data.signal if isinstance(data, SignalEvent) else None,
+        at_own_limit=any(item.at_limit for item in offenders),
+        offenders=offenders,
+    )
+    match data:
+        case EvictionRequested(dry_run=True):
+            return structs.replace(activity, reason=WouldEvict.reason)
+        case EvictionResult(dry_run=True) | DiskFilling(dry_run=True) if event.subject:
+            return None  # The outcome of a dry-run eviction adds nothing to its request.
+        case ThresholdEvent():
+            return structs.replace(activity, hard=data.hard)
+        case CleanupEvent():
+            return structs.replace(activity, freed_bytes=data.freed_bytes or 0)
+        case DiskFilling():
+            workloads = activity.workloads or tuple(map(qualified_name, data.victims))
+            return structs.replace(activity, workloads=workloads, hard=data.hard or None)
+        case SystemOOM():
+            workloads = activity.workloads or tuple(map(qualified_name, data.victims))
+            return structs.replace(
+                activity, workloads=workloads, killed=data.killed, at_own_limit=data.is_at_own_limit
+            )
+    return activity
 
 
 def read_pressure_log(directory: Path, node: str | None) -> tuple[list[Record], datetime | None]:

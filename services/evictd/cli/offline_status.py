@@ -27,6 +27,7 @@ from evictd.infra.runtime_directory import runtime_directory
 from evictd.views import history, workloads
 from evictd.views.eligibility import collect_label_problems, list_ignored_restarts
 from evictd.views.evictions import end_time, target_name
+from evictd.views.holds import HoldSummary
 from evictd.views.status import (
     NodeStatus,
     RecentEviction,
@@ -107,6 +108,11 @@ def build_offline_status(
     failing = (f"{source}: {reason}" for source, reason in sorted(sample.failures.items()))
     running, ended, problem = _read_journal(journal)
     manual = _read_manual_restores(journal)
+    senders = {name: name.rpartition("/")[0] for name in stored}
+    holds = tuple(
+        HoldSummary(description=describe_hold(hold), origin=senders[name], sender=senders[name])
+        for name, hold in stored.items()
+    )
     return NodeStatus(
         node=observation.node,
         source="machine",
@@ -116,9 +122,8 @@ def build_offline_status(
         conditions=tuple(list_notable_conditions(snapshot.update.pressure)),
         leaving=running,
         down=tuple(_infer_stopped(ended, manual, observation, now)),
-        holds=tuple(
-            f"{describe_hold(hold)}, by {name.rpartition('/')[0]}" for name, hold in stored.items()
-        ),
+        holds=tuple(map(str, holds)),
+        hold_details=holds,
         next=find_next_victim(filter_eligible(order.ranking, spared=order.spared), running),
         only_as_cause=list_only_as_cause(
             snapshot.rules, snapshot.update.observation, order.ranking, order.signal

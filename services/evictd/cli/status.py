@@ -45,7 +45,7 @@ from evictd.views.formatting import (
 from evictd.views.freed_resources import format_relief
 from evictd.views.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
 from evictd.views.history import find_controller_journal
-from evictd.views.holds import BY_HOLD_FILE, merge_descriptions
+from evictd.views.holds import merge_holds
 from evictd.views.node_health import BridgeState, rule_out_clock_skew
 from evictd.views.responders import responder_warnings
 from evictd.views.running_configuration import (
@@ -267,9 +267,10 @@ def status_command(bus: BusOptions, output: str) -> None:
 
 def _with_file_holds(status: NodeStatus, configuration: Configuration) -> NodeStatus:
     """Add the holds in the local hold file, which is newer than the responder's report of it."""
-    in_file = [*workloads.describe_file_holds(state_directory_of(configuration), utc_now())]
-    others = (text for text in status.holds if not (in_file and text.endswith(BY_HOLD_FILE)))
-    return structs.replace(status, holds=merge_descriptions(others, in_file))
+    in_file = [*workloads.summarize_file_holds(state_directory_of(configuration), utc_now())]
+    others = (hold for hold in status.hold_details if hold.sender is not None or not in_file)
+    holds = merge_holds(others, in_file)
+    return structs.replace(status, holds=tuple(map(str, holds)), hold_details=holds)
 
 
 async def _fetch_status(

@@ -7,7 +7,9 @@ from collections.abc import Collection, Mapping
 from datetime import datetime
 
 from evictd.collector.sources.workloads import MeasuredWorkload
-from evictd.core.effects import Emit, emit
+from evictd.core.effects import Emit
+from evictd.core.events.envelope import emit
+from evictd.core.events.workers import ProtectionDegraded, SourceFailed
 from evictd_schemas import SignalReading
 from evictd_schemas.topics import Role
 
@@ -38,14 +40,12 @@ def build_failure_events(
     """Return a `SourceFailed` event for each data source that has just started failing."""
     return tuple(
         emit(
+            SourceFailed(message=f"{name} cannot be read: {reason}", source=name, cause=reason),
             node=node,
             worker=Role.COLLECTOR,
-            reason="SourceFailed",
-            message=f"{name} cannot be read: {reason}",
             time=time,
             about=name,
             transition=time.isoformat(),
-            details={"source": name, "cause": reason},
         )
         for name, reason in failures.items()
         if name not in before
@@ -58,14 +58,15 @@ def build_degraded_events(
     """Return a `ProtectionDegraded` event for each problem that is new in this sample."""
     return tuple(
         emit(
+            ProtectionDegraded(
+                message=problem[:PROBLEM_LENGTH_MAX],
+                permanent=problem in (NO_PSI, NO_MEMORY_ACCOUNTING),
+            ),
             node=node,
             worker=Role.COLLECTOR,
-            reason="ProtectionDegraded",
-            message=problem[:PROBLEM_LENGTH_MAX],
             time=time,
             about=problem,
             transition=time.isoformat(),
-            details={"permanent": problem in (NO_PSI, NO_MEMORY_ACCOUNTING)},
         )
         for problem in problems
         if problem not in before

@@ -5,13 +5,10 @@ Event IDs are deterministic, so an event that is repeated after a crash keeps it
 """
 
 from collections.abc import Iterator
-from datetime import datetime
-
-import msgspec
 
 from evictd.controller.state import ReceivedRequest, TargetState
 from evictd.core import structs
-from evictd.core.advice import find_annotated_offender, offender_details
+from evictd.core.advice import find_annotated_offender
 from evictd.core.causes import (
     CAUSE_ANNOTATION,
     GROWTH_ANNOTATION,
@@ -20,14 +17,22 @@ from evictd.core.causes import (
 )
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.drains import REASON_LENGTH_MAX, record_drain
-from evictd.core.effects import (
-    ControllerEffect,
-    Emit,
-    EventDetails,
-    Publish,
-    Retract,
-    SaveToHistory,
-    emit,
+from evictd.core.effects import ControllerEffect, Emit, Publish, Retract, SaveToHistory
+from evictd.core.events.definition import EventData
+from evictd.core.events.envelope import emit
+from evictd.core.events.evictions import (
+    Evicted,
+    EvictionFailed,
+    EvictionRequested,
+    EvictionResult,
+    ProcessEvicted,
+    ResponderActive,
+    ResponderCompleted,
+    ResponderEvent,
+    ResponderInterrupted,
+    ResponderStale,
+    ResponderTransition,
+    find_failure_event,
 )
 from evictd.core.formatting import sanitize_text
 from evictd.core.plain_words import (
@@ -68,24 +73,23 @@ from evictd.core.workload_processes import (
     SERVICE_ANNOTATION,
     find_process_workload,
 )
-from evictd_schemas import Eviction, EvictionRequest, Pod, Reason, ResponderStatus, topics
+from evictd_schemas import (
+    Eviction,
+    EvictionRequest,
+    Pod,
+    PodReference,
+    Reason,
+    ResponderStatus,
+    topics,
+)
 
 _EVICTED = RequestConditionType.TARGET_EVICTED
-FAILURE_EVENT_REASONS = {
-    ConditionReason.CANCELED: "EvictionCanceled",
-    ConditionReason.DRY_RUN: "DryRunFinished",
+RESPONDER_EVENTS: dict[str, tuple[type[ResponderTransition], str]] = {
+    ResponderState.ACTIVE: (ResponderActive, "is now handling the eviction of"),
+    ResponderState.INTERRUPTED: (ResponderInterrupted, "was interrupted during the eviction of"),
+    ResponderState.COMPLETED: (ResponderCompleted, "completed its part in the eviction of"),
 }
-"""Event reasons for Failed conditions that are not errors. All others use `EvictionFailed`."""
-RESPONDER_EVENT_REASONS = {
-    ResponderState.ACTIVE: "ResponderActive",
-    ResponderState.INTERRUPTED: "ResponderInterrupted",
-    ResponderState.COMPLETED: "ResponderCompleted",
-}
-RESPONDER_FIELDS = {
-    WarningKind.FAILED: "failedResponders",
-    WarningKind.INTERRUPTED: "interruptedResponders",
-    WarningKind.SKIPPED: "skippedResponders",
-}
+"""The event for each new state of a responder, and the verb of its message."""
 PRESSURE_CAUSES = {
     Resource.MEMORY: "low memory",
     Resource.EPHEMERAL_STORAGE: "low disk space",
@@ -173,8 +177,8 @@ def _transition_events(
 ) -> Iterator[Emit]:
     states = {} if before is None else _responder_states(before)
     for name, state in _responder_states(eviction).items():
-        if state != states.get(name) and state in RESPONDER_EVENT_REASONS:
-            yield _responder_event(rules, eviction, name, ResponderState(state), now)
+        if state != states.get(name) and state in RESPONDER_EVENTS:
+            yield _responder_event(rules, eviction, name, state, now)
     previous = () if before is None else before.status.conditions
     conditions = eviction.status.conditions
     if is_condition_true(conditions, _EVICTED) and not is_condition_true(previous, _EVICTED):
@@ -201,22 +205,23 @@ def _has_eviction_intent(tracked: ReceivedRequest) -> bool:
 
 def _requested_event(rules: ControllerRules, tracked: ReceivedRequest, now: Now) -> Emit:
     spec, metadata = tracked.request.spec, tracked.request.metadata
+    data = EvictionRequested(
+        message=_describe_request(tracked.request),
+        node=rules.node,
+        requester=spec.requester,
+        request=metadata.name,
+        type=spec.type,
+        dry_run=spec.dry_run,
+        signal=spec.reason.signal if spec.reason is not None else None,
+        offender=find_annotated_offender(spec.reason) if spec.dry_run else None,
+    )
     return _event(
         rules,
-        "EvictionRequested",
-        _describe_request(tracked.request),
+        data,
         now,
         about=metadata.uid,
         transition=str(tracked.status.generation),
         subject=_subject(tracked.request),
-        details={
-            "requester": spec.requester,
-            "request": metadata.name,
-            "type": spec.type,
-            "dryRun": spec.dry_run,
-            "signal": spec.reason.signal if spec.reason is not None else None,
-            **offender_details(find_annotated_offender(spec.reason) if spec.dry_run else None),
-        },
     )
 
 
@@ -248,48 +253,37 @@ def _refusal_events(
     metadata, spec = tracked.request.metadata, tracked.request.spec
     yield _event(
         rules,
-        "EvictionFailed",
-        condition.message,
+        EvictionFailed(
+            message=condition.message, node=rules.node, requester=spec.requester, cause=cause
+        ),
         now,
         about=metadata.uid,
         transition=str(metadata.generation),
         subject=_subject(tracked.request),
-        details={"requester": spec.requester, "cause": str(cause)},
     )
 
 
 def _responder_event(
-    rules: ControllerRules, eviction: Eviction, name: str, state: ResponderState, now: Now
+    rules: ControllerRules, eviction: Eviction, name: str, state: str, now: Now
 ) -> Emit:
     entry = responder_status(eviction.status.responders, name) or ResponderStatus(name=name)
-    reason = RESPONDER_EVENT_REASONS[state]
-    phrases = {
-        ResponderState.ACTIVE: "is now handling the eviction of",
-        ResponderState.INTERRUPTED: "was interrupted during the eviction of",
-        ResponderState.COMPLETED: "completed its part in the eviction of",
-    }
+    definition, phrase = RESPONDER_EVENTS[state]
     shown = name_participant(name)
-    message = f"{shown} {phrases[state]} {_subject(eviction)}"
+    message = f"{shown} {phrase} {_subject(eviction)}"
     if entry.interrupted_reason is not None:
         message += f": {describe_interruption(entry.interrupted_reason)}"
     if entry.failed:
         error = responders.responder_error(entry)[:EXPLANATION_LENGTH_MAX]
         message = f"{shown} failed for {_subject(eviction)}: {error}"
-    return _eviction_event(
-        rules,
-        eviction,
-        reason,
-        message,
-        now,
-        transition=name,
-        details={
-            "responder": name,
-            "interruptedReason": entry.interrupted_reason,
-            "deadlineTime": _format_time(entry.deadline_time),
-            "report": entry.message,
-            "failed": entry.failed,
-        },
+    data = definition(
+        message=message,
+        responder=name,
+        interrupted_reason=entry.interrupted_reason,
+        deadline_time=entry.deadline_time,
+        report=entry.message,
+        failed=entry.failed,
     )
+    return _eviction_event(rules, eviction, data, now, transition=name)
 
 
 def _evicted_event(
@@ -301,9 +295,8 @@ def _evicted_event(
     gone_time = transition_time(status.conditions, _EVICTED)
     duration = gone_time - (eviction.metadata.creation_timestamp or gone_time)
     requesters = [item.name for item in status.requesters if item.intent == Intent.EVICTION]
-    responder = last_started_responder(eviction)
     restarting, warnings = is_restarting(status), list_warnings(status)
-    cause = cause_annotations(status.reason).get(CAUSE_ANNOTATION)
+    cause = cause_annotations(status.reason).get(CAUSE_ANNOTATION, "")
     message = _describe_eviction(eviction, requesters, is_restart=restarting)
     details = f" ({'; '.join(map(str, warnings))})" if warnings else ""
     if rules.simulated:
@@ -314,34 +307,31 @@ def _evicted_event(
         reason = status.reason or Reason()
         outlook, text = describe_outlook(workload, reason, is_stopped_by_evictd=is_own)
         details += f"; {text[:EXPLANATION_LENGTH_MAX]}" if text else ""
-    return _eviction_event(
-        rules,
-        eviction,
-        "Evicted",
-        message + details,
-        now,
-        transition="Evicted",
-        details={
-            "pod": {"namespace": eviction.metadata.namespace, "name": pod.name, "uid": pod.uid},
-            "signal": status.reason.signal if status.reason is not None else None,
-            **({"cause": cause[:EXPLANATION_LENGTH_MAX]} if cause else {}),
-            **offender_details(find_annotated_offender(status.reason)),
-            "requesters": requesters,
-            "responder": responder,
-            **{
-                field: [item.responder for item in warnings if item.kind is kind]
-                for kind, field in RESPONDER_FIELDS.items()
-            },
-            "forceKilled": any(item.kind is WarningKind.KILLED for item in warnings),
-            "warnings": [item.summary for item in warnings],
-            "restarting": restarting,
-            **({"restore": str(outlook)} if outlook else {}),
-            **({"oomKilled": True} if was_oom_killed(eviction) else {}),
-            "forced": None if status.forced is None else msgspec.to_builtins(status.forced),
-            "tookSeconds": max(0.0, duration.total_seconds()),
-            **({"simulated": True} if rules.simulated else {}),
-        },
+
+    def list_responders(kind: WarningKind) -> tuple[str, ...]:
+        return tuple(item.responder for item in warnings if item.kind is kind and item.responder)
+
+    data = Evicted(
+        message=message + details,
+        pod=PodReference(namespace=eviction.metadata.namespace, name=pod.name, uid=pod.uid),
+        signal=status.reason.signal if status.reason is not None else None,
+        cause=cause[:EXPLANATION_LENGTH_MAX],
+        offender=find_annotated_offender(status.reason),
+        requesters=tuple(requesters),
+        responder=last_started_responder(eviction),
+        failed_responders=list_responders(WarningKind.FAILED),
+        interrupted_responders=list_responders(WarningKind.INTERRUPTED),
+        skipped_responders=list_responders(WarningKind.SKIPPED),
+        force_killed=any(item.kind is WarningKind.KILLED for item in warnings),
+        warnings=tuple(item.summary for item in warnings),
+        restarting=restarting,
+        restore=outlook,
+        oom_killed=was_oom_killed(eviction),
+        forced=status.forced,
+        took_seconds=max(0.0, duration.total_seconds()),
+        simulated=rules.simulated,
     )
+    return _eviction_event(rules, eviction, data, now, transition=Evicted.reason)
 
 
 def _was_stopped_by_evictd(eviction: Eviction, workload: Pod) -> bool:
@@ -366,22 +356,19 @@ def _process_evicted_event(
     annotations = {key: text[:EXPLANATION_LENGTH_MAX] for key, text in reason.annotations.items()}
     growth = annotations.get(GROWTH_ANNOTATION, _subject(eviction))
     shortage = "" if reason.signal == PSI_STARVED else ", and memory ran low"
+    data = ProcessEvicted(
+        message=f"{growth}{shortage}; only that process was ended",
+        node=rules.node,
+        eviction=eviction.metadata.name,
+        target=_subject(eviction),
+        signal=reason.signal,
+        service=annotations.get(SERVICE_ANNOTATION),
+        program=annotations.get(PROGRAM_ANNOTATION),
+        offender=find_annotated_offender(reason),
+    )
+    subject = workload[:EXPLANATION_LENGTH_MAX]
     return _event(
-        rules,
-        "ProcessEvicted",
-        f"{growth}{shortage}; only that process was ended",
-        now,
-        about=eviction.metadata.uid,
-        transition="Evicted",
-        subject=workload[:EXPLANATION_LENGTH_MAX],
-        details={
-            "eviction": eviction.metadata.name,
-            "target": _subject(eviction),
-            "signal": reason.signal,
-            "service": annotations.get(SERVICE_ANNOTATION),
-            "program": annotations.get(PROGRAM_ANNOTATION),
-            **offender_details(find_annotated_offender(reason)),
-        },
+        rules, data, now, about=eviction.metadata.uid, transition=Evicted.reason, subject=subject
     )
 
 
@@ -415,20 +402,14 @@ def _failed_event(rules: ControllerRules, eviction: Eviction, cause: str, now: N
         entry = responder_status(eviction.status.responders, DEFAULT_RESPONDER)
         if entry is not None and entry.setback is not None and entry.message:
             message += f"; it was blocked: {entry.message[:EXPLANATION_LENGTH_MAX]}"
-    return _eviction_event(
-        rules,
-        eviction,
-        FAILURE_EVENT_REASONS.get(ConditionReason(cause), "EvictionFailed"),
-        message,
-        now,
-        transition=cause,
-        details={
-            "cause": cause,
-            "mode": str(rules.mode),
-            "round": eviction.status.round,
-            "signal": None if eviction.status.reason is None else eviction.status.reason.signal,
-        },
+    data = find_failure_event(cause)(
+        message=message,
+        cause=cause,
+        mode=rules.mode,
+        round=eviction.status.round,
+        signal=None if eviction.status.reason is None else eviction.status.reason.signal,
     )
+    return _eviction_event(rules, eviction, data, now, transition=cause)
 
 
 def _stale_events(rules: ControllerRules, state: TargetState, now: Now) -> Iterator[Emit]:
@@ -438,15 +419,13 @@ def _stale_events(rules: ControllerRules, state: TargetState, now: Now) -> Itera
     if eviction is None or state.run.stale is None:
         return
     name, last = state.run.stale
-    yield _eviction_event(
-        rules,
-        eviction,
-        "ResponderStale",
-        f"{name_participant(name)} has sent no heartbeat since {last:%Y-%m-%dT%H:%M:%SZ}",
-        now,
-        transition=f"{name}|{_format_time(last)}",
-        details={"responder": name, "lastSignTime": _format_time(last)},
+    data = ResponderStale(
+        message=f"{name_participant(name)} has sent no heartbeat since {last:%Y-%m-%dT%H:%M:%SZ}",
+        responder=name,
+        last_sign_time=last,
     )
+    transition = f"{name}|{last.isoformat().replace('+00:00', 'Z')}"
+    yield _eviction_event(rules, eviction, data, now, transition=transition)
 
 
 def was_oom_killed(eviction: Eviction) -> bool:
@@ -469,54 +448,33 @@ def _subject(message: Eviction | EvictionRequest) -> str:
 def _eviction_event(
     rules: ControllerRules,
     eviction: Eviction,
-    reason: str,
-    message: str,
+    data: ResponderEvent | EvictionResult,
     now: Now,
     *,
     transition: str,
-    details: EventDetails,
 ) -> Emit:
+    """Build an event, after adding the fields that identify its Eviction."""
     drain = record_drain(eviction.status.reason)
-    return _event(
-        rules,
-        reason,
-        message,
-        now,
-        about=eviction.metadata.uid,
-        transition=transition,
-        subject=_subject(eviction),
-        details={
-            "eviction": eviction.metadata.name,
-            "dryRun": eviction.status.dry_run,
-            **({"drain": drain.reason} if drain else {}),
-            **details,
-        },
+    data = structs.replace(
+        data,
+        node=rules.node,
+        eviction=eviction.metadata.name,
+        dry_run=eviction.status.dry_run,
+        drain=drain.reason if drain else None,
     )
+    about, subject = eviction.metadata.uid, _subject(eviction)
+    return _event(rules, data, now, about=about, transition=transition, subject=subject)
 
 
 def _event(
-    rules: ControllerRules,
-    reason: str,
-    message: str,
-    now: Now,
-    *,
-    about: str,
-    transition: str,
-    subject: str,
-    details: EventDetails,
+    rules: ControllerRules, data: EventData, now: Now, *, about: str, transition: str, subject: str
 ) -> Emit:
     return emit(
+        data,
         node=rules.node,
         worker=topics.Role.CONTROLLER,
-        reason=reason,
-        message=message,
         time=now.utc,
         about=about,
         transition=transition,
         subject=subject,
-        details={"node": rules.node, **details},
     )
-
-
-def _format_time(time: datetime | None) -> str | None:
-    return None if time is None else time.isoformat().replace("+00:00", "Z")

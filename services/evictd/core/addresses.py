@@ -2,9 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address
-from typing import Any, TypeAlias
-
-import msgspec
+from typing import TypeAlias
 
 from evictd.core.formatting import qualified_name
 from evictd_schemas import AddressChange, Pod, Stopped
@@ -55,11 +53,6 @@ def compare_with_records(
     """Return the changes of the stopped workload `name`, which now runs as `pod`."""
     owners = index_addresses((key, record.addresses) for key, record in records.items())
     return find_changes(records[name].addresses, pod.addresses, owners, running)
-
-
-def build_event_details(changes: AddressChanges) -> dict[str, Any]:
-    """Return the fields for an event's `data`; none without changes."""
-    return {"addressChanges": list(map(msgspec.to_builtins, changes))} if changes else {}
 
 
 def summarize_changes(changes: Sequence[AddressChange]) -> str:

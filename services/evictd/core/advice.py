@@ -14,29 +14,28 @@ from msgspec import Meta, Struct
 
 from evictd.core import structs
 from evictd.core.causes import format_amount
-from evictd.core.effects import EventDetails
 from evictd.core.host_processes import PROCESS_RUNTIME
 from evictd.core.identity import NO_PROJECT, is_unnamed_job, service_key
 from evictd.core.log_advice import ROTATION_LINE
-from evictd.core.orders import TRUNCATE_LOGS
 from evictd.core.pods import KUBERNETES_RUNTIME, MEMORY
 from evictd.core.restart_level import has_restart_level
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.signals.quantities import MEBIBYTE
 from evictd.core.workload_kinds import BUILD_RUNTIME, Kind, is_build
 from evictd.core.workload_policy import RestorePolicy
-from evictd_schemas import Pod, Reason, StepOutcome
+from evictd_schemas import Pod, Reason
 
 OFFENDER_KEY = "offender"
-"""The key of an `Offender` in an event's data, and of its JSON in a request's annotations."""
+"""The key of an `Offender`'s JSON in a request's annotations."""
 GROWTH_FACTOR_MIN = 2
 """A limit is suggested if the peak is this many times the normal usage. It would be tight below."""
 RESTART_PERCENT = 80
 STEPS = (1, 1.2, 1.5, 2, 2.5, 3, 4, 5, 6, 7, 8, 10)
 """A suggested limit is one of these times a power of ten, which is at most 15% off."""
+NAME_LENGTH_MAX = 1_000
 
 Amount = Annotated[int, Meta(ge=0, le=2**63 - 1)]
-Name = Annotated[str, Meta(max_length=1_000)]
+Name = Annotated[str, Meta(max_length=NAME_LENGTH_MAX)]
 
 
 class Excess(StrEnum):
@@ -121,11 +120,6 @@ def build_offender(
     )
 
 
-def offender_details(offender: Offender | None) -> EventDetails:
-    """Return the event data from which `read_offenders` reads the offender."""
-    return {} if offender is None else {OFFENDER_KEY: msgspec.to_builtins(offender)}
-
-
 def offender_annotations(offender: Offender | None) -> dict[str, str]:
     """Return the annotations that carry the offender from a request to the controller's events."""
     return {} if offender is None else {OFFENDER_KEY: msgspec.json.encode(offender).decode()}
@@ -138,21 +132,6 @@ def find_annotated_offender(reason: Reason | None) -> Offender | None:
         return msgspec.json.decode(text, type=Offender)
     except (msgspec.DecodeError, RecursionError):
         return None
-
-
-def read_offenders(data: Mapping[str, object]) -> tuple[Offender, ...]:
-    """Return the offenders in an event's data: the cause, or the owners of truncated logs."""
-    try:
-        if OFFENDER_KEY in data:
-            return (msgspec.convert(data[OFFENDER_KEY], Offender),)
-        return tuple(
-            msgspec.convert({"workload": name, "excess": Excess.LOGS}, Offender)
-            for step in msgspec.convert(data.get("steps", ()), tuple[StepOutcome, ...])
-            if step.step == TRUNCATE_LOGS and not data.get("dryRun")
-            for name in step.taken
-        )
-    except msgspec.ValidationError:  # Anything can be published as an event.
-        return ()
 
 
 def advise(offender: Offender) -> str:

@@ -5,10 +5,8 @@ idempotent: a publish carries the complete latest value, an event keeps its ID, 
 the UID. Every runtime reports the same outcome types.
 """
 
-from datetime import datetime
 from enum import StrEnum
-from typing import Any, TypeAlias, TypeVar
-from uuid import NAMESPACE_URL, uuid5
+from typing import TypeAlias, TypeVar
 
 from msgspec import Struct
 
@@ -30,7 +28,6 @@ from evictd_schemas import (
     RequestStatus,
     Stopped,
     WorkerStatus,
-    topics,
 )
 
 
@@ -185,8 +182,6 @@ BusEffect: TypeAlias = Publish | Retract | Emit | WakeAt
 BusEffects: TypeAlias = tuple[BusEffect, ...]
 ControllerEffect: TypeAlias = BusEffect | SaveToHistory
 
-EventDetails: TypeAlias = dict[str, Any]
-
 
 def has_revision(message: OwnedMessage) -> bool:
     """Return whether the message's type has the fields `epoch` and `rev`."""
@@ -201,35 +196,6 @@ def with_revision(message: M, epoch: int, rev: int) -> M:
 def without_revision(message: M) -> M:
     """Zero `epoch` and `rev` so that messages with the same content compare equal."""
     return with_revision(message, 0, 0) if has_revision(message) else message
-
-
-def emit(
-    *,
-    node: str,
-    worker: topics.Role,
-    reason: str,
-    message: str,
-    time: datetime,
-    about: str,
-    transition: str,
-    subject: str | None = None,
-    details: EventDetails | None = None,
-) -> Emit:
-    """Build an event with a deterministic ID, so that a repeat after a crash can be deduplicated.
-
-    `about` is the object's UID, or a node's name. `transition` identifies this occurrence of the
-    reason for that object: a UID, revision or timestamp that is the same on a repeat.
-    """
-    source = f"{topics.ROOT}/{node}/{worker}"
-    event = Event(
-        id=str(uuid5(NAMESPACE_URL, f"{source}|{about}|{reason}|{transition}")),
-        source=source,
-        type=f"evictd.{reason}.v1",
-        time=time,
-        subject=subject,
-        data={"reason": reason, "message": message, **(details or {})},
-    )
-    return Emit(topic=topics.EVENT.at(node, worker=worker.value, reason=reason), event=event)
 
 
 class Assigned(Struct, frozen=True, kw_only=True, tag="Assigned"):

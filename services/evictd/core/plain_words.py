@@ -1,7 +1,7 @@
-"""Put events and evictions into words, for commands, the dashboard, notifications and logs.
+"""Put evictions into words, for commands, the dashboard, notifications and logs.
 
 The text is built from structured fields, starts with the cause, and has rounded amounts. Names
-that only programs need, such as `WishAnswered` or `evictd.io/node-pressure`, get plain ones.
+that only programs need, such as `evictd.io/node-pressure`, get plain ones.
 """
 
 import math
@@ -25,7 +25,7 @@ from evictd.core.protocol.constants import (
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS, Resource, find_signal, resource_of
 from evictd.core.signals.quantities import format_rounded
-from evictd_schemas import Event, Number, Reason, ThresholdStatus
+from evictd_schemas import Number, Reason, ThresholdStatus
 
 AVAILABLE_ANNOTATION, THRESHOLD_ANNOTATION, KIND_ANNOTATION = (
     "available",
@@ -38,54 +38,6 @@ CONDITION_ANNOTATION = "threshold_condition"
 KUBELET_OPENING = "The node was low on resource: "
 FOLLOWER_OPENING = "Evicted together with "
 
-EVENT_TITLES = {
-    "AddressChanged": "Address changed",
-    "DiskFilling": "Disk filling",
-    "DiskFull": "Disk full",
-    "DryRunFinished": "Dry run finished",
-    "Evicted": "Evicted",
-    "EvictionCanceled": "Eviction canceled",
-    "EvictionDidNotHelp": "Stop did not help",
-    "EvictionFailed": "Eviction failed",
-    "EvictionLoop": "Repeated evictions",
-    "EvictionRequested": "Eviction requested",
-    "EvictionThresholdMet": "Threshold met",
-    "Forgotten": "Restore canceled",
-    "ImageGCFinished": "Image cleanup",
-    "LeakSuspected": "Leak suspected",
-    "MessageIgnored": "Message ignored",
-    "MessageRejected": "Message rejected",
-    "NodeHasDiskPressure": "Disk pressure",
-    "NodeHasInsufficientMemory": "Memory pressure",
-    "NodeHasInsufficientPID": "PID pressure",
-    "NodeHasNoDiskPressure": "Disk pressure ended",
-    "NodeHasSufficientMemory": "Memory pressure ended",
-    "NodeHasSufficientPID": "PID pressure ended",
-    "NothingLeftToEvict": "Nothing to evict",
-    "OOMKillLoop": "Repeated kernel kills",
-    "OOMScoreRaised": "OOM score raised",
-    "OOMScoreRestored": "OOM score restored",
-    "ObservationStale": "Samples stopped",
-    "ProcessEvicted": "Process ended",
-    "ProcessEvictionFailed": "Ending a process failed",
-    "ProtectionDegraded": "Protection degraded",
-    "ProxyReloadFailed": "Proxy reload failed",
-    "ProxyReloaded": "Proxy reloaded",
-    "ReclaimFinished": "Disk cleanup",
-    "ResponderActive": "Responder started",
-    "ResponderCompleted": "Responder finished",
-    "ResponderInterrupted": "Responder interrupted",
-    "ResponderStale": "Responder silent",
-    "RestartAboveIgnored": "Restart level ignored",
-    "Restored": "Restored",
-    "SourceFailed": "Reading failed",
-    "StillDrained": "Still drained",
-    "StillStopped": "Still stopped",
-    "StuckAtLimit": "Stuck at its limit",
-    "SystemOOM": "Killed by the kernel",
-    "WishAnswered": "Operator command",
-    "WouldEvict": "Would evict",
-}
 PARTICIPANTS = {
     NODE_PRESSURE: "resource pressure",
     LOCAL_STORAGE: "storage limit",
@@ -112,18 +64,6 @@ SHORTAGES = {
     Resource.INODES: "inodes ran low",
     Resource.PIDS: "PIDs ran low",
 }
-
-
-def event_title(reason: str) -> str:
-    """Return the title of an event. A reason from another program or release keeps its name."""
-    return EVENT_TITLES.get(reason, reason)
-
-
-def is_routine(event: Event) -> bool:
-    """Return whether an event only says that the built-in responder began or ended its work."""
-    data = event.data
-    is_step = data.get("reason") in ("ResponderActive", "ResponderCompleted")
-    return is_step and data.get("responder") == DEFAULT_RESPONDER and not data.get("failed")
 
 
 def name_participant(name: str) -> str:

@@ -5,7 +5,19 @@ from datetime import datetime
 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
-from evictd.core.effects import Emit, emit
+from evictd.core.effects import Emit
+from evictd.core.events.envelope import emit
+from evictd.core.events.pressure import (
+    ConditionEvent,
+    NodeHasDiskPressure,
+    NodeHasInsufficientMemory,
+    NodeHasInsufficientPID,
+    NodeHasNoDiskPressure,
+    NodeHasSufficientMemory,
+    NodeHasSufficientPID,
+    ThresholdReading,
+)
+from evictd.core.events.workers import ObservationStale
 from evictd.core.formatting import describe_breach, format_threshold, threshold_kind
 from evictd.core.observations import GAP_INTERVALS, sequence_of
 from evictd.core.protocol.constants import ConditionStatus
@@ -34,13 +46,12 @@ from evictd_schemas import (
 
 NO_OBSERVATION = "NoObservation"
 INVALID_READING = "InvalidReading"
-OBSERVATION_STALE = "ObservationStale"
-REASONS: dict[ConditionType, tuple[str, str]] = {
-    ConditionType.MEMORY: ("NodeHasInsufficientMemory", "NodeHasSufficientMemory"),
-    ConditionType.DISK: ("NodeHasDiskPressure", "NodeHasNoDiskPressure"),
-    ConditionType.PID: ("NodeHasInsufficientPID", "NodeHasSufficientPID"),
+CONDITION_EVENTS: dict[ConditionType, tuple[type[ConditionEvent], type[ConditionEvent]]] = {
+    ConditionType.MEMORY: (NodeHasInsufficientMemory, NodeHasSufficientMemory),
+    ConditionType.DISK: (NodeHasDiskPressure, NodeHasNoDiskPressure),
+    ConditionType.PID: (NodeHasInsufficientPID, NodeHasSufficientPID),
 }
-"""Each node condition's reason when True and when False. Events use the same names."""
+"""The events for a node condition that becomes True or False. It has their reasons too."""
 RESOURCE_NAMES = {
     ConditionType.MEMORY: "memory",
     ConditionType.DISK: "disk",
@@ -93,7 +104,7 @@ def mark_stale(pressure: Pressure, now: Now) -> Pressure:
             NodeCondition(
                 type=condition.type,
                 status=ConditionStatus.UNKNOWN,
-                reason=OBSERVATION_STALE,
+                reason=ObservationStale.reason,
                 message=message,
                 last_transition_time=condition.last_transition_time
                 if condition.status == ConditionStatus.UNKNOWN
@@ -138,44 +149,45 @@ def condition_events(state: EvaluatorState, pressure: Pressure) -> Iterator[Emit
             or (condition.status == ConditionStatus.TRUE) is before
         ):
             continue
+        insufficient, sufficient = CONDITION_EVENTS[kind]
+        data = (sufficient if before else insufficient)(
+            message=condition.message or f"no {RESOURCE_NAMES[kind]} threshold is met any more",
+            condition=condition.type,
+            thresholds=tuple(_list_readings(pressure, kind)),
+        )
         yield emit(
+            data,
             node=pressure.node,
             worker=topics.Role.EVALUATOR,
-            reason=condition.reason,
-            message=condition.message or f"no {RESOURCE_NAMES[kind]} threshold is met any more",
             time=pressure.time,
             about=pressure.node,
             transition=condition.last_transition_time.isoformat(),
-            details={
-                "condition": condition.type,
-                "thresholds": list(_threshold_details(pressure, kind)),
-            },
         )
 
 
 def stale_event(pressure: Pressure) -> Emit:
     """Build the event reporting that no observation arrived for three sampling intervals."""
+    data = ObservationStale(
+        message=pressure.conditions[0].message,
+        sequence=pressure.sequence,
+        interval_seconds=pressure.interval_seconds,
+    )
     return emit(
+        data,
         node=pressure.node,
         worker=topics.Role.EVALUATOR,
-        reason=OBSERVATION_STALE,
-        message=pressure.conditions[0].message,
         time=pressure.time,
         about=pressure.node,
         transition=str(pressure.sequence),
-        details={"sequence": pressure.sequence, "intervalSeconds": pressure.interval_seconds},
     )
 
 
-def _threshold_details(pressure: Pressure, kind: ConditionType) -> Iterator[dict[str, object]]:
+def _list_readings(pressure: Pressure, kind: ConditionType) -> Iterator[ThresholdReading]:
     for status in pressure.thresholds:
         if condition_of(status.signal) is kind:
-            yield {
-                "signal": status.signal,
-                "value": status.value,
-                "available": status.available,
-                "met": status.met,
-            }
+            yield ThresholdReading(
+                signal=status.signal, value=status.value, available=status.available, met=status.met
+            )
 
 
 def _build_condition(
@@ -204,11 +216,11 @@ def _describe_condition(
     rules: Rules, evaluation: Evaluation, statuses: Iterable[ThresholdStatus], kind: ConditionType
 ) -> tuple[str, str, str]:
     """Return the status, reason and message of one node condition."""
-    insufficient, sufficient = REASONS[kind]
+    insufficient, sufficient = CONDITION_EVENTS[kind]
     if kind in evaluation.reported:
         return (
             ConditionStatus.TRUE,
-            insufficient,
+            insufficient.reason,
             _describe_first_breach(evaluation, statuses, kind)
             or _describe_transition_period(rules, kind),
         )
@@ -218,7 +230,7 @@ def _describe_condition(
             return ConditionStatus.UNKNOWN, INVALID_READING, message
     seen = any(condition_of(signal) is kind for signal in evaluation.readings)
     return (
-        (ConditionStatus.FALSE, sufficient, "")
+        (ConditionStatus.FALSE, sufficient.reason, "")
         if seen
         else (ConditionStatus.UNKNOWN, NO_OBSERVATION, "")
     )

@@ -7,6 +7,8 @@ from typing import Any
 import msgspec
 
 from evictd.core.effects import BusEffect, BusEffects, Tick
+from evictd.core.events.envelope import read_data
+from evictd.core.events.evictions import Evicted
 from evictd.core.observations import (
     check_collector_conflict,
     merge_observation,
@@ -68,7 +70,7 @@ class Evaluator:
             topics.OBSERVATION.everywhere(scope),
             topics.PRESSURE.everywhere(scope),
             topics.ORDER_STATUS.everywhere(scope),
-            topics.EVENT.everywhere(scope, worker=Role.CONTROLLER, reason="Evicted"),
+            topics.EVENT.everywhere(scope, worker=Role.CONTROLLER, reason=Evicted.reason),
         )
 
     async def run(self) -> None:
@@ -99,9 +101,9 @@ class Evaluator:
         elif parsed_topic.kind is topics.OBSERVATION:
             self._observe(parsed_topic.node, decoded)
         elif parsed_topic.kind is topics.EVENT and decoded.message is not None:
-            match decoded.message.data:
-                case {"pod": {"uid": str(uid)}}:
-                    self._running.get(parsed_topic.node, set()).discard(uid)
+            data = read_data(decoded.message)
+            if isinstance(data, Evicted) and data.pod is not None:
+                self._running.get(parsed_topic.node, set()).discard(data.pod.uid)
         elif parsed_topic.kind is topics.PRESSURE:
             self._recover(parsed_topic, decoded)
         elif parsed_topic.kind is topics.ORDER_STATUS and decoded.message is not None:

@@ -16,6 +16,8 @@ from anyio.abc import TaskGroup
 
 from evictd.core import structs, usage_history
 from evictd.core.effects import BusEffect, BusEffects, Emit, Tick
+from evictd.core.events.envelope import encode_data, read_data
+from evictd.core.events.workers import WishAnswered
 from evictd.core.observations import merge_observation, observation_problems, sequence_of
 from evictd.core.pods import is_active
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
@@ -40,7 +42,6 @@ from evictd.evictor.inputs import (
     StoppedUpdate,
 )
 from evictd.evictor.message_validation import validate_message
-from evictd.evictor.reporting.events import EventReason
 from evictd.evictor.requests.outages import WorkerOutages
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
@@ -306,30 +307,32 @@ class Evictor:
     async def _perform(self, tasks: TaskGroup, node: str, effect: BusEffect) -> None:
         """Perform an effect. Only the reply to a command waits until the holds are on disk."""
         if not (
-            isinstance(effect, Emit)
-            and effect.event.data.get("reason") == EventReason.COMMAND_ANSWERED
+            isinstance(effect, Emit) and isinstance(data := read_data(effect.event), WishAnswered)
         ):
             await self.publisher.perform(node, effect)
         elif self._hold_store.is_writing:
-            tasks.start_soon(self._reply_when_stored, node, effect)
+            tasks.start_soon(self._reply_when_stored, node, effect, data)
         else:
-            self._reply(node, effect)
+            self._reply(node, effect, data)
 
-    async def _reply_when_stored(self, node: str, effect: Emit) -> None:
+    async def _reply_when_stored(self, node: str, effect: Emit, data: WishAnswered) -> None:
         await self._hold_store.wait_until_written(HOLDS_WAIT_SECONDS)
-        self._reply(node, effect)
+        self._reply(node, effect, data)
 
-    def _reply(self, node: str, effect: Emit) -> None:
+    def _reply(self, node: str, effect: Emit, data: WishAnswered) -> None:
         """Publish the reply to a command, with a warning if its hold is not stored."""
-        event = effect.event
-        answer = event.data["wish"]
-        if answer["state"] == CommandState.IN_FORCE and (
-            warning := self._holds.describe_unstored(node, answer["wish"])
+        event, answer = effect.event, data.wish
+        if (
+            answer
+            and answer.state == CommandState.IN_FORCE
+            and (warning := self._holds.describe_unstored(node, answer.wish))
         ):
-            message = f"{event.data['message']} ({warning})"
-            warning = "; ".join(filter(None, (event.data.get("warning"), warning)))
-            data = {**event.data, "message": message, "warning": warning}
-            event = structs.replace(event, data=data)
+            data = structs.replace(
+                data,
+                message=f"{data.message} ({warning})",
+                warning="; ".join(filter(None, (data.warning, warning))),
+            )
+            event = structs.replace(event, data=encode_data(data))
         self.publisher.emit(effect.topic, event)
 
     def problems(self) -> Sequence[str]:

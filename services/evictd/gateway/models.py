@@ -302,12 +302,18 @@ class History(Output, frozen=True, kw_only=True):
 
 
 class NodeEvent(Output, frozen=True, kw_only=True):
-    """An event and the MQTT topic on which it was published. `title` is its reason in words."""
+    """An event and the MQTT topic on which it was published. `title` is its reason in words.
+
+    `showsPressure` marks an event that reports resource pressure, and `endsStop` one that says
+    that its subject runs again or will not be restored.
+    """
 
     node: str
     topic: str
     event: Event
     title: str
+    shows_pressure: bool = False
+    ends_stop: bool = False
 
 
 class EventList(Output, frozen=True, kw_only=True):

@@ -14,12 +14,8 @@ from evictd.core import structs
 from evictd.core.bounded import drop_oldest
 from evictd.core.causes import CAUSE_ANNOTATION, cause_annotations
 from evictd.core.errors import EvictdError
-from evictd.core.plain_words import (
-    describe_interruption,
-    event_title,
-    growth_seconds,
-    name_participants,
-)
+from evictd.core.events.definition import event_title, find_definition
+from evictd.core.plain_words import describe_interruption, growth_seconds, name_participants
 from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import RequestConditionType
 from evictd.core.protocol.outcomes import WarningKind, is_restarting, list_warnings
@@ -144,8 +140,16 @@ class NodeHistory:
 
 
 def build_node_event(node: str, topic: str, event: Event) -> NodeEvent:
-    title = event_title(topic.rpartition("/")[2])
-    return NodeEvent(node=node, topic=topic, event=event, title=title)
+    reason = topic.rpartition("/")[2]
+    definition = find_definition(reason)
+    return NodeEvent(
+        node=node,
+        topic=topic,
+        event=event,
+        title=event_title(reason),
+        shows_pressure=definition.shows_pressure,
+        ends_stop=definition.ends_stop,
+    )
 
 
 def _list_responders(eviction: Eviction) -> Iterator[ResponderResult]:

@@ -4,12 +4,12 @@ from collections.abc import Iterable
 from itertools import islice
 
 from evictd.core import structs
-from evictd.core.effects import emit
+from evictd.core.events.envelope import emit
+from evictd.core.events.workers import MessageIgnored
 from evictd.infra.clock import Clock
 from evictd.infra.worker.publisher import Publisher
 from evictd_schemas.topics import ROOT, Role, segment_problem
 
-REASON = "MessageIgnored"
 WINDOW_SECONDS = 60.0
 NOTICES_PER_WINDOW_MAX = 20
 """The limit for one node, so that a noisy sender does not silence the answers to others."""
@@ -64,14 +64,12 @@ class Notices:
         has_node = len(levels) > 3 and segment_problem(levels[2]) is None
         time = self._clock.now().utc
         effect = emit(
+            MessageIgnored(message=f"{topic}: {explanation}", topic=topic, cause=cause),
             node=levels[2] if has_node else self._node,
             worker=self._role,
-            reason=REASON,
-            message=f"{topic}: {explanation}",
             time=time,
             about=topic,
             transition=f"{cause}{variant} {time}",
-            details={"topic": topic, "cause": cause},
         )
         # The publisher keeps a counter per source, so arbitrary node names must not become sources.
         source = f"{ROOT}/{self._node}/{self._role}"

@@ -16,8 +16,9 @@ from typing import TextIO
 import structlog
 from structlog.typing import EventDict, Processor
 
+from evictd.core.events.definition import event_title
+from evictd.core.events.envelope import read_data
 from evictd.core.formatting import sanitize_text
-from evictd.core.plain_words import event_title, is_routine
 from evictd.core.redaction import redact
 
 QUEUE_BYTES_MAX = 1 << 20
@@ -158,10 +159,10 @@ class _EventFilter(logging.Filter):
     def filter(self, record: logging.LogRecord) -> bool:
         if (event := getattr(record, "evictd_event", None)) is None:
             return True
-        last_type, last_text = self._last
-        text = (getattr(record, "evictd_node", None), event.data.get("message"))
+        data, (last_type, last_text) = read_data(event), self._last
+        text = (getattr(record, "evictd_node", None), data.message)
         self._last = (event.type, text)
-        return not is_routine(event) and (text != last_text or event.type == last_type)
+        return not data.is_routine and (text != last_text or event.type == last_type)
 
 
 def _describe_event(
@@ -176,8 +177,8 @@ def _describe_event(
         place = "" if record.evictd_node == own_node else f" on {record.evictd_node}"
         if event.time < start_time:
             place += f" at {event.time.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}, before evictd started"
-        title = event_title(str(event.data.get("reason")))
-        line["event"] = f"{title}{place}: {event.data.get('message')}"
+        data = read_data(event)
+        line["event"] = f"{event_title(data.reason)}{place}: {data.message}"
     return line
 
 

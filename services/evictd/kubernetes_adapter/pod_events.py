@@ -9,9 +9,16 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 from uuid import NAMESPACE_URL, uuid5
 
+from evictd.core.events.evictions import (
+    Evicted,
+    EvictionFailed,
+    EvictionRequested,
+    ResponderActive,
+    ResponderInterrupted,
+    find_failure_event,
+)
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
-    ConditionReason,
     ConditionStatus,
     RequestConditionType,
 )
@@ -21,13 +28,11 @@ from evictd_schemas import Eviction, topics
 AGE_MAX = timedelta(hours=1)
 """The API server's default retention. Older Events would be recreated after they have expired."""
 MESSAGE_BYTES_MAX = 1024
+BLOCKED, RESPONDER_FAILED = "EvictionBlocked", "ResponderFailed"
+"""Reasons that only Kubernetes Events have. The others are those of evictd's events."""
 WARNINGS = frozenset(
-    {"EvictionBlocked", "EvictionFailed", "ResponderFailed", "ResponderInterrupted"}
+    {BLOCKED, RESPONDER_FAILED, EvictionFailed.reason, ResponderInterrupted.reason}
 )
-FAILURE_REASONS: dict[str, str] = {
-    ConditionReason.CANCELED: "EvictionCanceled",
-    ConditionReason.DRY_RUN: "DryRunFinished",
-}
 
 
 class _Milestone(NamedTuple):
@@ -69,24 +74,22 @@ def _list_milestones(eviction: Eviction) -> Iterator[_Milestone]:
     requesters = ", ".join(item.name for item in status.requesters)
     cause = "" if status.reason is None else status.reason.message
     message = f"{kind} requested by {requesters}. {cause}".strip()
-    yield _Milestone("EvictionRequested", message, eviction.metadata.creation_timestamp)
+    yield _Milestone(EvictionRequested.reason, message, eviction.metadata.creation_timestamp)
     for entry in status.responders:
         name, time = entry.name, entry.heartbeat_time or entry.start_time
         if name != DEFAULT_RESPONDER:
-            yield _Milestone("ResponderActive", f"Waiting for {name}", entry.start_time, name)
+            yield _Milestone(ResponderActive.reason, f"Waiting for {name}", entry.start_time, name)
             if entry.interrupted_reason is not None:
                 yield _Milestone(
-                    "ResponderInterrupted", f"{name}: {entry.interrupted_reason}", time, name
+                    ResponderInterrupted.reason, f"{name}: {entry.interrupted_reason}", time, name
                 )
         if entry.failed:
             ended = entry.completion_time or time
-            yield _Milestone("ResponderFailed", f"{name}: {entry.message}", ended, name)
+            yield _Milestone(RESPONDER_FAILED, f"{name}: {entry.message}", ended, name)
         if entry.setback is not None:
-            yield _Milestone("EvictionBlocked", entry.message, time, name)
+            yield _Milestone(BLOCKED, entry.message, time, name)
     for condition in status.conditions:
         if condition.status == ConditionStatus.TRUE:
             is_evicted = condition.type == RequestConditionType.TARGET_EVICTED
-            reason = (
-                "Evicted" if is_evicted else FAILURE_REASONS.get(condition.reason, "EvictionFailed")
-            )
-            yield _Milestone(reason, condition.message, condition.last_transition_time)
+            definition = Evicted if is_evicted else find_failure_event(condition.reason)
+            yield _Milestone(definition.reason, condition.message, condition.last_transition_time)

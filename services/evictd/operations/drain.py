@@ -157,4 +157,4 @@ class Drain:
             return DrainState.BLOCKED, "another request has restarted it; run the drain again"
         has_exited = outcome.exit_code == 0 or self._find_running_instance(step) is None
         state = DrainState.EVICTED if has_exited else DrainState.BLOCKED
-        return state, outcome.text.removeprefix(f"{step.name} was ")
+        return state, outcome.summary or outcome.text

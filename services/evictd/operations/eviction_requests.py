@@ -7,11 +7,13 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import Any
 
 from evictd.client import Cache
 from evictd.core import structs
 from evictd.core.errors import InputError
+from evictd.core.events.definition import EventData
+from evictd.core.events.envelope import read_data
+from evictd.core.events.workers import MessageRejected
 from evictd.core.formatting import sanitize_text
 from evictd.core.plain_words import name_participant
 from evictd.core.protocol.conditions import (
@@ -45,7 +47,6 @@ from evictd.operations.reply_watcher import (
     ChangeWatcher,
     TimedOutError,
     explain_early_expiry,
-    is_rejection,
 )
 from evictd.views.formatting import format_age, format_deadline, format_duration
 from evictd.views.node_health import explain_unresponsive, list_protecting_workers
@@ -80,7 +81,8 @@ class RequestOutcome:
     """The result of an eviction request. If `final`, the retained request should be cleared.
 
     `warnings` say why work may have been lost. `is_restarting` means that a start follows the stop.
-    `is_stop_requested` means that some requester wanted no restart.
+    `is_stop_requested` means that some requester wanted no restart. After an eviction, `summary`
+    is the text without the workload's name.
     """
 
     text: str
@@ -89,6 +91,7 @@ class RequestOutcome:
     warnings: tuple[str, ...] = ()
     is_restarting: bool = False
     is_stop_requested: bool = False
+    summary: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -152,7 +155,7 @@ class RequestWatcher(ChangeWatcher):
         if change is None:
             return False
         if change.place.kind is topics.EVENT and change.found is not None:
-            self._handle_event(change.found.message.data)
+            self._handle_event(read_data(change.found.message))
         return True
 
     def outcome(self) -> RequestOutcome | None:
@@ -176,15 +179,10 @@ class RequestWatcher(ChangeWatcher):
         text = f"the request expired, and {request.node} has reported no result: {problem}"
         return RequestOutcome(text=text, exit_code=1)
 
-    def _handle_event(self, data: dict[str, Any]) -> None:
-        if is_rejection(data, self._request.topic):
-            problems = data.get("problems")
-            details = [
-                f"{item.get('field')}: {item.get('reason')}"
-                for item in (problems if isinstance(problems, list) else ())
-                if isinstance(item, dict)  # Event data is untrusted.
-            ]
-            self._rejection = "rejected: " + ("; ".join(details) or str(data.get("message")))
+    def _handle_event(self, data: EventData) -> None:
+        if isinstance(data, MessageRejected) and data.topic == self._request.topic:
+            problems = "; ".join(f"{item.field}: {item.reason}" for item in data.problems)
+            self._rejection = f"rejected: {problems or data.message}"
 
 
 _WITHDRAWN = RequestOutcome(text="the request was withdrawn", exit_code=1, final=False)
@@ -203,9 +201,10 @@ def determine_outcome(
     warnings = tuple(map(str, list_warnings(result)))
     if is_condition_true(conditions, RequestConditionType.TARGET_EVICTED):
         verb = "stopped for a restart" if is_restarting(result) else "evicted"
-        text = f"{request.namespace}/{request.pod} was {verb}{_describe_duration(eviction)}"
+        summary = "; ".join((verb + _describe_duration(eviction), *warnings))
         return RequestOutcome(
-            text="; ".join((text, *warnings)),
+            text=f"{request.namespace}/{request.pod} was {summary}",
+            summary=summary,
             exit_code=0,
             warnings=warnings,
             is_restarting=is_restarting(result),

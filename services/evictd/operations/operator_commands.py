@@ -9,10 +9,11 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from uuid import NAMESPACE_URL, uuid5
 
-import msgspec
-
 from evictd.client import Cache, CacheEntry, Change
 from evictd.core.errors import NotFoundError
+from evictd.core.events.envelope import read_data
+from evictd.core.events.restores import Restored
+from evictd.core.events.workers import MessageRejected, WishAnswered
 from evictd.core.formatting import qualified_name
 from evictd.core.holds import CommandVerb
 from evictd.core.identity import is_pattern
@@ -26,15 +27,9 @@ from evictd.operations.name_lookup import (
     pod_names,
     resolve_name,
 )
-from evictd.operations.reply_watcher import (
-    ChangeWatcher,
-    explain_early_expiry,
-    is_rejection,
-)
+from evictd.operations.reply_watcher import ChangeWatcher, explain_early_expiry
 from evictd_schemas import OperatorCommand, OperatorCommandStatus, topics
 
-ANSWERED_REASON = "WishAnswered"
-RESTORED_REASON = "Restored"
 REPLY_TIMEOUT_SECONDS = 5.0
 """An evictor replies immediately, so after this long assume that none serves the node."""
 STORAGE_TIMEOUT_SECONDS = 2.0
@@ -198,18 +193,14 @@ def _parse_reply(change: Change, command: AddressedCommand) -> Reply | None:
         return next(
             (_to_reply(answer) for answer in matching if _is_answer_to(answer, command)), None
         )
-    data = message.data
-    if is_rejection(data, command.topic):
-        return Reply(text=f"rejected: {data.get('message')}", final=True)
-    if data.get("reason") != ANSWERED_REASON:
-        return None
-    try:
-        answer = msgspec.convert(data.get("wish"), OperatorCommandStatus)
-    except msgspec.ValidationError:  # Event data is untrusted.
-        return None
-    if not _is_answer_to(answer, command):
-        return None
-    return replace(_to_reply(answer), warning=str(data.get("warning", "")))
+    match read_data(message):
+        case MessageRejected(topic=command.topic, message=text):
+            return Reply(text=f"rejected: {text}", final=True)
+        case WishAnswered(wish=answer, warning=warning) if answer and _is_answer_to(
+            answer, command
+        ):
+            return replace(_to_reply(answer), warning=warning)
+    return None
 
 
 def _to_reply(answer: OperatorCommandStatus) -> Reply:
@@ -230,8 +221,5 @@ def _extract_restore_message(change: Change, command: AddressedCommand) -> str:
     """Return the message of a `Restored` event for the command's target, or an empty string."""
     if change.found is None or change.place.kind is not topics.EVENT:
         return ""
-    event = change.found.message
-    matches = (
-        event.data.get("reason") == RESTORED_REASON and event.subject == command.message.target
-    )
-    return str(event.data.get("message")) if matches else ""
+    data, subject = read_data(change.found.message), change.found.message.subject
+    return data.message if isinstance(data, Restored) and subject == command.message.target else ""

@@ -1,7 +1,7 @@
 """The CLI's sender name in MQTT topics, and helpers to wait for replies to its messages."""
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from typing import Any, ClassVar
 
@@ -10,8 +10,6 @@ from evictd.core.errors import PeerError
 from evictd.infra.concurrency import cancel_and_wait
 from evictd.views.formatting import format_duration
 from evictd_schemas.topics import Topic
-
-REJECTED_REASON = "MessageRejected"
 
 
 class TimedOutError(PeerError):
@@ -50,8 +48,3 @@ def explain_early_expiry(time: datetime | None) -> str:
         f"; the node's clock is at least {format_duration(remaining_seconds)} ahead of this "
         "host's, so synchronize the clocks"
     )
-
-
-def is_rejection(data: Mapping[str, Any], topic: str) -> bool:
-    """Return whether event data reports that the message on `topic` was rejected as invalid."""
-    return data.get("reason") == REJECTED_REASON and data.get("topic") == topic

@@ -12,7 +12,9 @@ import msgspec
 from anyio.abc import TaskGroup
 
 from evictd.core.compiled_config import KUBELET, Candidates, Mode, Rules
-from evictd.core.plain_words import event_title, name_participant
+from evictd.core.events.definition import event_title
+from evictd.core.events.envelope import read_data
+from evictd.core.plain_words import name_participant
 from evictd.core.protocol.constants import ResponderState
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.thresholds import Amount, Threshold
@@ -216,7 +218,8 @@ class EventPrinter:
             case Observation():
                 self._record_memory(message)
             case Event():
-                self.print_row(event_title(message.data["reason"]), str(message.data["message"]))
+                data = read_data(message)
+                self.print_row(event_title(data.reason), data.message)
             case _:
                 if message.message:
                     self.print_row(name_participant(parsed.participant), message.message)

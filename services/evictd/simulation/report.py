@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
+from evictd.core.events.envelope import read_data
 from evictd.core.observations import conditions_with_status
 from evictd.core.orders import OrderKind
 from evictd.core.protocol.constants import ConditionStatus, Intent, RequestType
@@ -100,7 +101,8 @@ class Timeline:
         """Record an event, deduplicating by ID as any subscriber would."""
         if event.id not in self._event_ids:
             self._event_ids.add(event.id)
-            self._messages.append(f"{event.data['reason']}: {event.data['message']}")
+            data = read_data(event)
+            self._messages.append(f"{data.reason}: {data.message}")
 
     def add_order(self, order: Order) -> None:
         """Add an order to the output."""

@@ -4,8 +4,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 
 from evictd.client import Cache, CacheEntry
+from evictd.core.events.definition import event_title
+from evictd.core.events.envelope import read_data
 from evictd.core.formatting import qualified_name, sanitize_text
-from evictd.core.plain_words import describe_reason, event_title
+from evictd.core.plain_words import describe_reason
 from evictd.core.protocol.responders import active_responder
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import format_time
@@ -243,12 +245,8 @@ def format_events(events: Sequence[Event], now: datetime) -> Iterator[str]:
         yield from format_table(
             EVICTION_EVENT_COLUMNS,
             [
-                (
-                    f"  {format_age(event.time, now)}",
-                    event_title(event.data["reason"]),
-                    event.data["message"],
-                )
-                for event in events
+                (f"  {format_age(event.time, now)}", event_title(data.reason), data.message)
+                for event, data in zip(events, map(read_data, events), strict=True)
             ],
         )
 

@@ -17,12 +17,10 @@ from evictd.controller import demo_responder
 from evictd.controller.events import last_started_responder
 from evictd.controller.state import TargetState
 from evictd.core.errors import HostError, NotFoundError
-from evictd.core.plain_words import (
-    describe_reason,
-    event_title,
-    name_participant,
-    name_participants,
-)
+from evictd.core.events.definition import event_title
+from evictd.core.events.envelope import read_data
+from evictd.core.events.evictions import EvictionResult, ProcessEvicted, ResponderEvent
+from evictd.core.plain_words import describe_reason, name_participant, name_participants
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
 from evictd.core.protocol.outcomes import summarize_warnings
 from evictd.core.workload_policy import RestorePolicy
@@ -58,7 +56,7 @@ def build_event_item(topic: str, parsed_topic: ParsedTopic[Event], event: Event)
             parsed_topic.node,
             parsed_topic.names["worker"],
             event_title(parsed_topic.names["reason"]),
-            str(event.data.get("message", EMPTY_CELL)),
+            read_data(event).message or EMPTY_CELL,
         ),
         wide=(parsed_topic.names["reason"], event.subject or EMPTY_CELL, event.id),
         document={"node": parsed_topic.node, "topic": topic, **msgspec.to_builtins(event)},
@@ -153,7 +151,8 @@ def read_eviction_events(journal: Path, name: str, node: str) -> list[Event]:
     return [
         event
         for event in read_journal_events(journal)
-        if (event.data.get("eviction"), event.data.get("node")) == (name, node)
+        if isinstance(data := read_data(event), ResponderEvent | EvictionResult | ProcessEvicted)
+        and (data.eviction, data.node) == (name, node)
     ]
 
 

@@ -8,13 +8,27 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
+from msgspec import Struct
+
 from evictd.client import Cache
 from evictd.core.holds import CommandVerb, is_hold_active
 from evictd.evictor.commands.operator_commands import CommandState, describe_hold, is_answer_to
 from evictd.views.node_health import explain_unreachable
 from evictd_schemas import OperatorCommand, topics
 
-BY_HOLD_FILE = ", by the node's hold file"
+
+class HoldSummary(Struct, frozen=True, kw_only=True, rename="camel"):
+    """An active hold in words. `sender` is the client that set it, or None for the hold file.
+
+    `origin` names that client or file, with any warning about the hold.
+    """
+
+    description: str
+    origin: str
+    sender: str | None = None
+
+    def __str__(self) -> str:
+        return f"{self.description}, by {self.origin}"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -87,23 +101,30 @@ def list_all_holds(cache: Cache, node: str, now: datetime) -> list[OperatorComma
     return [*commands, *list_file_holds(cache, node, now)]
 
 
-def merge_descriptions(commands: Iterable[str], file_holds: Iterable[str]) -> tuple[str, ...]:
-    """Append the descriptions of the hold file's holds, except for copies of a command."""
+def merge_holds(
+    commands: Iterable[HoldSummary], file_holds: Iterable[HoldSummary]
+) -> tuple[HoldSummary, ...]:
+    """Append the hold file's holds, except for copies of a command."""
     first = tuple(commands)
-    known = {text.partition(", by ")[0] for text in first}
-    return (*first, *(text for text in file_holds if text.partition(", by ")[0] not in known))
+    known = {hold.description for hold in first}
+    return (*first, *(hold for hold in file_holds if hold.description not in known))
 
 
-def describe_holds(cache: Cache, node: str, now: datetime) -> Iterator[str]:
+def summarize_holds(cache: Cache, node: str, now: datetime) -> tuple[HoldSummary, ...]:
     """Describe each hold on a node, with the client or file that set it."""
-    in_file = (describe_hold(hold) + BY_HOLD_FILE for hold in list_file_holds(cache, node, now))
-    yield from merge_descriptions(_describe_commands(cache, node, now), in_file)
+    in_file = (
+        HoldSummary(description=describe_hold(hold), origin="the node's hold file")
+        for hold in list_file_holds(cache, node, now)
+    )
+    return merge_holds(_summarize_commands(cache, node, now), in_file)
 
 
-def _describe_commands(cache: Cache, node: str, now: datetime) -> Iterator[str]:
+def _summarize_commands(cache: Cache, node: str, now: datetime) -> Iterator[HoldSummary]:
     has_decision = cache.get(topics.DECISION, node) is not None
     in_force = set(list_holds_in_force(cache, node))
     for hold in list_holds(cache, node, now):
         note = " (not confirmed by the node)" if has_decision and hold not in in_force else ""
         note += f" ({hold.warning})" if hold.warning else ""
-        yield f"{hold.description}, by {hold.sender}{note}"
+        yield HoldSummary(
+            description=hold.description, origin=hold.sender + note, sender=hold.sender
+        )

@@ -6,28 +6,11 @@ from datetime import datetime
 
 from msgspec import Struct
 
-from evictd.app.pressure_log import (
-    EVICTED,
-    PROCESS_EVICTED,
-    RECLAIMED,
-    SYSTEM_OOM,
-    WOULD_EVICT,
-    Activity,
-)
+from evictd.app.pressure_log import Activity
 from evictd.core.advice import Offender, advise
+from evictd.core.events.definition import find_definition
 from evictd.core.formatting import sanitize_text
 from evictd.views.formatting import format_timestamp
-
-INCIDENT_NOUNS = {
-    EVICTED: ("eviction", "evictions"),
-    WOULD_EVICT: ("would-be eviction", "would-be evictions"),
-    PROCESS_EVICTED: ("ended process", "ended processes"),
-    SYSTEM_OOM: ("kernel kill", "kernel kills"),
-    "StuckAtLimit": ("hang", "hangs"),
-    "NothingLeftToEvict": ("unrelieved shortage", "unrelieved shortages"),
-    RECLAIMED: ("log truncation", "log truncations"),
-}
-OTHER_NOUNS = ("warning", "warnings")
 
 
 class OffenderSummary(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -84,7 +67,7 @@ def format_offenders(summaries: Sequence[OffenderSummary], *, names_node: bool) 
     yield "What to fix:"
     for item in summaries:
         counts = ", ".join(
-            f"{count} {INCIDENT_NOUNS.get(reason, OTHER_NOUNS)[count != 1]}"
+            f"{count} {find_definition(reason).incident_nouns[count != 1]}"
             for reason, count in item.incidents.items()
         )
         place = f" on {item.node}" if names_node else ""

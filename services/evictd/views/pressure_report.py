@@ -7,22 +7,13 @@ from datetime import datetime
 
 from msgspec import Struct
 
-from evictd.app.pressure_log import (
-    EVICTED,
-    LOOP,
-    OUTCOMES,
-    PROCESS_EVICTED,
-    REMOVED,
-    REQUESTED,
-    RESTORED,
-    WOULD_EVICT,
-    Activity,
-    ConditionChange,
-    Record,
-)
+from evictd.app.pressure_log import REMOVED, Activity, ConditionChange, Record
 from evictd.core.demo_node_detection import NodeKind, node_kind
+from evictd.core.events.definition import ReportRole, event_title
+from evictd.core.events.evictions import Evicted, EvictionLoop, EvictionRequested, ProcessEvicted
+from evictd.core.events.pressure import WouldEvict
+from evictd.core.events.restores import Restored
 from evictd.core.formatting import sanitize_text
-from evictd.core.plain_words import event_title
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.views.formatting import format_duration, format_list, format_table, format_timestamp
 from evictd.views.offenders import OffenderSummary, format_offenders, summarize_offenders
@@ -97,10 +88,10 @@ def build_report(
         recorded_since=recorded_since,
         summary=Summary(
             episodes=len(episodes),
-            evicted=sum(event.reason == EVICTED for event in events),
+            evicted=sum(event.definition is Evicted for event in events),
             would_evict=sum(map(_count_would_evict, groups)),
-            processes_ended=sum(event.reason == PROCESS_EVICTED for event in events),
-            restored=sum(event.reason == RESTORED for event in events),
+            processes_ended=sum(event.definition is ProcessEvicted for event in events),
+            restored=sum(event.definition is Restored for event in events),
             oom_kills=sum(event.killed for event in events),
         ),
         episodes=episodes,
@@ -110,7 +101,8 @@ def build_report(
 
 
 def _count_would_evict(events: Iterable[Activity]) -> int:
-    return len({name for item in events if item.reason == WOULD_EVICT for name in item.workloads})
+    spared = (item.workloads for item in events if item.definition is WouldEvict)
+    return len({name for workloads in spared for name in workloads})
 
 
 def _find_episodes(changes: Iterable[ConditionChange]) -> list[Episode]:
@@ -155,9 +147,9 @@ def _assign_events(episodes: Sequence[Episode], events: Iterable[Activity]) -> l
     for event in sorted(events, key=lambda event: event.time):
         episode = _episode_at(timelines[event.node, event.condition], event.time)
         target = event.node, event.condition, event.workloads
-        if event.reason == REQUESTED:
+        if event.definition is EvictionRequested:
             causes[target] = episode
-        elif event.reason in OUTCOMES:
+        elif event.definition.report_role is ReportRole.OUTCOME:
             episode = causes.get(target, episode)
         if episode is None:
             outside.append(event)
@@ -221,7 +213,7 @@ def _format_events(events: Iterable[Activity]) -> Iterator[str]:
     """Yield a table in which a workload's OOM kills share one row, and so do its loops."""
     groups: dict[Hashable, list[Activity]] = defaultdict(list)
     for event in events:
-        if event.reason == LOOP:  # Each one updates the count in the one before.
+        if event.definition is EvictionLoop:  # Each one updates the count in the one before.
             groups.pop(event.workloads, None)
             groups[event.workloads] = [event]
         else:

@@ -37,7 +37,7 @@ from evictd.views.eligibility import collect_label_problems, list_ignored_restar
 from evictd.views.evictions import end_time, next_deadline, target_name
 from evictd.views.forecasts import DescribedForecast, describe_forecasts
 from evictd.views.gateway_health import is_gateway_working
-from evictd.views.holds import describe_holds, list_all_holds
+from evictd.views.holds import HoldSummary, list_all_holds, summarize_holds
 from evictd.views.node_health import (
     REQUIRED_ROLES,
     BridgeState,
@@ -152,7 +152,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `unreachable`: why the node counts as silent or disconnected, or empty. If set, the other
       fields describe its last reported state.
     - `leaving`, `down`: running evictions, and workloads stopped by evictd.
-    - `holds`: descriptions of the active operator holds.
+    - `holds`: descriptions of the active operator holds. `hold_details` has their parts.
     - `workers`, `late`, `missing`: ready workers, worker problems and absent workers.
     - `served_by`: the nodes whose workers manage this one, if it has none of its own.
     - `shortfall`, `reliefs`: what evictions must free for `signal`, and what recent ones freed.
@@ -182,6 +182,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     down: tuple[StoppedWorkload, ...] = ()
     drained: DrainSummary | None = None
     holds: tuple[str, ...] = ()
+    hold_details: tuple[HoldSummary, ...] = ()
     next: NextVictim | None = None
     workers: tuple[str, ...] = ()
     served_by: tuple[str, ...] = ()
@@ -222,6 +223,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
     own_process = cache.get(topics.WORKER, node, worker=Role.GATEWAY)
     gateway = [own_process.worker] if own_process and is_gateway_working(own_process) else []
     ranking = get_ranking(cache, rules, node, now)
+    holds = summarize_holds(cache, node, now)
     return NodeStatus(
         node=node,
         source="bus",
@@ -233,7 +235,8 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         leaving=running,
         down=tuple(_list_stopped(cache, node, now)),
         drained=_summarize_drain(cache, node),
-        holds=tuple(describe_holds(cache, node, now)),
+        holds=tuple(map(str, holds)),
+        hold_details=holds,
         next=find_next_victim(ranking, running),
         only_as_cause=list_only_as_cause(
             rules, observation, ranking, None if decision is None else decision.signal

@@ -27,6 +27,7 @@ from evictd.views.formatting import (
     format_deadline,
     format_list,
 )
+from evictd.views.holds import HoldSummary
 from evictd_schemas import (
     Decision,
     Number,
@@ -81,10 +82,11 @@ def read_file_holds(state_directory: Path, now: datetime) -> tuple[OperatorComma
         return ()
 
 
-def describe_file_holds(state_directory: Path, now: datetime) -> Iterator[str]:
+def summarize_file_holds(state_directory: Path, now: datetime) -> Iterator[HoldSummary]:
     """Describe each hold in the local hold file. Yield nothing if it is unreadable."""
     for hold in read_file_holds(state_directory, now):
-        yield f"{describe_hold(hold)}, by the file {hold_file.locate(state_directory)}"
+        origin = f"the file {hold_file.locate(state_directory)}"
+        yield HoldSummary(description=describe_hold(hold), origin=origin)
 
 
 def list_workloads(cache: Cache, now: datetime) -> Iterator[Item]:

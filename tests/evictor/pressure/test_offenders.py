@@ -4,9 +4,9 @@ import pytest
 from tests.evictor.harness import EvictorHarness, rules_of
 from tests.views.test_disk_reasons import writer
 
-from evictd.core.advice import read_offenders
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import Emit
+from evictd.core.events.envelope import read_data
 
 
 @pytest.mark.parametrize("protected", [False, True])
@@ -19,5 +19,5 @@ def test_disk_writer_is_the_offender(
         harness.pods = [writer("db", "9Gi"), writer("web", *used, protected=protected)]
         result = harness.observe(signals={"nodefs.available": left}, after=30)
     events = (effect.event for effect in result.effects if isinstance(effect, Emit))
-    (offender,) = (item for event in events for item in read_offenders(event.data))
+    (offender,) = (item for event in events for item in read_data(event).offenders)
     assert (offender.workload, offender.excess) == ("shop/web", excess)

@@ -4,14 +4,15 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from msgspec import to_builtins
-
 from evictd.collector.oom_kills.limits import Limit
 from evictd.core import structs
-from evictd.core.advice import Excess, advise, build_offender, offender_details
+from evictd.core.advice import Excess, advise, build_offender
 from evictd.core.bounded import store_recent
 from evictd.core.causes import format_amount, format_period
-from evictd.core.effects import Emit, emit
+from evictd.core.effects import Emit
+from evictd.core.events.definition import EventData
+from evictd.core.events.envelope import emit
+from evictd.core.events.kernel import OOMKillLoop, SystemOOM
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import service_key
 from evictd.core.pods import is_critical
@@ -85,32 +86,32 @@ class KillReporter:
         kill = structs.replace(kill, message=describe_kill(kill), times=times + 1)
         store_recent(self._recent, _key_of(kill), kill, RECENT_MAX)
         series = None if pod is None else self._extend_series(kill, pod)
-        details = {
-            "killed": kill.killed,
-            "victims": [] if kill.pod is None or kill.likely else [to_builtins(kill.pod)],
-            "pod": to_builtins(kill.pod),
-            "likely": kill.likely,
-            "ended": kill.ended,
-            "limit": str(kill.limit),
-            "limitBytes": kill.limit_bytes,
-            "repeated": series is not None and series.reports >= LOOP_REPORTS,
-        }
+        offender = None
         if pod is not None and kill.limit == Limit.WORKLOAD:
             offender = build_offender(pod, Excess.MEMORY, peak=kill.limit_bytes, at_limit=True)
-            details |= offender_details(offender)
-        events = [self._build_event("SystemOOM", kill, kill.message, details)]
+        data = SystemOOM(
+            message=kill.message,
+            killed=kill.killed,
+            victims=() if kill.pod is None or kill.likely else (kill.pod,),
+            pod=kill.pod,
+            likely=kill.likely,
+            ended=kill.ended,
+            limit=kill.limit,
+            limit_bytes=kill.limit_bytes,
+            repeated=series is not None and series.reports >= LOOP_REPORTS,
+            offender=offender,
+        )
+        events = [self._build_event(data, kill)]
         if pod is not None and series is not None and series.reports == LOOP_REPORTS:
             period = format_period((series.end - series.start).total_seconds())
             message = (
                 f"the kernel has killed {series.killed} processes in {qualified_name(pod)} in "
                 f"{period}, {_describe_loop(kill, pod)}"
             )
-            details = {
-                "pod": details["pod"],
-                "signal": MEMORY_AVAILABLE,
-                "processes": series.killed,
-            }
-            events.append(self._build_event("OOMKillLoop", kill, message, details))
+            loop = OOMKillLoop(
+                message=message, pod=kill.pod, signal=MEMORY_AVAILABLE, processes=series.killed
+            )
+            events.append(self._build_event(loop, kill))
         return events
 
     def _extend_series(self, kill: OomKill, pod: Pod) -> _Series | None:
@@ -127,19 +128,15 @@ class KillReporter:
         store_recent(self._series, key, series, RECENT_MAX)
         return series
 
-    def _build_event(
-        self, reason: str, kill: OomKill, message: str, details: dict[str, object]
-    ) -> Emit:
+    def _build_event(self, data: EventData, kill: OomKill) -> Emit:
         return emit(
+            data,
             node=self._node,
             worker=Role.COLLECTOR,
-            reason=reason,
-            message=message,
             time=kill.time,
             about=self._node if kill.pod is None else kill.pod.uid,
             transition=f"{kill.time.isoformat()}:{kill.times}",
             subject=None if kill.pod is None else qualified_name(kill.pod),
-            details=details,
         )
 
 

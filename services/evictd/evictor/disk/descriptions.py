@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.causes import format_period
-from evictd.core.effects import EventDetails
+from evictd.core.events.pressure import GrowingWorkload, NothingLeftToEvict
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import format_workload_key, name_entry
 from evictd.core.pods import is_critical
@@ -185,26 +185,29 @@ def _describe_share(signal: str, growth: DiskGrowth) -> str:
     return f"that {share} the {format_with_unit(signal, growth.lost)} consumed in that time"
 
 
-def disk_event_details(context: PassContext, state: EvictorState, signal: str) -> EventDetails:
-    """Return event data on a full disk: the growing pods and the unattributed usage."""
+def add_disk_usage(
+    details: NothingLeftToEvict, context: PassContext, state: EvictorState, signal: str
+) -> NothingLeftToEvict:
+    """Add the growing pods and the unattributed usage to the event data on a full disk."""
     lost = find_loss(context.layout, state, signal)
     reading = context.newest.observation.signals.get(signal)
-    details: EventDetails = {}
     if lost is not None:
-        details = {
-            "lost": lost.lost,
-            "lostSeconds": lost.seconds,
-            "lostUnattributed": lost.unattributed,
-            "growing": [
-                {
-                    "pod": qualified_name(entry.pod),
-                    "grown": entry.grown,
-                    "seconds": entry.seconds,
-                    "perSecond": round(entry.per_second, 1),
-                }
-                for entry in lost.growing[:GROWING_MAX]
-            ],
-        }
+        growing = tuple(
+            GrowingWorkload(
+                pod=qualified_name(entry.pod),
+                grown=entry.grown,
+                seconds=entry.seconds,
+                per_second=round(entry.per_second, 1),
+            )
+            for entry in lost.growing[:GROWING_MAX]
+        )
+        details = structs.replace(
+            details,
+            lost=lost.lost,
+            lost_seconds=lost.seconds,
+            lost_unattributed=lost.unattributed,
+            growing=growing,
+        )
     if (
         state.disk.growth_tracker is not None
         and state.disk.growth_tracker.tracks
@@ -212,7 +215,7 @@ def disk_event_details(context: PassContext, state: EvictorState, signal: str) -
     ):
         attributed = disk_growth.total_usage(state.disk.growth_tracker, context.layout, signal)
         used = (reading.capacity or 0) - reading.available
-        details |= {"used": used, "unattributed": max(0, used - attributed)}
+        details = structs.replace(details, used=used, unattributed=max(0, used - attributed))
     return details
 
 

@@ -11,7 +11,7 @@ from functools import cache, partial
 from itertools import chain, filterfalse
 
 from evictd.core import structs
-from evictd.core.advice import offender_annotations, offender_details
+from evictd.core.advice import offender_annotations
 from evictd.core.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import BusEffect, WakeAt
@@ -292,7 +292,7 @@ def evict(
             ),
             cause=choice.annotations.get(GROWTH_ANNOTATION, ""),
             note=choice.annotations.get(NOTE_ANNOTATION, ""),
-            details=offender_details(find_offender(context, state, threshold.signal, choice)),
+            offender=find_offender(context, state, threshold.signal, choice),
             now=context.now,
         )
         state, effects = _publish_decision(
@@ -469,7 +469,7 @@ def _report_nothing_left(
     )
     if not is_news:
         return state, effects
-    offender = find_offender(context, state, threshold.signal, choice, result.details.get("writer"))
+    offender = find_offender(context, state, threshold.signal, choice, result.details.writer)
     event = events.nothing_left_to_evict(
         context.rules,
         context.update,
@@ -477,7 +477,7 @@ def _report_nothing_left(
         choice.ranking,
         why=result.why,
         shortfall=choice.shortfall,
-        details={**result.details, **offender_details(offender)},
+        details=structs.replace(result.details, offender=offender),
         now=context.now,
     )
     return state, (event, *effects)

@@ -11,7 +11,7 @@ from evictd.evictor.state import EvictorState
 
 
 def find_offender(
-    context: PassContext, state: EvictorState, signal: str, choice: Selection, writer: object = None
+    context: PassContext, state: EvictorState, signal: str, choice: Selection, writer: str = ""
 ) -> Offender | None:
     """Return the running cause of the pressure, or None if there is none.
 

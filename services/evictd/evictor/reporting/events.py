@@ -1,15 +1,28 @@
 """Build the events that the evictor publishes, each with a message and supporting data."""
 
 from collections.abc import Sequence
-from enum import StrEnum
+from typing import TypeVar
 
-from msgspec import to_builtins
-
-from evictd.core.addresses import AddressChanges, build_event_details, summarize_changes
-from evictd.core.advice import Offender, offender_details
+from evictd.core import structs
+from evictd.core.addresses import AddressChanges, summarize_changes
+from evictd.core.advice import Offender
 from evictd.core.causes import Rule, describe_cause, describe_leak, format_period
 from evictd.core.compiled_config import Mode, Rules
-from evictd.core.effects import Emit, EventDetails, emit
+from evictd.core.effects import Emit
+from evictd.core.events.cleanups import ReclaimFinished
+from evictd.core.events.definition import EventData
+from evictd.core.events.envelope import emit
+from evictd.core.events.evictions import EvictionLoop, ProcessEvictionFailed
+from evictd.core.events.pressure import (
+    Consumer,
+    EvictionDidNotHelp,
+    EvictionThresholdMet,
+    NothingLeftToEvict,
+    WouldEvict,
+)
+from evictd.core.events.restores import Forgotten, Restored, StillStopped, StoppedEvent
+from evictd.core.events.warnings import DiskFilling, LeakSuspected
+from evictd.core.events.workers import WishAnswered
 from evictd.core.formatting import describe_breach, qualified_name, threshold_kind
 from evictd.core.log_advice import AFTER_TRUNCATION
 from evictd.core.plain_words import describe_cause_first
@@ -20,7 +33,6 @@ from evictd.core.reclaim_descriptions import (
     describe_freed,
     has_truncated,
 )
-from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.restore_outlook import suggest_restore
 from evictd.core.signals.names import DISK_RESOURCES, PID_AVAILABLE, PSI_STARVED, resource_of
 from evictd.core.time import Now
@@ -43,31 +55,44 @@ from evictd_schemas import (
     ThresholdStatus,
     topics,
 )
-from evictd_schemas.relief import Beneficiary, ProcessEviction, StuckWorkload
+from evictd_schemas.relief import Beneficiary, ProcessEviction
 
 CONSUMERS_MAX = 5
 """Number of workloads listed in a `NothingLeftToEvict` or `WouldEvict` event."""
 
+ThresholdData = TypeVar("ThresholdData", EvictionThresholdMet, WouldEvict, NothingLeftToEvict)
 
-class EventReason(StrEnum):
-    """Values of the `reason` field in the evictor's events."""
 
-    THRESHOLD_MET = "EvictionThresholdMet"
-    RECLAIM_FINISHED = "ReclaimFinished"
-    NOTHING_LEFT = "NothingLeftToEvict"
-    WOULD_EVICT = "WouldEvict"
-    LOOP = "EvictionLoop"
-    DID_NOT_HELP = "EvictionDidNotHelp"
-    PROCESS_FAILED = "ProcessEvictionFailed"
-    LEAK_SUSPECTED = "LeakSuspected"
-    STUCK_AT_LIMIT = "StuckAtLimit"
-    DISK_FILLING = "DiskFilling"
-    DISK_FULL = "DiskFull"
-    RESTART_IGNORED = "RestartAboveIgnored"
-    RESTORED = "Restored"
-    STILL_STOPPED = "StillStopped"
-    FORGOTTEN = "Forgotten"
-    COMMAND_ANSWERED = "WishAnswered"
+def build_event(
+    rules: Rules,
+    now: Now,
+    data: EventData,
+    *,
+    transition: str,
+    about: str | None = None,
+    subject: str | None = None,
+) -> Emit:
+    """Build an evictor event. It concerns the node unless `about` names another object.
+
+    Events with the same reason, `about` and `transition` get one ID, and so count as one.
+    """
+    return emit(
+        data,
+        node=rules.node,
+        worker=topics.Role.EVICTOR,
+        time=now.utc,
+        about=about or rules.node,
+        transition=transition,
+        subject=subject,
+    )
+
+
+def build_workload_event(
+    rules: Rules, now: Now, data: EventData, pod: Pod | PodReference, *, transition: str
+) -> Emit:
+    """Build an evictor event whose subject is a workload instance. See `build_event`."""
+    subject = qualified_name(pod)
+    return build_event(rules, now, data, about=pod.uid, transition=transition, subject=subject)
 
 
 def threshold_met(
@@ -81,14 +106,10 @@ def threshold_met(
     transition = _deduplication_key(rules, update, threshold)
     if state.breaches.announced.get(key) == transition:
         return state, ()
-    event = _build_event(
-        rules,
-        now,
-        reason=EventReason.THRESHOLD_MET,
-        message=_describe_attempt(rules, threshold),
-        transition=f"{key}|{transition}",
-        details=_threshold_details(threshold),
+    data = _add_threshold(
+        EvictionThresholdMet(message=_describe_attempt(rules, threshold)), threshold
     )
+    event = build_event(rules, now, data, transition=f"{key}|{transition}")
     return state.with_breaches(announced={**state.breaches.announced, key: transition}), (event,)
 
 
@@ -111,7 +132,7 @@ def would_evict(
     running: Sequence[Pod],
     cause: str,
     note: str,
-    details: EventDetails,
+    offender: Offender | None,
     now: Now,
 ) -> tuple[EvictorState, tuple[Emit, ...]]:
     """Emit `WouldEvict` for what `observe` mode leaves running, once while the condition lasts.
@@ -129,20 +150,10 @@ def would_evict(
     if cause:
         clauses = (describe_cause_first(cause, threshold), f"{names} would be evicted", note)
         message = "; ".join(filter(None, clauses))
-    event = _build_event(
-        rules,
-        now,
-        reason=EventReason.WOULD_EVICT,
-        message=message,
-        about=unit[0].uid,
-        transition=f"{key}|{began.isoformat()}",
-        subject=qualified_name(unit[0]),
-        details={
-            **_threshold_details(threshold),
-            "pod": to_builtins(pod_reference(unit[0])),
-            **details,
-        },
+    data = _add_threshold(
+        WouldEvict(message=message, pod=pod_reference(unit[0]), offender=offender), threshold
     )
+    event = build_workload_event(rules, now, data, unit[0], transition=f"{key}|{began.isoformat()}")
     return state.with_breaches(announced={**state.breaches.announced, key: unit[0].uid}), (event,)
 
 
@@ -150,58 +161,31 @@ def reclaim_finished(
     rules: Rules, signal: str, outcome: OrderStatus, *, enough: bool, now: Now
 ) -> Emit:
     """Build the `ReclaimFinished` event: how much was freed and whether that was enough."""
-    errors = [f"{step.step}: {step.error}" for step in outcome.steps if step.error]
+    errors = tuple(f"{step.step}: {step.error}" for step in outcome.steps if step.error)
     verdict = "which is enough" if enough else "which is not enough"
     failed = f" ({'; '.join(errors)})" if errors else ""
+    summary = f"{signal}: {describe_freed(signal, outcome.steps)}, {verdict}{failed}"
     advice = AFTER_TRUNCATION if has_truncated(outcome.steps) else ""
-    return _build_reclaim_event(
-        rules,
-        now,
+    data = ReclaimFinished(
+        message=summary + advice,
+        summary=summary if advice else "",
         signal=signal,
-        outcome=outcome,
-        message=f"{describe_freed(signal, outcome.steps)}, {verdict}{failed}{advice}",
-        details={
-            "freedBytes": sum(step.freed_bytes for step in outcome.steps),
-            "freedInodes": sum(step.freed_inodes for step in outcome.steps),
-            "enough": enough,
-            "errors": errors,
-        },
+        freed_bytes=sum(step.freed_bytes for step in outcome.steps),
+        freed_inodes=sum(step.freed_inodes for step in outcome.steps),
+        enough=enough,
+        errors=errors,
+        steps=outcome.steps,
     )
+    return build_event(rules, now, data, transition=outcome.order_uid)
 
 
 def reclaim_previewed(rules: Rules, signal: str, outcome: OrderStatus, now: Now) -> Emit:
     """Build the `ReclaimFinished` event for a dry run: what each step would remove."""
-    return _build_reclaim_event(
-        rules,
-        now,
-        signal=signal,
-        outcome=outcome,
-        message=f"{describe_dry_run(outcome.steps)}; nothing was removed, {describe_mode(rules)}",
-        details={"dryRun": True},
+    result = f"{describe_dry_run(outcome.steps)}; nothing was removed, {describe_mode(rules)}"
+    data = ReclaimFinished(
+        message=f"{signal}: {result}", signal=signal, dry_run=True, steps=outcome.steps
     )
-
-
-def _build_reclaim_event(
-    rules: Rules,
-    now: Now,
-    *,
-    signal: str,
-    outcome: OrderStatus,
-    message: str,
-    details: EventDetails,
-) -> Emit:
-    return _build_event(
-        rules,
-        now,
-        reason=EventReason.RECLAIM_FINISHED,
-        message=f"{signal}: {message}",
-        transition=outcome.order_uid,
-        details={
-            "signal": signal,
-            **details,
-            "steps": [to_builtins(step) for step in outcome.steps],
-        },
-    )
+    return build_event(rules, now, data, transition=outcome.order_uid)
 
 
 def nothing_left_to_evict(
@@ -212,18 +196,18 @@ def nothing_left_to_evict(
     *,
     why: str,
     shortfall: Shortfall | None,
-    details: EventDetails,
+    details: NothingLeftToEvict,
     now: Now,
 ) -> Emit:
     """Build the `NothingLeftToEvict` event, listing the largest known consumers.
 
-    `details` adds the disk growth or the memory or PID shortfall to the event's data.
+    `details` has the offender, and the disk growth or the memory or PID shortfall.
     """
     largest = sorted(ranking, key=lambda row: -(row.usage or 0))[:CONSUMERS_MAX]
-    consumers = [
-        {"pod": qualified_name(row.pod), "usage": row.usage, "verdict": str(row.verdict)}
+    consumers = tuple(
+        Consumer(pod=qualified_name(row.pod), usage=row.usage, verdict=row.verdict)
         for row in largest
-    ]
+    )
     message = f"{describe_breach(threshold)}, and {why}"
     is_host_disk = rules.profile.plain_words and resource_of(threshold.signal) in DISK_RESOURCES
     if shortfall is not None and shortfall.cause is not None and shortfall.rule == Rule.EXEMPT:
@@ -236,78 +220,53 @@ def nothing_left_to_evict(
     held = [qualified_name(row.pod) for row in ranking if row.verdict == Verdict.HELD]
     if held and rules.profile.plain_words:
         message += f". A hold covers {', '.join(held[:CONSUMERS_MAX])}; see `evictd status`"
-    return _build_event(
-        rules,
-        now,
-        reason=EventReason.NOTHING_LEFT,
-        message=message,
-        transition=f"{threshold.signal}|{update.pressure.epoch}|{update.pressure.sequence}",
-        details={**_threshold_details(threshold), "consumers": consumers, **details},
-    )
+    data = _add_threshold(structs.replace(details, message=message, consumers=consumers), threshold)
+    transition = f"{threshold.signal}|{update.pressure.epoch}|{update.pressure.sequence}"
+    return build_event(rules, now, data, transition=transition)
 
 
 def eviction_loop(
     rules: Rules, pod: PodReference, evictions: int, seconds: float, now: Now, *, owner: str = ""
 ) -> Emit:
     """Build the `EvictionLoop` event for a workload that keeps being evicted and restarted."""
-    name = qualified_name(pod)
     period = format_period(seconds)
-    message = f"{name} was evicted {evictions} times in {period}"
+    message = f"{qualified_name(pod)} was evicted {evictions} times in {period}"
     if owner:
         message = f"{evictions} pods of {pod.namespace}/{owner} were evicted in {period}"
-    return _build_event(
-        rules,
-        now,
-        reason=EventReason.LOOP,
-        message=message,
-        about=pod.uid,
-        transition="loop",
-        subject=name,
-        details={"pod": to_builtins(pod), "evictions": evictions, "seconds": seconds}
-        | ({"owner": owner} if owner else {}),
-    )
+    data = EvictionLoop(message=message, pod=pod, evictions=evictions, seconds=seconds, owner=owner)
+    return build_workload_event(rules, now, data, pod, transition="loop")
 
 
 def process_loop(
     rules: Rules, pod: PodReference, service: str, evictions: int, seconds: float, *, now: Now
 ) -> Emit:
     """Build the `EvictionLoop` event for a service that keeps losing single processes."""
-    return _build_event(
-        rules,
-        now,
-        reason=EventReason.LOOP,
-        message=f"{evictions} processes of {service} were ended in {format_period(seconds)}",
-        about=pod.uid,
-        transition="loop",
-        subject=service,
-        details={
-            "pod": to_builtins(pod),
-            "evictions": evictions,
-            "seconds": seconds,
-            "service": service,
-        },
+    message = f"{evictions} processes of {service} were ended in {format_period(seconds)}"
+    data = EvictionLoop(
+        message=message, pod=pod, evictions=evictions, seconds=seconds, service=service
     )
+    return build_event(rules, now, data, about=pod.uid, transition="loop", subject=service)
 
 
 def process_eviction_failed(
     rules: Rules, attempt: ProcessEviction, message: str, now: Now, *, needs_operator: bool
 ) -> Emit:
     """Build the `ProcessEvictionFailed` event. Its subject is the process's workload."""
-    return _build_event(
+    data = ProcessEvictionFailed(
+        message=message,
+        pod=attempt.pod,
+        signal=attempt.threshold.signal,
+        program=attempt.process.name,
+        outcome=attempt.outcome,
+        needs_operator=needs_operator,
+    )
+    return build_event(
         rules,
         now,
-        reason=EventReason.PROCESS_FAILED,
-        message=message,
+        data,
         about=attempt.process.uid,
         transition=attempt.requested.time.isoformat(),
         subject=qualified_name(attempt.pod),
-        details={
-            "pod": to_builtins(attempt.pod),
-            "signal": attempt.threshold.signal,
-            "program": attempt.process.name,
-            "outcome": str(attempt.outcome),
-            "needsOperator": needs_operator,
-        },
     )
 
 
@@ -319,45 +278,20 @@ def did_not_help(rules: Rules, entry: Beneficiary, now: Now) -> Emit:
     remedy = f"find what makes it grow, or give it a {limit} limit"
     if entry.outcome == Fate.STARVED:
         fate, remedy = "is still starved", "it probably needs more memory than the host has"
-    return _build_event(
-        rules,
-        now,
-        reason=EventReason.DID_NOT_HELP,
+    data = EvictionDidNotHelp(
         message=f"Stopping {' and '.join(victims)} did not help {name}, which {fate}. Nothing is "
         f"stopped for it in the next {format_period(EXPIRY_SECONDS)}; {remedy}",
-        about=entry.pod.uid,
-        transition=entry.time.isoformat(),
-        subject=name,
-        details=to_builtins(entry),
+        **structs.asdict(entry),
     )
+    return build_workload_event(rules, now, data, entry.pod, transition=entry.time.isoformat())
 
 
 def leak_suspected(rules: Rules, leak: SuspectedLeak, now: Now, *, advice: str = "") -> Emit:
     """Build the `LeakSuspected` event for a workload or host process that keeps growing."""
-    return _build_event(
-        rules,
-        now,
-        reason=EventReason.LEAK_SUSPECTED,
-        message="; ".join(filter(None, (describe_leak(leak, now.utc), advice))),
-        about=leak.pod.uid,
-        transition=f"{leak.signal}|{leak.before}",
-        subject=qualified_name(leak.pod),
-        details=to_builtins(leak),
-    )
-
-
-def stuck_at_limit(rules: Rules, stuck: StuckWorkload, offender: Offender, now: Now) -> Emit:
-    """Build the `StuckAtLimit` event for a workload that its own limit keeps from working."""
-    details = {"pod": to_builtins(stuck.pod), "signal": stuck.signal, "limit": stuck.limit}
-    return _build_event(
-        rules,
-        now,
-        reason=EventReason.STUCK_AT_LIMIT,
-        message=stuck.message,
-        about=stuck.pod.uid,
-        transition=f"{stuck.signal}|{now.utc.isoformat()}",
-        subject=qualified_name(stuck.pod),
-        details=details | offender_details(offender),
+    message = "; ".join(filter(None, (describe_leak(leak, now.utc), advice)))
+    data = LeakSuspected(message=message, **structs.asdict(leak))
+    return build_workload_event(
+        rules, now, data, leak.pod, transition=f"{leak.signal}|{leak.before}"
     )
 
 
@@ -371,48 +305,9 @@ def disk_filling(
     is_urgent: bool,
 ) -> Emit:
     """Build the `DiskFilling` event. Its subject is the writer, if a workload is to blame."""
-    return _build_event(
-        rules,
-        now,
-        reason=EventReason.DISK_FILLING,
-        message=message,
-        transition=f"{forecast.signal}|{now.utc.isoformat()}",
-        subject=subject,
-        details={**to_builtins(forecast), "urgent": is_urgent},
-    )
-
-
-def disk_full(
-    rules: Rules, details: EventDetails, now: Now, *, message: str, subject: str | None
-) -> Emit:
-    """Build the `DiskFull` event. `details` has the signal and its reading."""
-    return _build_event(
-        rules,
-        now,
-        reason=EventReason.DISK_FULL,
-        message=message,
-        transition=f"{details['signal']}|{now.utc.isoformat()}",
-        subject=subject,
-        details=details,
-    )
-
-
-def restart_notice(rules: Rules, pod: Pod, now: Now, *, reason: EventReason, message: str) -> Emit:
-    """Build the event for a workload with `restartAbove` that evictd leaves running."""
-    return _build_event(
-        rules,
-        now,
-        reason=reason,
-        message=message,
-        about=pod.uid,
-        transition=f"{reason}|{pod.restart_above}",
-        subject=qualified_name(pod),
-        details={
-            "signal": RESTART_SIGNAL,
-            "restartAbove": pod.restart_above,
-            "pod": to_builtins(pod_reference(pod)),
-        },
-    )
+    data = DiskFilling(message=message, urgent=is_urgent, **structs.asdict(forecast))
+    transition = f"{forecast.signal}|{now.utc.isoformat()}"
+    return build_event(rules, now, data, transition=transition, subject=subject)
 
 
 def restored(
@@ -430,16 +325,14 @@ def restored(
     `ordered` is true if evictd itself started it.
     """
     how = "was restored" if ordered else "was started outside evictd"
-    return _build_stopped_event(
-        rules,
-        now,
-        name=name,
-        stopped=stopped,
-        reason=EventReason.RESTORED,
+    data = Restored(
         message=f"{name} {how}, {format_period(seconds)} after it was stopped"
         + summarize_changes(changes),
-        details={"seconds": seconds, "ordered": ordered, **build_event_details(changes)},
+        seconds=seconds,
+        ordered=ordered,
+        address_changes=changes,
     )
+    return _build_stopped_event(rules, now, data, name, stopped)
 
 
 def still_stopped(rules: Rules, name: str, workload: StoppedWorkload, now: Now) -> Emit:
@@ -448,15 +341,9 @@ def still_stopped(rules: Rules, name: str, workload: StoppedWorkload, now: Now) 
     if workload.stopped.signal is None:
         why = f"it failed to start: {workload.stopped.start_error or 'see its log'}"
     remedy = "" if workload.refusal else f"; {suggest_restore(name)}"
-    return _build_stopped_event(
-        rules,
-        now,
-        name=name,
-        stopped=workload.stopped,
-        reason=EventReason.STILL_STOPPED,
-        message=f"{name} is still stopped after {format_period(seconds)}: {why}{remedy}",
-        details={"seconds": seconds, "why": why},
-    )
+    message = f"{name} is still stopped after {format_period(seconds)}: {why}{remedy}"
+    data = StillStopped(message=message, seconds=seconds, why=why)
+    return _build_stopped_event(rules, now, data, name, workload.stopped)
 
 
 def forgotten(rules: Rules, name: str, stopped: Stopped, *, by_operator: bool, now: Now) -> Emit:
@@ -465,54 +352,30 @@ def forgotten(rules: Rules, name: str, stopped: Stopped, *, by_operator: bool, n
     `by_operator` is true after a Forget command, and false if the workload was removed.
     """
     why = "an operator asked evictd to forget it" if by_operator else "it was removed"
-    return _build_stopped_event(
-        rules,
-        now,
-        name=name,
-        stopped=stopped,
-        reason=EventReason.FORGOTTEN,
-        message=f"{name} will not be restored: {why}",
-        details={"wished": by_operator},
-    )
+    data = Forgotten(message=f"{name} will not be restored: {why}", wished=by_operator)
+    return _build_stopped_event(rules, now, data, name, stopped)
 
 
 def _build_stopped_event(
-    rules: Rules,
-    now: Now,
-    *,
-    name: str,
-    stopped: Stopped,
-    reason: EventReason,
-    message: str,
-    details: EventDetails,
+    rules: Rules, now: Now, data: StoppedEvent, name: str, stopped: Stopped
 ) -> Emit:
     """Build an event about a stopped workload, with one event ID per UID and reason."""
-    return _build_event(
-        rules,
-        now,
-        reason=reason,
-        message=message,
-        about=stopped.uid,
-        transition=reason.lower(),
-        subject=name,
-        details={"pod": name, "signal": stopped.signal, **details},
+    data = structs.replace(data, pod=name, signal=stopped.signal)
+    return build_event(
+        rules, now, data, about=stopped.uid, transition=data.reason.lower(), subject=name
     )
 
 
 def command_answered(rules: Rules, topic: str, answer: OperatorCommandStatus, now: Now) -> Emit:
     """Build the `WishAnswered` event, which reports a state change of an operator command."""
     until = "" if answer.until is None else answer.until.isoformat()
-    return _build_event(
-        rules,
-        now,
-        reason=EventReason.COMMAND_ANSWERED,
+    data = WishAnswered(
         message=f"{answer.message} ({answer.warning})" if answer.warning else answer.message,
-        about=topic,
-        transition=f"{answer.verb}|{answer.target}|{until}|{answer.state}",
-        subject=answer.target,
-        details={"wish": to_builtins(answer)}
-        | ({"warning": answer.warning} if answer.warning else {}),
+        wish=answer,
+        warning=answer.warning or "",
     )
+    transition = f"{answer.verb}|{answer.target}|{until}|{answer.state}"
+    return build_event(rules, now, data, about=topic, transition=transition, subject=answer.target)
 
 
 def _deduplication_key(rules: Rules, update: PressureUpdate, threshold: ThresholdStatus) -> str:
@@ -522,37 +385,13 @@ def _deduplication_key(rules: Rules, update: PressureUpdate, threshold: Threshol
     return f"{update.pressure.epoch}|{update.pressure.sequence}"
 
 
-def _threshold_details(threshold: ThresholdStatus) -> EventDetails:
-    return {
-        "signal": threshold.signal,
-        "resource": str(resource_of(threshold.signal)),
-        "available": threshold.available,
-        "threshold": threshold.quantity,
-        "value": threshold.value,
-        "hard": is_hard_threshold(threshold),
-    }
-
-
-def _build_event(
-    rules: Rules,
-    now: Now,
-    *,
-    reason: str,
-    message: str,
-    transition: str,
-    details: EventDetails,
-    about: str | None = None,
-    subject: str | None = None,
-) -> Emit:
-    """Build an evictor event. It concerns the node unless `about` names another object."""
-    return emit(
-        node=rules.node,
-        worker=topics.Role.EVICTOR,
-        reason=str(reason),
-        message=message,
-        time=now.utc,
-        about=about or rules.node,
-        transition=transition,
-        subject=subject,
-        details=details,
+def _add_threshold(data: ThresholdData, threshold: ThresholdStatus) -> ThresholdData:
+    return structs.replace(
+        data,
+        signal=threshold.signal,
+        resource=str(resource_of(threshold.signal)),
+        available=threshold.available,
+        threshold=threshold.quantity,
+        value=threshold.value,
+        hard=is_hard_threshold(threshold),
     )

@@ -14,9 +14,11 @@ from evictd.core import structs
 from evictd.core.causes import GROWTH_ANNOTATION, format_amount, format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
+from evictd.core.events.pressure import WouldEvict
+from evictd.core.events.warnings import RestartAboveIgnored
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import group_by_service, service_key
-from evictd.core.pods import MEMORY, is_active, usage_of
+from evictd.core.pods import MEMORY, is_active, pod_reference, usage_of
 from evictd.core.protocol.constants import RESTART_ABOVE
 from evictd.core.restart_level import (
     RESTART_SIGNAL,
@@ -30,7 +32,6 @@ from evictd.core.workload_kinds import Kind
 from evictd.core.workload_policy import ACTION_ANNOTATION, RestorePolicy
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.reporting import events
-from evictd.evictor.reporting.events import EventReason
 from evictd.evictor.requests.annotations import restore_annotations
 from evictd.evictor.requests.builder import (
     build_restart_request,
@@ -162,7 +163,7 @@ def _restart(
         return state, ()
     if rules.mode is Mode.OBSERVE:
         message = f"Would restart {qualified_name(pod)}: {_describe_excess(instance)}"
-        return _report(rules, state, pod, now, reason=EventReason.WOULD_EVICT, message=message)
+        return _report(rules, state, pod, now, WouldEvict(message=message))
     reason = None if existing is None else existing.request.spec.reason
     if reason is None:
         state, reason = _plan_restart(context, state, instance)
@@ -243,17 +244,20 @@ def _is_needed(state: EvictorState, request: TrackedRequest, time: float, now: N
 
 def _report_ignored(rules: Rules, state: EvictorState, pod: Pod, why: str, now: Now) -> Step:
     message = f"{qualified_name(pod)} is not restarted above {pod.restart_above}: {why}"
-    return _report(rules, state, pod, now, reason=EventReason.RESTART_IGNORED, message=message)
+    return _report(rules, state, pod, now, RestartAboveIgnored(message=message))
 
 
 def _report(
-    rules: Rules, state: EvictorState, pod: Pod, now: Now, *, reason: EventReason, message: str
+    rules: Rules, state: EvictorState, pod: Pod, now: Now, data: WouldEvict | RestartAboveIgnored
 ) -> Step:
     """Emit an event once for this instance and setting."""
-    excess, notice = state.restart_excesses[pod.uid], f"{reason}|{pod.restart_above}"
+    excess, notice = state.restart_excesses[pod.uid], f"{data.reason}|{pod.restart_above}"
     if excess.notice == notice:
         return state, ()
-    event = events.restart_notice(rules, pod, now, reason=reason, message=message)
+    data = structs.replace(
+        data, signal=RESTART_SIGNAL, restart_above=pod.restart_above, pod=pod_reference(pod)
+    )
+    event = events.build_workload_event(rules, now, data, pod, transition=notice)
     return _store(state, pod, structs.replace(excess, notice=notice)), (event,)
 
 

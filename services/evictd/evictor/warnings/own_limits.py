@@ -8,13 +8,15 @@ from collections.abc import Iterable, Iterator
 from evictd.core import structs
 from evictd.core.advice import Excess, Offender, build_offender, suggest_setting
 from evictd.core.causes import format_amount
+from evictd.core.effects import Emit
+from evictd.core.events.warnings import StuckAtLimit
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import MEMORY, pod_reference
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.starvation import is_at_own_limit
 from evictd.core.time import Now
 from evictd.evictor.inputs import PassContext
-from evictd.evictor.reporting import events
+from evictd.evictor.reporting.events import build_workload_event
 from evictd.evictor.state import EvictorState, Step
 from evictd.evictor.state.usage import LimitRecord
 from evictd_schemas import Pod
@@ -43,7 +45,7 @@ def check_own_limits(context: PassContext, state: EvictorState) -> Step:
             continue
         if key in found and reported is None and seconds >= STUCK_SECONDS:
             reported, offender = found[key]
-            effects.append(events.stuck_at_limit(context.rules, reported, offender, context.now))
+            effects.append(_build_event(context, reported, offender))
         records[key] = LimitRecord(seconds=seconds, boot_seconds=now, reported=reported)
     return structs.replace(state, own_limits=records), tuple(effects)
 
@@ -81,3 +83,15 @@ def _describe(pod: Pod, signal: str, limit: int, effect: str) -> tuple[StuckWork
     )
     stuck = StuckWorkload(pod=pod_reference(pod), signal=signal, limit=limit, message=message)
     return stuck, offender
+
+
+def _build_event(context: PassContext, stuck: StuckWorkload, offender: Offender) -> Emit:
+    data = StuckAtLimit(
+        message=stuck.message,
+        pod=stuck.pod,
+        signal=stuck.signal,
+        limit=stuck.limit,
+        offender=offender,
+    )
+    transition = f"{stuck.signal}|{context.now.utc.isoformat()}"
+    return build_workload_event(context.rules, context.now, data, stuck.pod, transition=transition)

@@ -26,7 +26,7 @@ export function workloadButtons(name, { summary, status, ranking }) {
 }
 
 export function hasOwnHold(detail) {
-  return Boolean(detail?.status.holds.some((text) => text.includes(`, by ${GATEWAY}`)));
+  return Boolean(detail?.status.holdDetails.some(({ sender }) => sender === GATEWAY));
 }
 
 /**

@@ -5,10 +5,6 @@ import { h } from "./dom.js";
 import { formatDay, formatDuration, formatMinute, formatSecond } from "./format.js";
 
 const VISIBLE_ENTRIES = 5;
-const PRESSURE_REASONS = [
-  "NodeHasInsufficientMemory", "NodeHasDiskPressure", "NodeHasInsufficientPID", "EvictionThresholdMet", "WouldEvict",
-  "DiskFull",
-];
 
 /** The reason of the dry run behind the Evict button, which the history leaves out. */
 export const PREVIEW_REASON = "Preview from the dashboard.";
@@ -17,8 +13,6 @@ export const isEvicted = ({ outcome }) => outcome.startsWith("Evicted");
 export const isFailed = ({ outcome }) => outcome.startsWith("Failed");
 /** Return the evicted workload, or the one whose process was ended. */
 export const affectedWorkload = ({ workload, isProcess, cause }) => (isProcess && cause) || workload;
-export const eventReason = ({ topic }) => topic.split("/").at(-1);
-export const isPressureEvent = (entry) => PRESSURE_REASONS.includes(eventReason(entry));
 
 export function describeOutcome(eviction) {
   if (!isEvicted(eviction) || eviction.isProcess) return eviction.result;

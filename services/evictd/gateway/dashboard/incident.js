@@ -7,7 +7,7 @@ import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { responderChain } from "./evictions.js";
 import { formatAmount, formatBytes, formatDay, formatSecond, qualifiedName } from "./format.js";
-import { eventReason, isEvicted, outcomeBadges } from "./history.js";
+import { isEvicted, outcomeBadges } from "./history.js";
 import { canWrite } from "./session.js";
 import { describeSignal, signalTitle } from "./signal-table.js";
 import { currentTime, setState, state } from "./store.js";
@@ -108,7 +108,7 @@ function describeRestore(eviction, { history = [], events = [], detail }, now) {
   const later = history.findLast((entry) => entry.workload === eviction.workload && isEvicted(entry) && Date.parse(entry.time) > time);
   const end = later ? Date.parse(later.time) : Infinity;
   const ending = events.findLast((entry) =>
-    ["Restored", "Forgotten"].includes(eventReason(entry)) && entry.event.subject === eviction.workload &&
+    entry.endsStop && entry.event.subject === eviction.workload &&
     Date.parse(entry.event.time) >= time && Date.parse(entry.event.time) <= end,
   );
   if (ending) return [h("p", {}, `${ending.event.data.message}.`), note(dayAndTime(ending.event.time, now))];

@@ -3,7 +3,7 @@
 import { age, cappedList, note, panel } from "./components.js";
 import { h } from "./dom.js";
 import { formatAmount, formatCount, formatDay, formatMinute, qualifiedName } from "./format.js";
-import { affectedWorkload, isEvicted, isFailed, isPressureEvent } from "./history.js";
+import { affectedWorkload, isEvicted, isFailed } from "./history.js";
 import { describeSignal, isDiskSignal, isStallSignal } from "./signal-table.js";
 import { RECORDS_MAX } from "./store.js";
 
@@ -170,7 +170,7 @@ function lastDay({ history, events, detail }, now) {
   const evicted = recent.filter((entry) => isEvicted(entry) && !entry.isProcess);
   const processes = recent.filter((entry) => isEvicted(entry) && entry.isProcess);
   const failed = recent.filter(isFailed);
-  const pressure = events.find((entry) => isRecent(entry.event) && isPressureEvent(entry));
+  const pressure = events.find((entry) => isRecent(entry.event) && entry.showsPressure);
   const kills = [...(detail.status.oomKills ?? [])].reverse();
   const stopped = detail.status.down.length;
   const count = `${recent.length === RECORDS_MAX ? "At least " : ""}${formatCount(evicted.length, "eviction")}`;

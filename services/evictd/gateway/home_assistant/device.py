@@ -10,6 +10,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
+from evictd.core.events.definition import DEFINITIONS
+from evictd.core.events.envelope import read_data
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals import names
 from evictd.core.signals.names import ConditionType
@@ -27,19 +29,7 @@ CONDITION_NAMES = {
     ConditionType.PID: "PID pressure",
 }
 CONDITION_STATES: dict[str, str] = {ConditionStatus.TRUE: "ON", ConditionStatus.FALSE: "OFF"}
-EVENT_TYPES = (
-    "Evicted",
-    "Restored",
-    "EvictionFailed",
-    "NothingLeftToEvict",
-    "SystemOOM",
-    "WouldEvict",
-    "LeakSuspected",
-    "StillStopped",
-    "DiskFilling",
-    "DiskFull",
-    "ProcessEvicted",
-)
+EVENT_TYPES = tuple(reason for reason, item in DEFINITIONS.items() if item.in_home_assistant)
 TEXT_LENGTH_MAX = 1_000
 
 
@@ -140,12 +130,12 @@ def build_readings(signals: Iterable[Signal]) -> dict[str, float]:
 
 def build_event(event: Event) -> Json | None:
     """Return the payload for the event entity, or None if it does not show this event."""
-    if event.data.get("reason") not in EVENT_TYPES:
+    if not (data := read_data(event)).in_home_assistant:
         return None
     return {
-        "event_type": event.data["reason"],
+        "event_type": data.reason,
         "workload": event.subject and event.subject[:TEXT_LENGTH_MAX],
-        "message": str(event.data.get("message"))[:TEXT_LENGTH_MAX],
+        "message": data.message[:TEXT_LENGTH_MAX],
     }
 
 

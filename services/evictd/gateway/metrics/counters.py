@@ -4,6 +4,11 @@ from collections import Counter
 from collections.abc import Iterator
 from datetime import datetime
 
+from evictd.core.events.definition import DEFINITIONS, SignalEvent
+from evictd.core.events.envelope import read_data
+from evictd.core.events.evictions import Evicted, EvictionRequested, ResponderActive
+from evictd.core.events.kernel import SystemOOM
+from evictd.core.events.restores import Restored
 from evictd.evictor.reporting.decision import Action
 from evictd.gateway.metrics.gauges import Sample
 from evictd_schemas import Decision, Event
@@ -13,13 +18,7 @@ COUNTERS = {
     "restores_total": "Stopped workloads that were started again.",
     "oom_kills_total": "Samples in which the kernel OOM killer had killed a process.",
 }
-OUTCOMES = {
-    "Evicted": "evicted",
-    "ProcessEvicted": "process_evicted",
-    "EvictionFailed": "failed",
-    "EvictionCanceled": "canceled",
-    "DryRunFinished": "dry_run",
-}
+OUTCOMES = tuple(item.metric_outcome for item in DEFINITIONS.values() if item.metric_outcome)
 OOM_KILLED = "oom_killed"
 
 
@@ -31,15 +30,16 @@ class EventCounts:
         self._restores = self._oom_kills = 0
 
     def add(self, event: Event) -> None:
-        reason = str(event.data.get("reason"))
-        if reason in OUTCOMES:
-            outcome = OOM_KILLED if event.data.get("oomKilled") else OUTCOMES[reason]
-            self._evictions[outcome, "pressure" if event.data.get("signal") else "request"] += 1
-        self._restores += reason == "Restored"
-        self._oom_kills += reason == "SystemOOM"
+        data = read_data(event)
+        if outcome := data.metric_outcome:
+            outcome = OOM_KILLED if isinstance(data, Evicted) and data.oom_killed else outcome
+            is_pressure = isinstance(data, SignalEvent) and data.signal
+            self._evictions[outcome, "pressure" if is_pressure else "request"] += 1
+        self._restores += isinstance(data, Restored)
+        self._oom_kills += isinstance(data, SystemOOM)
 
     def read(self) -> Iterator[Sample]:
-        for outcome in (*OUTCOMES.values(), OOM_KILLED):
+        for outcome in (*OUTCOMES, OOM_KILLED):
             for cause in ("pressure", "request"):
                 labels = {"outcome": outcome, "cause": cause}
                 yield "evictions_total", labels, self._evictions[outcome, cause]
@@ -56,7 +56,9 @@ class ReactionTimer:
     def __init__(self) -> None:
         self._sampled: dict[str, datetime] = {}
         """The time of the triggering sample for each request in the latest `Evict` decision."""
-        self._requested: Event | None = None
+        self._request: str | None = None
+        """The name of the latest request for pressure, whose target is `_subject`."""
+        self._subject: str | None = None
         self._activated: datetime | None = None
 
     def add(self, message: Decision | Event) -> float | None:
@@ -65,21 +67,19 @@ class ReactionTimer:
             if message.action == Action.EVICT and message.signal in message.judged:
                 sampled = message.judged[message.signal]
                 self._sampled = {name.split("/")[-1]: sampled for name in message.eviction_requests}
-        elif message.data.get("reason") == "EvictionRequested" and message.data.get("signal"):
-            self._requested, self._activated = message, None
-        elif self._is_activation(message):
-            self._activated = self._activated or message.time
-        if self._requested is None or self._activated is None:
+        else:
+            self._add_event(message)
+        if self._request is None or self._activated is None:
             return None
-        start = self._sampled.get(str(self._requested.data.get("request")))
+        start = self._sampled.get(self._request)
         if start is None or start > self._activated:
             return None
-        self._sampled, self._requested = {}, None
+        self._sampled, self._request = {}, None
         return (self._activated - start).total_seconds()
 
-    def _is_activation(self, event: Event) -> bool:
-        return (
-            self._requested is not None
-            and event.subject == self._requested.subject
-            and event.data.get("reason") == "ResponderActive"
-        )
+    def _add_event(self, event: Event) -> None:
+        match read_data(event):
+            case EvictionRequested(request=request, signal=signal) if signal:
+                self._request, self._subject, self._activated = request, event.subject, None
+            case ResponderActive() if self._request is not None and event.subject == self._subject:
+                self._activated = self._activated or event.time

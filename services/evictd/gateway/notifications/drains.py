@@ -5,8 +5,11 @@ from dataclasses import dataclass, field
 
 from evictd.core.bounded import store_recent
 from evictd.core.drains import REASON_LENGTH_MAX, format_names, format_restore_command
+from evictd.core.events.envelope import read_data
+from evictd.core.events.evictions import Evicted, EvictionCanceled
 from evictd.core.restore_outlook import Outlook
-from evictd.gateway.notifications.notices import TEXT_LENGTH_MAX, WORK_LOST, Notice, format_warnings
+from evictd.gateway.notifications.notices import TEXT_LENGTH_MAX, Notice, format_warnings
+from evictd.gateway.notifications.titles import WORK_LOST
 from evictd_schemas import Event
 
 QUIET_SECONDS = 3.0
@@ -37,15 +40,15 @@ class DrainSummaries:
 
     def collect(self, node: str, event: Event, now_seconds: float) -> bool:
         """Return whether the event is a result of a drain, and so needs no notice of its own."""
-        reason, result = event.data.get("drain"), event.data.get("reason")
-        if not isinstance(reason, str) or result not in ("Evicted", "EvictionCanceled"):
+        data = read_data(event)
+        if not isinstance(data, Evicted | EvictionCanceled) or data.drain is None:
             return False
-        drain = self._drains.get(node) or _Drain(event.id, reason[:REASON_LENGTH_MAX])
+        drain = self._drains.get(node) or _Drain(event.id, data.drain[:REASON_LENGTH_MAX])
         store_recent(self._drains, node, drain, NODES_MAX)
         drain.active_seconds, name = now_seconds, (event.subject or "")[:TEXT_LENGTH_MAX]
-        drain.is_restorable |= event.data.get("restore") == Outlook.MANUAL
-        if result == "Evicted":
-            store_recent(drain.stopped, name, format_warnings(event), WORKLOADS_MAX)
+        if isinstance(data, Evicted):
+            drain.is_restorable |= data.restore is Outlook.MANUAL
+            store_recent(drain.stopped, name, format_warnings(data), WORKLOADS_MAX)
         else:
             store_recent(drain.canceled, name, None, WORKLOADS_MAX)
         return True
@@ -72,4 +75,11 @@ def _summarize(node: str, drain: _Drain) -> Notice:
         sentences.append(f"It could not stop {format_names(running)}.")
     if drain.is_restorable:
         sentences.append(f"To end the drain, run `{format_restore_command(node)}`.")
-    return Notice(node=node, kind="evicted", key=drain.key, title=title, text=" ".join(sentences))
+    return Notice(
+        node=node,
+        kind="evicted",
+        key=drain.key,
+        title=title,
+        text=" ".join(sentences),
+        may_have_lost_work=bool(warned),
+    )

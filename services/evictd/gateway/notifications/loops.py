@@ -2,14 +2,16 @@
 
 from dataclasses import dataclass, field
 
-from evictd.core.advice import read_offenders
 from evictd.core.bounded import store_recent
+from evictd.core.events.definition import EventData
+from evictd.core.events.envelope import read_data
+from evictd.core.events.evictions import Evicted, EvictionLoop, ProcessEvicted
+from evictd.core.events.restores import Restored, StillStopped
 from evictd.core.restore_outlook import Outlook
 from evictd.core.usage_history import DAY_SECONDS
 from evictd.gateway.notifications.notices import format_warnings
 from evictd_schemas import Event
 
-STOP_REASONS = ("Evicted", "ProcessEvicted")
 LOOP_NOTE = "For a day, further such evictions appear only in `evictd history`"
 WORKLOADS_MAX = 1_000
 FACTS_MAX = 20
@@ -39,42 +41,45 @@ class LoopFilter:
         self, node: str, event: Event, now_seconds: float, *, is_repeat: bool = False
     ) -> bool:
         """`is_repeat` means that the event's cause has had the same effect before."""
-        service, reason = event.data.get("service"), event.data.get("reason")
-        if reason not in (*STOP_REASONS, "EvictionLoop", "StillStopped", "Restored"):
+        data = read_data(event)
+        if not isinstance(data, Evicted | ProcessEvicted | EvictionLoop | StillStopped | Restored):
             return True
         # Only events about single processes have a service. Their loop hides no workload's stop.
+        service = data.service if isinstance(data, ProcessEvicted | EvictionLoop) else None
         key = hash((node, str(service or event.subject), service is None))
         reported = self._workloads.get(key) or _Reported()
         store_recent(self._workloads, key, reported, WORKLOADS_MAX)
         is_quiet = now_seconds < reported.quiet_until_seconds
-        if not is_quiet and shows_loop(event, is_repeat=is_repeat):
+        if not is_quiet and shows_loop(data, is_repeat=is_repeat):
             reported.quiet_until_seconds = now_seconds + DAY_SECONDS
-        if reason == "EvictionLoop":
+        if isinstance(data, EvictionLoop):
             return not is_quiet
-        if reason == "StillStopped":
+        if isinstance(data, StillStopped):
             reported.is_stop_known = True
-        elif reason in STOP_REASONS:
+        elif isinstance(data, Evicted | ProcessEvicted):
             if not is_quiet:
                 reported.facts.clear()
-            news = _list_facts(event) - reported.facts.keys()
+            news = _list_facts(data) - reported.facts.keys()
             for fact in news:
                 store_recent(reported.facts, fact, None, FACTS_MAX)
-            reported.is_stop_known = bool(news) or not _is_routine(event)
+            reported.is_stop_known = bool(news) or not _is_routine_stop(data)
         return reported.is_stop_known
 
 
-def shows_loop(event: Event, *, is_repeat: bool) -> bool:
+def shows_loop(data: EventData, *, is_repeat: bool) -> bool:
     """Return whether an event tells the operator that a workload's evictions recur."""
-    reason = event.data.get("reason")
-    return reason == "EvictionLoop" or (is_repeat and reason in STOP_REASONS and _is_routine(event))
+    return isinstance(data, EvictionLoop) or (is_repeat and _is_routine_stop(data))
 
 
-def _is_routine(event: Event) -> bool:
-    return event.data.get("signal") is not None and event.data.get("restore") != Outlook.MANUAL
+def _is_routine_stop(data: EventData) -> bool:
+    """Return whether an event reports a stop for pressure that needs no operator."""
+    if isinstance(data, Evicted):
+        return data.signal is not None and data.restore is not Outlook.MANUAL
+    return isinstance(data, ProcessEvicted) and data.signal is not None
 
 
-def _list_facts(event: Event) -> set[int]:
-    causes = [f"{item.image or item.workload} {item.excess}" for item in read_offenders(event.data)]
-    back_off = Outlook.BACK_OFF if event.data.get("restore") == Outlook.BACK_OFF else ""
-    facts = ("evicted", *causes, format_warnings(event), back_off)
+def _list_facts(data: Evicted | ProcessEvicted) -> set[int]:
+    causes = [f"{item.image or item.workload} {item.excess}" for item in data.offenders]
+    backs_off = isinstance(data, Evicted) and data.restore is Outlook.BACK_OFF
+    facts = ("evicted", *causes, format_warnings(data), Outlook.BACK_OFF if backs_off else "")
     return {hash(fact) for fact in facts if fact}

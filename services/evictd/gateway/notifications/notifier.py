@@ -11,6 +11,8 @@ import structlog
 
 from evictd.client import Change
 from evictd.core.drains import record_drain
+from evictd.core.events.envelope import read_data
+from evictd.core.events.workers import ProtectionDegraded
 from evictd.gateway.notifications import apprise_process
 from evictd.gateway.notifications.drains import DrainSummaries
 from evictd.gateway.notifications.limitations import Limitations
@@ -111,10 +113,11 @@ class Notifier:
         if self._drains.collect(node, event, anyio.current_time()):
             self._drain_began.set()
             return
-        notice = self._selector.build(node, event, time.monotonic())
-        if notice is not None and event.data.get("permanent") is True:
+        if (notice := self._selector.build(node, event, time.monotonic())) is None:
+            return
+        if isinstance(data := read_data(event), ProtectionDegraded) and data.permanent:
             self._limitations.add(notice)
-        elif notice is not None:
+        else:
             self._add(notice)
 
     async def _summarize_drains(self) -> None:

@@ -3,9 +3,14 @@
 from collections.abc import Iterable
 from dataclasses import replace
 
-from evictd.core.advice import Excess, Offender, advise, read_offenders, suggest_setting
+from evictd.core.advice import Excess, Offender, advise
 from evictd.core.bounded import store_recent
 from evictd.core.causes import format_period
+from evictd.core.events.definition import EventData
+from evictd.core.events.envelope import read_data
+from evictd.core.events.evictions import Evicted, EvictionLoop, ProcessEvicted
+from evictd.core.events.kernel import OOMKillLoop
+from evictd.core.events.warnings import DiskFilling, LeakSuspected
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import is_unnamed_job
 from evictd.core.restore_outlook import Outlook
@@ -55,27 +60,34 @@ class NoticeSelector:
         """Return the notice for an event, or None if it is routine or tells nothing new."""
         if (notice := notice_for_event(node, event)) is None:
             return None
-        data, offender = event.data, self._find_repeat_offender(node, event, now_seconds)
+        data = read_data(event)
+        workload = _name_workload(data, event.subject)
+        offender = self._find_repeat_offender(node, data, workload, now_seconds)
         if not self._loops.accept(node, event, now_seconds, is_repeat=bool(offender)):
             return None
-        if notice.kind == "leak" and self._is_known_leak(node, event, now_seconds):
+        if isinstance(data, LeakSuspected) and self._is_known_leak(
+            node, data, workload, now_seconds
+        ):
             return None
-        is_stopped = data.get("restore") == Outlook.AUTOMATIC and not data.get("restarting")
+        is_stopped = (
+            isinstance(data, Evicted) and data.restore is Outlook.AUTOMATIC and not data.restarting
+        )
         notice = replace(
             notice,
-            workload=_name_workload(event),
-            is_loop=data.get("reason") in ("EvictionLoop", "OOMKillLoop"),
+            workload=workload,
+            is_loop=isinstance(data, EvictionLoop | OOMKillLoop),
             may_return=is_stopped and "restored" in self._kinds,
         )
         # The pods of a Kubernetes owner have changing names, so each of them is reported.
-        if shows_loop(event, is_repeat=bool(offender)) and "owner" not in data:
+        has_owner = isinstance(data, EvictionLoop) and data.owner
+        if shows_loop(data, is_repeat=bool(offender)) and not has_owner:
             notice = replace(notice, note=LOOP_NOTE)
         if notice.kind == "reclaimed" and self._repeat_seconds:
             notice = replace(notice, note=RECLAIM_NOTE.format(format_period(self._repeat_seconds)))
-        if offender and suggest_setting(offender) not in notice.text:
+        if offender and not data.has_advice:
             name = self._identify(node, offender.workload)
             notice = replace(notice, advice=f"To fix {name}: {advise(offender)}")
-        return self._group_by_image(notice, event)
+        return self._group_by_image(notice, data)
 
     def accept(self, notice: Notice, now_seconds: float) -> bool:
         return notice.kind in self._kinds and self._repeats.accept(notice, now_seconds)
@@ -83,9 +95,9 @@ class NoticeSelector:
     def _identify(self, node: str, name: str) -> str:
         return f"a container of {image}" if (image := self._images.get((node, name))) else name
 
-    def _group_by_image(self, notice: Notice, event: Event) -> Notice:
+    def _group_by_image(self, notice: Notice, data: EventData) -> Notice:
         """Treat the runs of a job as one workload. The first repeat passes, for its advice."""
-        for name in (notice.workload, *(item.workload for item in read_offenders(event.data))):
+        for name in (notice.workload, *(item.workload for item in data.offenders)):
             if (job := self._identify(notice.node, name)) == name:
                 continue
             notice = replace(notice, text=notice.text.replace(name, f"{name} ({job})", 1))
@@ -94,15 +106,16 @@ class NoticeSelector:
                 return replace(notice, title=title, key=f"{title} {bool(notice.advice)}")
         return notice
 
-    def _find_repeat_offender(self, node: str, event: Event, now_seconds: float) -> Offender | None:
+    def _find_repeat_offender(
+        self, node: str, data: EventData, workload: str, now_seconds: float
+    ) -> Offender | None:
         """Record an event's offender, and return it if it has had the same effect before."""
-        reason = str(event.data.get("reason"))
-        if reason == "EvictionLoop":
-            stop = "ProcessEvicted" if "service" in event.data else "Evicted"
-            return self._recall(self._key(node, stop, event), now_seconds)
-        key = self._key(node, reason, event)
+        if isinstance(data, EvictionLoop):
+            stop = Evicted if data.service is None else ProcessEvicted
+            return self._recall(self._key(node, stop, workload), now_seconds)
+        key = self._key(node, type(data), workload)
         earlier = self._recall(key, now_seconds)
-        if (offender := next(iter(read_offenders(event.data)), None)) is None:
+        if (offender := next(iter(data.offenders), None)) is None:
             self._incidents.pop(key, None)
             return None
         store_recent(self._incidents, key, (now_seconds, offender), ENTRIES_MAX)
@@ -111,20 +124,23 @@ class NoticeSelector:
         is_same = self._identify(node, earlier.workload) == self._identify(node, offender.workload)
         return offender if is_same else None
 
-    def _is_known_leak(self, node: str, event: Event, now_seconds: float) -> bool:
+    def _is_known_leak(
+        self, node: str, leak: LeakSuspected, workload: str, now_seconds: float
+    ) -> bool:
         """Return whether an eviction for the same leak has been reported."""
-        offender = self._recall(self._key(node, "Evicted", event), now_seconds)
-        excess = Excess.PIDS if event.data.get("signal") == PID_AVAILABLE else Excess.MEMORY
-        is_known = offender and (offender.workload, offender.excess) == (event.subject, excess)
+        offender = self._recall(self._key(node, Evicted, workload), now_seconds)
+        excess = Excess.PIDS if leak.signal == PID_AVAILABLE else Excess.MEMORY
+        is_known = offender and (offender.workload, offender.excess) == (workload, excess)
         return bool(is_known) and "evicted" in self._kinds
 
-    def _key(self, node: str, reason: str, event: Event) -> int:
-        return hash((node, reason, self._identify(node, _name_workload(event))))
+    def _key(self, node: str, definition: type[EventData], workload: str) -> int:
+        return hash((node, definition.reason, self._identify(node, workload)))
 
     def _recall(self, key: int, now_seconds: float) -> Offender | None:
         known = self._incidents.get(key)
         return known[1] if known and now_seconds - known[0] < RECURRENCE_SECONDS else None
 
 
-def _name_workload(event: Event) -> str:
-    return str(event.data.get("service") or event.subject or "")[:TEXT_LENGTH_MAX]
+def _name_workload(data: EventData, subject: str | None) -> str:
+    service = data.service if isinstance(data, ProcessEvicted | EvictionLoop | DiskFilling) else ""
+    return (service or subject or "")[:TEXT_LENGTH_MAX]

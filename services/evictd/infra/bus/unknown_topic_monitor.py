@@ -19,6 +19,8 @@ import structlog
 from aiomqtt import Client
 
 from evictd.core import bridge_topics
+from evictd.core.events.envelope import read_data
+from evictd.core.events.workers import MessageIgnored
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.validation.authorship import (
     INPUT_TOPICS,
@@ -32,7 +34,7 @@ from evictd.infra.bus.presence import read_status
 from evictd.infra.bus.router import Delivery
 from evictd.infra.bus.side_connection import run_side_connection
 from evictd.infra.concurrency import DECODE_ERRORS
-from evictd.infra.ignored_message_events import REASON, Notices
+from evictd.infra.ignored_message_events import Notices
 from evictd_schemas import Event, topics
 from evictd_schemas.topics import ALL, ROOT, Role
 
@@ -46,7 +48,7 @@ _NOT_RETAINED = (
     "a restart of evictd can undo this message, because it is not retained;"
     " publish it again with the retain flag (mosquitto_pub -r)"
 )
-_NOTICES = topics.EVENT.everywhere(worker=Role.EVALUATOR, reason=REASON)
+_NOTICES = topics.EVENT.everywhere(worker=Role.EVALUATOR, reason=MessageIgnored.reason)
 
 log = structlog.get_logger(__name__)
 
@@ -78,9 +80,9 @@ class TopicMonitor:
             self._track_worker(parsed_topic.node, parsed_topic.names["worker"], payload)
         elif topics.matches(_NOTICES, topic):  # Evaluators share one rate limit.
             with suppress(*DECODE_ERRORS):
-                data = msgspec.json.decode(payload, type=Event).data
-                if (cause := str(data.get("cause"))) in _CAUSES:
-                    self._notices.reserve(str(data.get("topic")), cause)
+                data = read_data(msgspec.json.decode(payload, type=Event))
+                if isinstance(data, MessageIgnored) and data.cause in _CAUSES:
+                    self._notices.reserve(data.topic, data.cause)
         elif is_hand_written_output(parsed_topic, payload):
             self._notices.publish(topic, "OutputTopic", explain_output_topic(parsed_topic))
         elif (

@@ -12,9 +12,8 @@ from hashlib import blake2b
 from typing import Any
 
 from evictd.core.bounded import store_recent
-from evictd.core.effects import (
-    emit,
-)
+from evictd.core.events.envelope import emit
+from evictd.core.events.workers import FieldProblem, MessageRejected
 from evictd.core.time import Now
 from evictd.core.validation.authorship import (
     INPUT_TOPICS,
@@ -208,14 +207,13 @@ class MessageDecoder:
         period_seconds = LIVE_REPEAT_SECONDS if digest in self._rejected_at else REPEAT_SECONDS
         if self._is_rate_limited(digest, now, listed=delivery.listed):
             return
-        problems = [
-            Problem(
+        shown = tuple(
+            FieldProblem(
                 field=item.field[:TEXT_CHARACTERS_MAX], reason=item.reason[:TEXT_CHARACTERS_MAX]
             )
             for item in problems[:PROBLEMS_MAX]
-        ]
-        first = problems[0]
-        summary = "; ".join(f"{problem.field}: {problem.reason}" for problem in problems)
+        )
+        summary = "; ".join(f"{problem.field}: {problem.reason}" for problem in shown)
         if is_hand_written_output(parsed_topic, delivery.payload):
             summary = f"{explain_output_topic(parsed_topic)}; {summary}"
         elif parsed_topic.kind in INPUT_TOPICS:
@@ -223,20 +221,20 @@ class MessageDecoder:
         suppressed, self._suppressed = self._suppressed, 0
         if suppressed:
             summary += f" ({suppressed} earlier rejections were not reported)"
+        data = MessageRejected(
+            message=f"{delivery.topic}: {summary}",
+            topic=delivery.topic,
+            field=shown[0].field,
+            problems=shown,
+            suppressed=suppressed,
+        )
         effect = emit(
+            data,
             node=parsed_topic.node,
             worker=self._role,
-            reason="MessageRejected",
-            message=f"{delivery.topic}: {summary}",
             time=now.utc,
             about=delivery.topic,
             transition=f"{digest.hex()} {now.utc.timestamp() // period_seconds:.0f}",
-            details={
-                "topic": delivery.topic,
-                "field": first.field,
-                "problems": [{"field": item.field, "reason": item.reason} for item in problems],
-                **({"suppressed": suppressed} if suppressed else {}),
-            },
         )
         self._publisher.emit(effect.topic, effect.event)
 

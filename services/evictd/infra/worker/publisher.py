@@ -21,6 +21,7 @@ from evictd.core.effects import (
     with_revision,
     without_revision,
 )
+from evictd.core.events.envelope import prepare_definitions, read_data
 from evictd.core.formatting import sanitize_text
 from evictd.core.validation.decoding import Decoded
 from evictd.infra.bus import Bus, Listener
@@ -35,39 +36,6 @@ LOGGER.addHandler(logging.NullHandler())
 
 IS_REPLAYING = ContextVar("is_replaying", default=False)
 """True while a worker repeats the events in its journal, which its predecessor has logged."""
-
-EVENT_LOG_LEVELS = {
-    "AddressChanged": logging.WARNING,
-    "EvictionFailed": logging.ERROR,
-    "NothingLeftToEvict": logging.ERROR,
-    "DiskFull": logging.ERROR,
-    "DiskFilling": logging.WARNING,
-    "LeakSuspected": logging.WARNING,
-    "WouldEvict": logging.WARNING,
-    "SourceFailed": logging.ERROR,
-    "SystemOOM": logging.ERROR,
-    "EvictionLoop": logging.WARNING,
-    "EvictionThresholdMet": logging.WARNING,
-    "MessageIgnored": logging.WARNING,
-    "MessageRejected": logging.WARNING,
-    "NodeHasDiskPressure": logging.WARNING,
-    "NodeHasInsufficientMemory": logging.WARNING,
-    "NodeHasInsufficientPID": logging.WARNING,
-    "ObservationStale": logging.WARNING,
-    "OOMKillLoop": logging.ERROR,
-    "OOMScoreRaised": logging.WARNING,
-    "ProcessEvictionFailed": logging.WARNING,
-    "ProtectionDegraded": logging.WARNING,
-    "ProxyReloadFailed": logging.ERROR,
-    "ResponderInterrupted": logging.WARNING,
-    "ResponderStale": logging.WARNING,
-    "RestartAboveIgnored": logging.WARNING,
-    "EvictionDidNotHelp": logging.WARNING,
-    "StuckAtLimit": logging.ERROR,
-    "StillDrained": logging.WARNING,
-    "StillStopped": logging.WARNING,
-}
-"""The log level of each event reason that reports a problem."""
 
 
 class Publisher:
@@ -93,6 +61,7 @@ class Publisher:
         self.published: dict[str, OwnedMessage] = {}
         """The last message published on each retained topic that this worker owns."""
         epoch.on_raise(self.republish)
+        prepare_definitions()
 
     async def perform(self, key: str, effect: BusEffect) -> None:
         """Perform effects: publish, clear a retained topic or set a timer.
@@ -140,9 +109,10 @@ class Publisher:
         """
         parsed_topic = topics.parse(topic)
         node = parsed_topic.node if parsed_topic is not None else event.source
-        text = f"{event.data.get('reason')} on {node}: {event.data.get('message')}"
+        data = read_data(event)
+        text = f"{data.reason} on {node}: {data.message}"
         extra = {"evictd_event": event, "evictd_node": node}  # for the text format
-        level = logging.DEBUG if IS_REPLAYING.get() else _log_level(event)
+        level = logging.DEBUG if IS_REPLAYING.get() else data.log_level.value
         LOGGER.log(level, "%s", sanitize_text(text), extra=extra)
         sequence = self._sequences.get(event.source, self._epoch.epoch) + 1
         self._sequences[event.source] = sequence
@@ -174,9 +144,3 @@ class Publisher:
 
     def _send(self, topic: str, payload: bytes, *, retain: bool) -> None:
         self._bus.publish(topic, payload, retain=retain, publisher=self._listener)
-
-
-def _log_level(event: Event) -> int:
-    """Return the level at which to log an event. Routine events use INFO."""
-    default = logging.WARNING if event.data.get("failed") else logging.INFO
-    return EVENT_LOG_LEVELS.get(str(event.data.get("reason")), default)

@@ -17,15 +17,12 @@ import structlog
 from anyio.abc import TaskGroup
 
 from evictd.core import structs
-from evictd.core.addresses import (
-    Addresses,
-    build_event_details,
-    describe_changes,
-    describe_reload_failure,
-)
+from evictd.core.addresses import Addresses, describe_changes, describe_reload_failure
 from evictd.core.compiled_config import Mode
-from evictd.core.effects import emit
 from evictd.core.errors import EvictdError
+from evictd.core.events.definition import EventData
+from evictd.core.events.envelope import emit
+from evictd.core.events.restores import AddressChanged, ProxyReloaded, ProxyReloadFailed
 from evictd.core.formatting import qualified_name
 from evictd.infra.state_file import StateFile
 from evictd.infra.worker.context import WorkerContext
@@ -149,20 +146,26 @@ class AddressMonitor:
         if problem is None:
             self._update(addresses.complete_reload(self._state, pod.uid, round_number))
             message = f"The reloadCommand of {name} succeeded"
-            self._emit("ProxyReloaded", pod, message, {"recovered": pending.has_failed})
+            self._emit(ProxyReloaded(message=message, pod=pod, recovered=pending.has_failed), pod)
             return
         self._update(addresses.fail_reload(self._state, pod.uid, has_timed_out=has_timed_out))
         is_retried = pod.uid in self._state.reloads
         message = describe_reload_failure(name, problem, is_retried=is_retried)
-        details = {"problem": problem, "repeated": pending.has_failed and is_retried}
-        self._emit("ProxyReloadFailed", pod, message, details)
+        repeated = pending.has_failed and is_retried
+        self._emit(
+            ProxyReloadFailed(message=message, pod=pod, problem=problem, repeated=repeated), pod
+        )
 
     def _report_changes(self, returned: Return, proxies: Sequence[Proxy]) -> None:
         concerned = (item for item in proxies if returned.concerns(item.pod, item.networks))
-        names = [qualified_name(proxy.pod) for proxy in concerned]
-        message = describe_changes(qualified_name(returned.pod), returned.changes, names)
-        details = {**build_event_details(returned.changes), "proxies": names}
-        self._emit("AddressChanged", returned.pod, message, details, transition=returned.pod.uid)
+        names = tuple(qualified_name(proxy.pod) for proxy in concerned)
+        data = AddressChanged(
+            message=describe_changes(qualified_name(returned.pod), returned.changes, names),
+            pod=returned.pod,
+            address_changes=returned.changes,
+            proxies=names,
+        )
+        self._emit(data, returned.pod, transition=returned.pod.uid)
 
     def _is_acting(self) -> bool:
         rules = self._context.rules(self._context.node)
@@ -189,24 +192,15 @@ class AddressMonitor:
             self._state_changed.clear()
             await self._file.write(partial(msgspec.json.encode, self._state), FILE_SECONDS)
 
-    def _emit(
-        self,
-        reason: str,
-        pod: PodReference,
-        message: str,
-        details: dict[str, Any],
-        transition: str = "",
-    ) -> None:
+    def _emit(self, data: EventData, pod: PodReference, transition: str = "") -> None:
         time = self._context.clock.now().utc
         effect = emit(
+            data,
             node=self._context.node,
             worker=Role.RESPONDER,
-            reason=reason,
-            message=message,
             time=time,
             about=pod.uid,
             transition=transition or time.isoformat(),
             subject=qualified_name(pod),
-            details={"pod": msgspec.to_builtins(pod), **details},
         )
         self._publisher.emit(effect.topic, effect.event)

@@ -9,11 +9,11 @@ from collections.abc import Sequence
 from typing import Any
 
 import anyio
-from msgspec import to_builtins
 
 from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import Mode
-from evictd.core.effects import emit
+from evictd.core.events.cleanups import ImageGCFinished
+from evictd.core.events.envelope import emit
 from evictd.core.image_gc import ImageGCPolicy, usage_percent
 from evictd.core.orders import BUILD_CACHE, DANGLING_IMAGES, UNUSED_IMAGES, OrderKind
 from evictd.core.reclaim_descriptions import describe_dry_run, describe_freed, describe_kept
@@ -26,7 +26,6 @@ from evictd.responder.builtin.hold_file import WHOLE_NODE, HoldFile
 from evictd_schemas import Layout, Order, StepOutcome
 from evictd_schemas.topics import Role
 
-EVENT_REASON = "ImageGCFinished"
 STEPS = (DANGLING_IMAGES, BUILD_CACHE, UNUSED_IMAGES)
 POLL_SECONDS = 2.0
 """Interval between `statvfs` calls. A pull can take several percent of a small disk in seconds."""
@@ -113,7 +112,7 @@ class ImageGarbageCollector:
     ) -> FreeSpace:
         """Run or preview the steps, report the result, and return the free space afterwards."""
         order = Order(
-            uid=EVENT_REASON,
+            uid=ImageGCFinished.reason,
             kind=OrderKind.RECLAIM,
             signal=signal,
             steps=tuple(filter(self._reclaimer.supports, STEPS)),
@@ -142,7 +141,7 @@ class ImageGarbageCollector:
         percent = usage_percent(before.bytes, before.capacity)
         percent_after = usage_percent(after.bytes, before.capacity)
         is_enough = after.bytes >= policy.target_available(before.capacity)
-        errors = [f"{step.step}: {step.error}" for step in steps if step.error]
+        errors = tuple(f"{step.step}: {step.error}" for step in steps if step.error)
         parts = [describe_dry_run(steps), f"nothing was removed, mode is {mode}"]
         if mode is Mode.ACT:
             usage = f"usage is now {percent_after}%"
@@ -153,24 +152,24 @@ class ImageGarbageCollector:
             parts.append(kept)
         disk = describe_file_system(signal)
         breach = f"{disk} usage was {percent}%, and the high threshold is {policy.high_percent}%"
+        data = ImageGCFinished(
+            message=f"{breach}: {'; '.join(parts)}",
+            signal=signal,
+            usage_percent=percent,
+            usage_percent_after=percent_after,
+            freed_bytes=sum(step.freed_bytes for step in steps),
+            enough=is_enough,
+            dry_run=mode is not Mode.ACT,
+            errors=errors,
+            steps=tuple(steps),
+        )
         time = self._context.clock.now().utc
         effect = emit(
+            data,
             node=self._context.node,
             worker=Role.RESPONDER,
-            reason=EVENT_REASON,
-            message=f"{breach}: {'; '.join(parts)}",
             time=time,
             about=self._context.node,
             transition=time.isoformat(),
-            details={
-                "signal": signal,
-                "usagePercent": percent,
-                "usagePercentAfter": percent_after,
-                "freedBytes": sum(step.freed_bytes for step in steps),
-                "enough": is_enough,
-                "dryRun": mode is not Mode.ACT,
-                "errors": errors,
-                "steps": to_builtins(steps),
-            },
         )
         self._publisher.emit(effect.topic, effect.event)

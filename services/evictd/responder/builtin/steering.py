@@ -13,10 +13,13 @@ import msgspec
 from anyio.abc import TaskGroup
 from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.causes import describe_cause
 from evictd.core.compiled_config import LastResort, Mode, Rules
-from evictd.core.effects import emit
 from evictd.core.errors import HostError
+from evictd.core.events.envelope import emit
+from evictd.core.events.kernel import OOMScoreRaised, OOMScoreRestored
+from evictd.core.events.workers import ProtectionDegraded
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process, process_pods
 from evictd.core.observations import merge_observation
@@ -180,11 +183,10 @@ class Steering:
                 f"raised the OOM score of {qualified_name(pod)}, so that the kernel kills it "
                 f"first if memory runs out: {describe_cause(MEMORY_AVAILABLE, cause)}"
             )
-            details = {"processes": count, "cause": msgspec.to_builtins(cause)}
             if unit := self._find_unit(pod):
                 message += f"; systemd would then stop {unit}, unless it has OOMPolicy=continue"
-                details["unit"] = unit
-            self._emit("OOMScoreRaised", pod, message, details)
+            data = OOMScoreRaised(message=message, processes=count, cause=cause, unit=unit or "")
+            self._emit(data, pod)
 
     def _find_unit(self, pod: Pod) -> str | None:
         """Return the systemd service of a host process, if it has one."""
@@ -198,7 +200,7 @@ class Steering:
         await self._save()
         if count:
             message = f"restored the OOM score of {qualified_name(target)}"
-            self._emit("OOMScoreRestored", target, message, {"processes": count})
+            self._emit(OOMScoreRestored(message=message, processes=count), target)
 
     async def _save(self) -> None:
         content = msgspec.json.encode(_StoredScores(boot_id=self._boot_id, raised=self._raised))
@@ -219,22 +221,23 @@ class Steering:
             self._reported.add((action, target.uid))
             why = f"{error.strerror}; {REMEDY}" if isinstance(error, PermissionError) else error
             message = f"cannot {action} the OOM score of {qualified_name(target)}: {why}"
-            self._emit("ProtectionDegraded", target, message, {})
+            self._emit(ProtectionDegraded(message=message), target)
 
     def _emit(
-        self, reason: str, target: Pod | PodReference, message: str, details: dict[str, Any]
+        self,
+        data: OOMScoreRaised | OOMScoreRestored | ProtectionDegraded,
+        target: Pod | PodReference,
     ) -> None:
+        """Publish an event, after adding its `pod` and `signal`."""
         time = self._context.clock.now().utc
-        pod = {"namespace": target.namespace, "name": target.name, "uid": target.uid}
+        pod = PodReference(namespace=target.namespace, name=target.name, uid=target.uid)
         effect = emit(
+            structs.replace(data, pod=pod, signal=MEMORY_AVAILABLE),
             node=self._context.node,
             worker=Role.RESPONDER,
-            reason=reason,
-            message=message,
             time=time,
             about=target.uid,
             transition=time.isoformat(),
             subject=qualified_name(target),
-            details={"pod": pod, "signal": MEMORY_AVAILABLE, **details},
         )
         self._publisher.emit(effect.topic, effect.event)

@@ -4,11 +4,11 @@ from collections.abc import Callable, Sequence
 from itertools import takewhile
 from typing import Protocol
 
-from msgspec import Struct, to_builtins
+from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.causes import describe_shortfall
-from evictd.core.effects import EventDetails
+from evictd.core.events.pressure import NothingLeftToEvict
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import is_critical
 from evictd.core.reclaim_descriptions import describe_kept, list_releasable
@@ -94,7 +94,7 @@ class NoVictim(Struct, frozen=True, kw_only=True):
     """
 
     why: str
-    details: EventDetails = {}
+    details: NothingLeftToEvict = NothingLeftToEvict()
     is_waiting: bool = False
     is_cause_known: bool = False
 
@@ -187,7 +187,7 @@ def explain_ranking(subject: Subject, selection: Selection, why: str = "") -> No
     kept, releasable = describe_kept(steps), list_releasable(steps)
     return NoVictim(
         why=f"{why}; {kept}" if kept else why,
-        details={"kept": to_builtins(releasable)} if releasable else {},
+        details=NothingLeftToEvict(kept=tuple(releasable)),
     )
 
 
@@ -201,6 +201,6 @@ def explain_shortfall(subject: Subject, selection: Selection, reason: str, advic
     processes = subject.context.update.observation.processes
     return NoVictim(
         why=f"{why}; {advice}" if advice else why,
-        details={"shortfall": to_builtins(shortfall), "processes": to_builtins(processes)},
+        details=NothingLeftToEvict(shortfall=shortfall, processes=processes),
         is_cause_known=bool(processes),
     )

@@ -74,9 +74,9 @@ def explain(subject: Subject, selection: Selection) -> NoVictim:
         return NoVictim(why=why, is_waiting=True)
     writer = diagnosis.writer
     result = explain_ranking(subject, selection, diagnosis.text)
-    details = {**descriptions.disk_event_details(context, state, signal), **result.details}
+    details = descriptions.add_disk_usage(result.details, context, state, signal)
     if is_filling and writer:
-        details["writer"] = qualified_name(writer.pod)
+        details = structs.replace(details, writer=qualified_name(writer.pod))
     return NoVictim(
         why=result.why + ("" if is_filling else _describe_outlook(subject)),
         details=details,

@@ -9,6 +9,7 @@ from enum import IntEnum
 
 from evictd.core import structs
 from evictd.core.effects import Emit
+from evictd.core.events.warnings import DiskFull
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import service_key
 from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
@@ -171,5 +172,10 @@ def _report_full(context: PassContext, state: EvictorState, disk: Disk) -> Emit:
     if not disk.has_threshold:
         sentences.append("If it is full by design, list it in sources.fileSystems.exclude.")
     message = " ".join((*sentences, f"{INSPECT_ADVICE}."))
-    details = {"signal": disk.signal, "available": disk.available, "capacity": disk.capacity}
-    return events.disk_full(context.rules, details, context.now, message=message, subject=subject)
+    data = DiskFull(
+        message=message, signal=disk.signal, available=disk.available, capacity=disk.capacity
+    )
+    transition = f"{disk.signal}|{context.now.utc.isoformat()}"
+    return events.build_event(
+        context.rules, context.now, data, transition=transition, subject=subject
+    )

@@ -4,7 +4,9 @@ from collections.abc import Iterator, Mapping
 
 from evictd.core import structs
 from evictd.core.drains import describe_drain, format_restore_command
-from evictd.core.effects import Emit, Publish, emit
+from evictd.core.effects import Emit, Publish
+from evictd.core.events.envelope import emit
+from evictd.core.events.restores import StillDrained
 from evictd_schemas import Observation, Stopped, topics
 
 REMINDER_DELAY_SECONDS = 30.0
@@ -24,15 +26,14 @@ def remind_of_drain(
     }
     if not due:
         return
+    message = f"After the reboot, {describe_drain(due)}; run `{format_restore_command(node)}`"
     yield emit(
+        StillDrained(message=message, workloads=tuple(sorted(due))),
         node=node,
         worker=topics.Role.RESPONDER,
-        reason="StillDrained",
-        message=f"After the reboot, {describe_drain(due)}; run `{format_restore_command(node)}`",
         time=observation.time,
         about=node,
         transition=boot_id,
-        details={"workloads": sorted(due)},
     )
     for qualified, record in due.items():
         namespace, _, name = qualified.partition("/")

@@ -1,0 +1,9 @@
+"""The definition of every event: its reason, its data, its title, its log level and who shows it.
+
+`definition` explains the parts of a definition, and `envelope` puts one into an `Event` and reads
+it back. The other modules hold the definitions by subject. Importing them here registers them all.
+"""
+
+from evictd.core.events import cleanups, evictions, kernel, pressure, restores, warnings, workers
+
+__all__ = ["cleanups", "evictions", "kernel", "pressure", "restores", "warnings", "workers"]

@@ -1,0 +1,110 @@
+"""Events about stopped workloads, their return, and the addresses that they return with."""
+
+from evictd.core.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
+from evictd_schemas import AddressChange, PodReference
+from evictd_schemas.integrations import NotificationKind
+
+
+class StoppedEvent(SignalEvent, frozen=True, kw_only=True):
+    """An event about a workload that evictd has stopped, for `signal` or on request."""
+
+    pod: str = ""
+    """Its `namespace/name`."""
+
+
+class Restored(StoppedEvent, frozen=True, kw_only=True):
+    """The workload runs again, `seconds` after its stop."""
+
+    title = "Restored"
+    notification = "restored"
+    is_always_news = True
+    report_role = ReportRole.OUTCOME
+    in_home_assistant = True
+    ends_stop = True
+
+    seconds: float = 0
+    ordered: bool = False
+    """evictd itself has started it."""
+    address_changes: IfSet[tuple[AddressChange, ...]] = ()
+
+
+class StillStopped(StoppedEvent, frozen=True, kw_only=True):
+    """The workload has not been restored in `seconds`."""
+
+    title = "Still stopped"
+    severity = Level.WARNING
+    notification = "evicted"
+    is_always_news = True
+    in_home_assistant = True
+
+    seconds: float = 0
+    why: str = ""
+
+
+class Forgotten(StoppedEvent, frozen=True, kw_only=True):
+    """The workload will not be restored."""
+
+    title = "Restore canceled"
+    report_role = ReportRole.OUTCOME
+    ends_stop = True
+
+    wished: bool = False
+    """An operator has asked for that. Otherwise the workload was removed."""
+
+
+class StillDrained(EventData, frozen=True, kw_only=True):
+    """After a reboot, a drain still leaves these `workloads` stopped."""
+
+    title = "Still drained"
+    severity = Level.WARNING
+    notification = "evicted"
+    is_always_news = True
+
+    workloads: tuple[str, ...] = ()
+
+
+class AddressChanged(EventData, frozen=True, kw_only=True):
+    """A workload has returned with other IP addresses."""
+
+    title = "Address changed"
+    severity = Level.WARNING
+    notification = "address"
+    is_always_news = True
+
+    pod: PodReference | None = None
+    address_changes: IfSet[tuple[AddressChange, ...]] = ()
+    proxies: tuple[str, ...] = ()
+    """The workloads whose `reloadCommand` is run for it."""
+
+
+class ProxyReloaded(EventData, frozen=True, kw_only=True):
+    """A proxy's `reloadCommand` has succeeded. That is notified only after a failure."""
+
+    title = "Proxy reloaded"
+    notification = "restored"
+    is_always_news = True
+
+    pod: PodReference | None = None
+    recovered: bool = False
+
+    @property
+    def notification_kind(self) -> NotificationKind | None:
+        return self.notification if self.recovered else None
+
+
+class ProxyReloadFailed(EventData, frozen=True, kw_only=True):
+    """A proxy's `reloadCommand` has failed."""
+
+    title = "Proxy reload failed"
+    severity = Level.ERROR
+    notification = "degraded"
+    is_always_news = True
+
+    pod: PodReference | None = None
+    problem: str = ""
+    repeated: bool = False
+    """It has failed before, and will be tried again."""
+
+    @property
+    def notification_kind(self) -> NotificationKind | None:
+        return None if self.repeated else self.notification
