@@ -118,6 +118,11 @@ def test_warning_hides_credentials(command: str) -> None:
     assert "hunter2" not in warning
 
 
+def test_credential_is_hidden_once() -> None:
+    (warning,) = list_warnings("exec", "[CMD-SHELL, 'PGPASSWORD=a psql --password b -c x']")
+    assert warning.endswith('"PGPASSWORD=(not shown) psql --password (not shown) -c x"]')
+
+
 def test_credentials_of_undo_are_hidden() -> None:
     configuration = load_text(TEMPLATES["undo"] % "[resume, --token, hunter2]", "f").configuration
     assert "hunter2" not in repr(redact_for_display(configuration))

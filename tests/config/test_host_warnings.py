@@ -290,3 +290,11 @@ def test_stopped_workload_counts_as_matched_and_evictable() -> None:
     loaded = load_text("mode: act\nworkloads: {shop/web: {}}", "f")
     assert len(host_warnings(loaded, observe_host(pod("db")))) == 2
     assert host_warnings(loaded, observe_host(pod("db")), [pod("web")]) == ()
+
+
+@pytest.mark.parametrize(("entry", "is_suggested"), [("shop/db", False), ("shop/appp", True)])
+def test_listed_workload_is_suggested_only_for_a_similar_name(entry, is_suggested) -> None:
+    text = f"workloads: {{{entry}: {{protect: true}}, shop/app: {{priority: low}}}}"
+    warnings = host_warnings(load_text(text, "f"), observe_host(pod("app", labelled=True)))
+    [warning] = (str(item) for item in warnings if "protects nothing" in str(item))
+    assert ("did you mean shop/app?" in warning) == is_suggested

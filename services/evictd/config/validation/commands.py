@@ -46,6 +46,8 @@ JOINED_OPTION = re.compile(r"-[A-Za-z] [\w/][\w/.:-]*|--\w[\w-]* \S.*")
 USES_PARAMETERS = re.compile(
     r"\$\{?[#!]?[0-9@*#]|\b(getopts|shift|source|argv)\b|(^|[\s;])\.\s|\bfor \w+[;\s]+do\b"
 )
+WORD_GAP = re.compile(r"(?<!\(not) | (?!shown\))")
+"""A space, except the one in the placeholder for a credential."""
 PLAIN_ITEM = re.compile(r"(?!(null|Null|NULL|-)$)[\w/.+-][\w/.+=@-]*")
 
 Command = tuple[str, ...]
@@ -230,7 +232,7 @@ def _join_words(command: Command, start: int = 0) -> str:
 
 def _format_command(command: Command) -> str:
     """Write a command as a YAML list, without the credentials that `config show` hides."""
-    items = (" ".join(redact_arguments(item.split(" "))) for item in redact_arguments(command))
+    items = (" ".join(redact_arguments(WORD_GAP.split(item))) for item in redact_arguments(command))
     text = f"[{', '.join(map(_format_item, items))}]"
     return text if len(text) <= SHOWN_CHARACTERS_MAX else f"{text[:SHOWN_CHARACTERS_MAX]}..."
 

@@ -52,7 +52,8 @@ def match_warnings(
     for pattern, workload in configuration.workloads.items():
         if is_protection(workload) or any(matches_workload(pattern, pod) for pod in known):
             continue
-        if not find_meant_workload(pattern, known) and (suggestion := _suggest(pattern, pods)):
+        meant = _list_possibly_meant(configuration, pattern, pods)
+        if not find_meant_workload(pattern, known) and (suggestion := _suggest(pattern, meant)):
             yield ("workloads", pattern), f"matches no running workload{suggestion}"
     yield from container_name_warnings(configuration, known)
     yield from coverage_warnings(configuration, pods)
@@ -74,7 +75,7 @@ def protection_warnings(
             matches_workload(pattern, pod) or is_container_name(pattern, pod)
             for pod in (*pods, *stopped)
         ):
-            yield path, _describe_unmatched_protection(pattern, observation)
+            yield path, _describe_unmatched_protection(configuration, pattern, observation)
     yield from _check_kept_logs(configuration, observation, stopped)
 
 
@@ -161,10 +162,27 @@ def _list(pods: Sequence[Pod]) -> str:
     return names if len(pods) <= NAMES_MAX else f"{names} and {len(pods) - NAMES_MAX} more"
 
 
-def _describe_unmatched_protection(pattern: str, observation: Observation) -> str:
-    pods = observation.pods or ()
+def _list_possibly_meant(
+    configuration: Configuration, pattern: str, pods: Sequence[Pod]
+) -> list[Pod]:
+    """Leave out the workloads that have their own entry, and share only the pattern's namespace.
+
+    The pattern then more likely names a workload that is stopped.
+    """
+    name = pattern.rpartition("/")[2]
+    return [
+        pod
+        for pod in pods
+        if is_pattern(find_entry(configuration, pod) or "*") or did_you_mean(name, (pod.name,))
+    ]
+
+
+def _describe_unmatched_protection(
+    configuration: Configuration, pattern: str, observation: Observation
+) -> str:
+    pods = _list_possibly_meant(configuration, pattern, observation.pods or ())
     remedy = (
-        _suggest_by_container(pattern, pods)
+        _suggest_by_container(pattern, observation.pods or ())
         or _suggest(pattern, pods)
         or did_you_mean(pattern, (glob.escape(qualified_name(pod)) for pod in pods))
         or LISTING_HINT
