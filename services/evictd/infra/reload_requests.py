@@ -47,9 +47,8 @@ class ReloadRequests:
 
     def deliver(self, delivery: Delivery) -> None:
         # A retained request is from before this connection.
-        if not delivery.listed and len(delivery.payload) <= REQUEST_BYTES_MAX:
-            with suppress(*DECODE_ERRORS):
-                self._add(msgspec.json.decode(delivery.payload, type=ReloadRequest))
+        if not delivery.listed and (request := decode_request(delivery.payload)) is not None:
+            self._add(request)
 
     def listed(self, listing: RetainedSnapshot) -> None:
         """Do nothing, because requests are not retained."""
@@ -73,6 +72,14 @@ class ReloadRequests:
         if request != self._latest:  # Overlapping subscriptions can deliver it twice.
             self._latest = request
             self._arrived.set()
+
+
+def decode_request(payload: bytes) -> ReloadRequest | None:
+    """Return None for a payload that is invalid or too long."""
+    if len(payload) <= REQUEST_BYTES_MAX:
+        with suppress(*DECODE_ERRORS):
+            return msgspec.json.decode(payload, type=ReloadRequest)
+    return None
 
 
 def describe_file_error(status: ConfigurationStatus | None) -> str:

@@ -179,20 +179,39 @@ def test_withdrawal_outlasts_a_restart_if_the_controller_may_not_retain_it(
         until("the identical requests run again", lambda: list_running(user) == sorted(NAMES))
 
 
-def test_holds_and_registrations_without_the_retain_flag_are_answered(own: Deployment) -> None:
+def test_hold_and_its_deletion_outlast_a_restart_without_the_retain_flag(own: Deployment) -> None:
     user = request_all(own)
 
-    def list_answered() -> list[str]:
-        notices = (event["data"] for event in own.subscriber.events(user.node, "MessageIgnored"))
-        return [notice["topic"] for notice in notices if notice["cause"] == "NotRetained"]
+    def list_held() -> list[str]:
+        accepted = own.subscriber.latest(user.topic("holds")) or {}
+        return sorted(hold["target"] for hold in accepted.get("holds", {}).values())
 
-    hold, ended = user.topic("wishes/acme.io/ops/set"), user.topic("wishes/acme.io/ops/ended")
-    registration = user.topic("responders/acme.io/flush")
-    own.publish(ended, {"verb": "Hold"}, retain=True)
+    def publish(name: str, *, is_ended: bool = False, retain: bool = False) -> None:
+        hold = b"" if is_ended else {"verb": "Hold", "target": f"shop/{name}"}
+        own.publish(user.topic(f"wishes/acme.io/ops/{name}"), hold, retain=retain)
+
+    publish("ended", retain=True)
+    publish("kept")
+    until("both apply", lambda: list_held() == ["shop/ended", "shop/kept"])
+    publish("ended", is_ended=True)
+    until("one has ended", lambda: list_held() == ["shop/kept"])
+    own.end()
+    start_again(user)
+    publish("later", retain=True)
+    until("a later hold applies", lambda: "shop/later" in list_held())
+    assert list_held() == ["shop/kept", "shop/later"]
+
+
+def test_unretained_registration_and_invalid_reload_are_answered(own: Deployment) -> None:
+    user = request_all(own)
+
+    def list_answers() -> list[tuple[str, str]]:
+        notices = (event["data"] for event in own.subscriber.events(user.node, "MessageIgnored"))
+        return [(notice["topic"], notice["cause"]) for notice in notices]
+
+    registration, reload = user.topic("responders/acme.io/flush"), user.topic("reload")
     own.publish(user.topic("responders/acme.io/kept"), {"priority": 10}, retain=True)
-    own.publish(user.topic("wishes/acme.io/ops/once"), {"verb": "Restore"})
-    own.publish(hold, {"verb": "Hold"})
-    own.publish(ended, b"")
     own.publish(registration, {"priority": 10})
-    until("the last one is answered", lambda: registration in list_answered())
-    assert list_answered() == [hold, ended, registration]
+    own.publish(reload, {})
+    until("the last one is answered", lambda: (reload, "InvalidValue") in list_answers())
+    assert list_answers() == [(registration, "NotRetained"), (reload, "InvalidValue")]

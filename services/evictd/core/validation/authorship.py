@@ -53,13 +53,12 @@ def is_hand_written(parsed: ParsedTopic[Any], message: Any) -> bool:
 
 
 def needs_retain_flag(parsed: ParsedTopic[Any], payload: bytes) -> bool:
-    """Whether a payload sets or deletes a hold or registration by hand.
+    """Whether a payload sets or deletes a registration by hand.
 
-    A restart would undo that unless it is retained. The controller retains requests itself.
+    A restart would undo that unless it is retained. evictd retains requests and holds itself.
     """
-    is_hold = parsed.kind is topics.OPERATOR_COMMAND and (not payload or b'"Hold"' in payload)
-    is_lasting = is_hold or parsed.kind is topics.REGISTRATION
-    return is_lasting and is_hand_written(parsed, None) and _EPOCH.search(payload) is None
+    is_registration = parsed.kind is topics.REGISTRATION
+    return is_registration and is_hand_written(parsed, None) and _EPOCH.search(payload) is None
 
 
 def is_hand_written_output(parsed: ParsedTopic[Any], payload: bytes) -> bool:

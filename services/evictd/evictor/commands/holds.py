@@ -19,6 +19,7 @@ import structlog
 
 from evictd.core.bounded import keep_newest
 from evictd.core.holds import is_hold_active
+from evictd.core.validation.authorship import is_hand_written
 from evictd.evictor.commands.hold_store import HoldStore, build_topic
 from evictd.evictor.state import ENTRIES_MAX
 from evictd.infra.worker.context import WorkerContext
@@ -107,7 +108,10 @@ class HoldKeeper:
             return
         self._broker_commands.get(node, {}).pop(name, None)
         self._apply(node, topic, command)
-        if anyio.current_time() < self._repaired_seconds.get(topic, float("-inf")):
+        # This connection cannot tell whether a message was retained, which a hold must be.
+        changes_hold = name in holds if command is None else self._is_storable(command)
+        is_repairing = anyio.current_time() < self._repaired_seconds.get(topic, float("-inf"))
+        if is_repairing or (changes_hold and is_hand_written(decoded.parsed_topic, command)):
             self._publish(topic, command)
         if name in holds or self._is_storable(command):
             self._accept(node, {name: command})

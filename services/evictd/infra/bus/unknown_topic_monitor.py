@@ -1,6 +1,6 @@
 """Report misaddressed messages: unknown topics, the workers' own topics and unserved nodes.
 
-The same subscription shows which holds and registrations lack the retain flag.
+The same subscription shows registrations that lack the retain flag, and invalid reload requests.
 
 MQTT has no filter for "everything else", so finding these messages takes `evictd/v1/#`. All
 evaluators on a broker join one shared subscription to it. The broker hands each message to only
@@ -13,6 +13,7 @@ workers twice, and because eviction must not depend on the broker allowing this 
 from collections.abc import Sequence
 from contextlib import suppress
 from fnmatch import fnmatchcase
+from typing import Any
 
 import msgspec
 import structlog
@@ -35,8 +36,9 @@ from evictd.infra.bus.router import Delivery
 from evictd.infra.bus.side_connection import run_side_connection
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.ignored_message_events import Notices
+from evictd.infra.reload_requests import decode_request
 from evictd_schemas import Event, topics
-from evictd_schemas.topics import ALL, ROOT, Role
+from evictd_schemas.topics import ALL, ROOT, ParsedTopic, Role
 
 SHARED_FILTER = f"$share/evictd-notices/{ROOT}/#"
 RETRY_SECONDS = 5.0
@@ -48,6 +50,7 @@ _NOT_RETAINED = (
     "a restart of evictd can undo this message, because it is not retained;"
     " publish it again with the retain flag (mosquitto_pub -r)"
 )
+_INVALID_RELOAD = 'nothing was reloaded; send {"uid": "TEXT"}, with a new short text each time'
 _NOTICES = topics.EVENT.everywhere(worker=Role.EVALUATOR, reason=MessageIgnored.reason)
 
 log = structlog.get_logger(__name__)
@@ -93,8 +96,17 @@ class TopicMonitor:
                 f" {' or '.join(self._serves)}, or add the node to `serve` in the configuration"
             )
             self._notices.publish(topic, "UnservedNode", explanation)
-        elif not is_retained and needs_retain_flag(parsed_topic, payload):
+        else:
+            self._inspect_effect(topic, parsed_topic, payload, is_retained=is_retained)
+
+    def _inspect_effect(
+        self, topic: str, parsed_topic: ParsedTopic[Any], payload: bytes, *, is_retained: bool
+    ) -> None:
+        is_clearing = is_retained and not payload
+        if not is_retained and needs_retain_flag(parsed_topic, payload):
             self._notices.publish(topic, "NotRetained", _NOT_RETAINED)
+        elif parsed_topic.kind is topics.RELOAD and not (is_clearing or decode_request(payload)):
+            self._notices.publish(topic, "InvalidValue", _INVALID_RELOAD)
 
     def _track_worker(self, node: str, worker: str, payload: bytes) -> None:
         self._patterns.pop((node, worker), None)
