@@ -7,10 +7,12 @@ fail() {
   exit 5
 }
 
-if ! status=$(docker container inspect --format '{{.State.Status}}' evictd 2>/dev/null); then
+format='{{.State.Status}} {{index .Config.Labels "com.docker.compose.project.working_dir"}}'
+if ! found=$(docker container inspect --format "$format" evictd 2>/dev/null); then
   docker version >/dev/null || fail "cannot use the Docker engine; start it, or use sudo"
   fail "the container 'evictd' does not exist, so this host is not protected; run ./install in the checkout"
 fi
+status=${found%% *} directory=${found#* }
 
 case ${1:-} in
 up | run) fail "evictd runs in its container; start that with 'docker start evictd'" ;;
@@ -21,13 +23,18 @@ esac
 interactive=false terminal=false
 if [ -t 0 ] && [ -t 1 ] && [ -t 2 ]; then interactive=true terminal=true; fi
 for argument in "$@"; do
-  case $argument in - | /dev/stdin | *=- | *=/dev/stdin) interactive=true ;; esac
+  case $argument in
+  - | /dev/stdin | *=- | *=/dev/stdin) interactive=true ;;
+  "$directory"/evictd-config/*) argument=/etc/evictd${argument#"$directory"/evictd-config} ;;
+  esac
+  shift
+  set -- "$@" "$argument"
 done
 
 [ "$status" != running ] || exec docker exec --interactive=$interactive --tty=$terminal evictd evictd "$@"
 
 echo "warning: the container 'evictd' is $status, so this host is not protected; see 'docker logs evictd'" >&2
-cd "$(docker container inspect --format '{{index .Config.Labels "com.docker.compose.project.working_dir"}}' evictd)"
+cd "$directory"
 unset COMPOSE_FILE COMPOSE_PROJECT_NAME
 $interactive || exec </dev/null
 set -- --rm --no-deps --label evictd.role=command evictd "${@:-status}"

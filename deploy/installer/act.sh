@@ -15,7 +15,10 @@ undo_act_mode() {
 
 enable_evictions() {
   has_container || fail "evictd is not installed; run ./install first"
-  evictd wait >/dev/null || fail "evictd is not ready, so the mode was not changed; see 'docker logs evictd'"
+  evictd wait >/dev/null || case $? in
+  3) fail "the configuration is invalid, so the mode was not changed; correct it, and run this again" ;;
+  *) fail "evictd is not ready, so the mode was not changed; see 'docker logs evictd'" ;;
+  esac
   evictd config check 2>/dev/null | grep -q '^In act mode:' ||
     fail "the mode was not changed. Run ./install to upgrade evictd and check its configuration."
   docker exec evictd test -e /etc/evictd/evictd.yaml ||

@@ -125,7 +125,7 @@ def test_act_is_reported_only_if_evictd_can_act(operator: Operator) -> None:
     listed = "workloads: {shop/app: {priority: low}}\n"
     for text, message in {
         "mode: observe\n": "may stop no running workload",
-        "mode: observe\ntypo: 1\n": "mode was not changed",
+        "mode: observe\ntypo: 1\n": "configuration is invalid",
         f"{listed}nodes: [{{match: '*', mode: observe}}]\n": "Set it by hand",
         '{"workloads": {"shop/app": {"priority": "low"}}}': "Set it by hand",
     }.items():
@@ -142,6 +142,7 @@ def test_act_is_reported_only_if_evictd_can_act(operator: Operator) -> None:
         assert "\nheld: " in operator.run("./install --act")
         assert file.read_bytes() == after.encode()
 
+    assert "/etc/evictd/evictd.yaml: valid" in operator.run(f"evictd config check {file}")
     operator.run("docker stop evictd")
     assert_refused(operator, "./install --act", "evictd is not ready")
     assert "is exited, so this host is not protected" in operator.run("evictd config check")
