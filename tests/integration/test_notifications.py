@@ -6,6 +6,7 @@ import msgspec
 from tests.integration.deployment import LOCAL_NODE, until
 from tests.integration.monitored_node import run_monitored_node, run_webhook
 
+from evictd.cli.connection import run_async
 from evictd.gateway.notifications.apprise_process import deliver
 from evictd_schemas import Event
 
@@ -35,10 +36,10 @@ def test_eviction_is_delivered_although_another_url_fails(tmp_path):
     assert "hunter2" not in log + result.stdout + result.stderr
 
 
-async def test_reason_for_a_refusal_does_not_quote_the_secret_topic():
+def test_reason_for_a_refusal_does_not_quote_the_secret_topic():
     with run_webhook(status=403) as (url, messages):
         ntfy = url.replace("json://", "ntfy://").replace("/hook", "/my-secret-topic")
-        reason = await deliver(ntfy, "title", "body", "info")
+        reason = run_async(deliver(ntfy, "title", "body", "info"))
     assert [item["topic"] for item in messages] == ["my-secret-topic"]
     assert "topic '(not shown)'" in reason
     assert "403" in reason

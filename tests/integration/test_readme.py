@@ -99,7 +99,7 @@ def test_first_host_configuration_causes_no_warning(tmp_path: Path) -> None:
 
 
 def test_readme_commands_produce_the_output_shown(deployment: Deployment) -> None:
-    _run_and_test, connect_and_subscribe, publish = code_blocks(README, "sh")
+    _run_and_test, _install, connect_and_subscribe, publish = code_blocks(README, "sh")
     _connect, subscribe = connect_and_subscribe.splitlines()
     explain, publish_inline, clean_up = code_blocks(MORE_TO_TRY, "sh")
     (shown,) = code_blocks(README, "console")
