@@ -89,7 +89,7 @@ deploy() {
   start_service || fail "evictd did not start"
   trap - EXIT
   rm -rf "$work"
-  cp "$SHIPPED" "$BASELINE"
+  cp -f "$SHIPPED" "$BASELINE"
   [ -z "$previous" ] || docker image rm "$PREVIOUS_IMAGE" >/dev/null 2>&1 || true
   # Compose keeps a container whose image is unchanged, although its files may have been edited.
   reload_configuration

@@ -139,8 +139,12 @@ def test_act_is_reported_only_if_evictd_can_act(operator: Operator) -> None:
     }.items():
         file.write_bytes(before.encode())
         operator.run("evictd reload; evictd hold 1h")
-        assert "\nheld: " in operator.run("./install --act")
+        output = operator.run("./install --act")
+        assert ("\nheld: " in output, "except where a hold pauses them" in output) == (True, True)
         assert file.read_bytes() == after.encode()
+
+    file.write_text("mode: act\n")
+    assert "but no running workload is listed" in operator.run("./install")
 
     assert "/etc/evictd/evictd.yaml: valid" in operator.run(f"evictd config check {file}")
     operator.run("docker stop evictd")
