@@ -7,7 +7,6 @@ from datetime import UTC, datetime
 import pytest
 
 from evictd.core.events import definition
-from evictd.core.log_advice import AFTER_TRUNCATION
 from evictd.gateway.notifications.loops import LoopFilter
 from evictd.gateway.notifications.notices import RepeatFilter, compose, notice_for_event
 from evictd.gateway.notifications.outbox import NOTICES_MAX, Outbox
@@ -136,15 +135,6 @@ def test_cleanup_is_a_repeat_unless_it_deletes_another_kind_of_data_or_another_l
     for seconds, removed, is_news in cleanups:
         steps = [{"step": step, "taken": names} for step, names in removed.items()]
         assert repeats.accept(notice("ReclaimFinished", steps=steps), seconds) is is_news, seconds
-
-
-def test_long_list_of_deleted_images_does_not_displace_the_effects_of_a_truncation():
-    steps = [{"step": "truncateLogs", "taken": ["shop/web"]}]
-    summary = "x" * 5_000
-    text = notice(
-        "ReclaimFinished", steps=steps, message=summary + AFTER_TRUNCATION, summary=summary
-    ).text
-    assert text == "x" * 1_000 + AFTER_TRUNCATION
 
 
 def test_truncation_by_an_earlier_release_shows_its_whole_message():

@@ -9,8 +9,10 @@ from collections.abc import Iterator
 from evictd.controller.state import ReceivedRequest, TargetState
 from evictd.core import structs
 from evictd.core.advice import find_annotated_offender
+from evictd.core.cause_growth import find_annotated_growth
 from evictd.core.causes import (
     CAUSE_ANNOTATION,
+    FALLBACK_ANNOTATION,
     GROWTH_ANNOTATION,
     NOTE_ANNOTATION,
     cause_annotations,
@@ -35,6 +37,7 @@ from evictd.core.events.evictions import (
     find_failure_event,
 )
 from evictd.core.formatting import sanitize_text
+from evictd.core.identity import service_key
 from evictd.core.plain_words import (
     describe_evicted,
     describe_interruption,
@@ -64,7 +67,11 @@ from evictd.core.protocol.metadata import eviction_topic, report_topic
 from evictd.core.protocol.outcomes import WarningKind, is_restarting, list_warnings
 from evictd.core.protocol.responders import responder_status
 from evictd.core.restart_level import RESTART_SIGNAL
-from evictd.core.restore_outlook import Outlook, describe_outlook
+from evictd.core.restore_outlook import (
+    FREES_SPACE_ANNOTATION,
+    Outlook,
+    describe_outlook,
+)
 from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
 from evictd.core.time import Now
 from evictd.core.workload_policy import EvictionAction
@@ -205,6 +212,7 @@ def _has_eviction_intent(tracked: ReceivedRequest) -> bool:
 
 def _requested_event(rules: ControllerRules, tracked: ReceivedRequest, now: Now) -> Emit:
     spec, metadata = tracked.request.spec, tracked.request.metadata
+    annotations = (spec.reason or Reason()).annotations
     data = EvictionRequested(
         message=_describe_request(tracked.request),
         node=rules.node,
@@ -214,6 +222,7 @@ def _requested_event(rules: ControllerRules, tracked: ReceivedRequest, now: Now)
         dry_run=spec.dry_run,
         signal=spec.reason.signal if spec.reason is not None else None,
         offender=find_annotated_offender(spec.reason) if spec.dry_run else None,
+        growth=find_annotated_growth(annotations) if spec.dry_run else None,
     )
     return _event(
         rules,
@@ -297,16 +306,20 @@ def _evicted_event(
     requesters = [item.name for item in status.requesters if item.intent == Intent.EVICTION]
     restarting, warnings = is_restarting(status), list_warnings(status)
     cause = cause_annotations(status.reason).get(CAUSE_ANNOTATION, "")
+    own_reason, explanation = _split_reason(eviction)
+    annotations = own_reason.annotations
     message = _describe_eviction(eviction, requesters, is_restart=restarting)
     details = f" ({'; '.join(map(str, warnings))})" if warnings else ""
     if rules.simulated:
         details += " (simulated stop on a demo node)"
-    outlook = Outlook.AUTOMATIC if restarting else None
+    outlook, text = Outlook.AUTOMATIC if restarting else None, ""
     if workload is not None and not (restarting or rules.simulated):
         is_own = _was_stopped_by_evictd(eviction, workload)
         reason = status.reason or Reason()
         outlook, text = describe_outlook(workload, reason, is_stopped_by_evictd=is_own)
         details += f"; {text[:EXPLANATION_LENGTH_MAX]}" if text else ""
+
+    service = "" if workload is None else service_key(workload)
 
     def list_responders(kind: WarningKind) -> tuple[str, ...]:
         return tuple(item.responder for item in warnings if item.kind is kind and item.responder)
@@ -315,8 +328,13 @@ def _evicted_event(
         message=message + details,
         pod=PodReference(namespace=eviction.metadata.namespace, name=pod.name, uid=pod.uid),
         signal=status.reason.signal if status.reason is not None else None,
+        service="" if service == _subject(eviction) else service,
         cause=cause[:EXPLANATION_LENGTH_MAX],
         offender=find_annotated_offender(status.reason),
+        growth=find_annotated_growth(annotations),
+        note=annotations.get(NOTE_ANNOTATION, ""),
+        process_failure=annotations.get(FALLBACK_ANNOTATION, ""),
+        request_reason=explanation,
         requesters=tuple(requesters),
         responder=last_started_responder(eviction),
         failed_responders=list_responders(WarningKind.FAILED),
@@ -326,6 +344,8 @@ def _evicted_event(
         warnings=tuple(item.summary for item in warnings),
         restarting=restarting,
         restore=outlook,
+        outlook=text[:EXPLANATION_LENGTH_MAX],
+        frees_space=FREES_SPACE_ANNOTATION in annotations,
         oom_killed=was_oom_killed(eviction),
         forced=status.forced,
         took_seconds=max(0.0, duration.total_seconds()),
@@ -365,6 +385,7 @@ def _process_evicted_event(
         service=annotations.get(SERVICE_ANNOTATION),
         program=annotations.get(PROGRAM_ANNOTATION),
         offender=find_annotated_offender(reason),
+        growth=find_annotated_growth(annotations),
     )
     subject = workload[:EXPLANATION_LENGTH_MAX]
     return _event(
@@ -372,16 +393,22 @@ def _process_evicted_event(
     )
 
 
-def _describe_eviction(eviction: Eviction, requesters: list[str], *, is_restart: bool) -> str:
-    """Say what happened and why: the growth, or else the resource, or else the requesters."""
-    subject, reason = _subject(eviction), eviction.status.reason or Reason()
-    note = ""
+def _split_reason(eviction: Eviction) -> tuple[Reason, str]:
+    """Return the reason as far as it is in the evictor's terms, and any other requester's text."""
+    reason = eviction.status.reason or Reason()
     is_own = any(item.name in PRESSURE_REQUESTERS for item in eviction.status.requesters)
     if not is_own and has_custom_message(reason):
-        note = f', with the reason "{sanitize_text(reason.message.strip()[:REASON_LENGTH_MAX])}"'
-        reason = Reason()  # Its signal and annotations need not mean what the evictor's do.
+        # Its signal and annotations need not mean what the evictor's do.
+        return Reason(), sanitize_text(reason.message.strip()[:REASON_LENGTH_MAX])
     annotations = {key: text[:EXPLANATION_LENGTH_MAX] for key, text in reason.annotations.items()}
-    reason = structs.replace(reason, annotations=annotations)
+    return structs.replace(reason, annotations=annotations), ""
+
+
+def _describe_eviction(eviction: Eviction, requesters: list[str], *, is_restart: bool) -> str:
+    """Say what happened and why: the growth, or else the resource, or else the requesters."""
+    subject, (reason, explanation) = _subject(eviction), _split_reason(eviction)
+    annotations = reason.annotations
+    note = f', with the reason "{explanation}"' if explanation else ""
     if text := describe_evicted(subject, reason, is_restart=is_restart):
         return text
     action = f"{'Restarting' if is_restart else 'Evicted'} {subject}"

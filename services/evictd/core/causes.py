@@ -12,6 +12,8 @@ CAUSE_ANNOTATION = "cause"
 """In a request's reason: the `namespace/name` of the workload whose growth caused the pressure."""
 GROWTH_ANNOTATION = "cause_growth"
 """In a request's reason: the cause's growth in words, also if the cause is not a workload."""
+GROWTH_DATA_ANNOTATION = "cause_growth_data"
+"""In a request's reason: the same growth as the JSON of a `CauseGrowth`."""
 SECONDS_ANNOTATION = "cause_seconds"
 """In a request's reason: how long that growth took."""
 NOTE_ANNOTATION = "note"
@@ -44,7 +46,7 @@ class Rule(StrEnum):
 def cause_annotations(reason: Reason | None) -> dict[str, str]:
     """Return those of a request's annotations that name the cause of the pressure."""
     annotations = {} if reason is None else reason.annotations
-    keys = (CAUSE_ANNOTATION, GROWTH_ANNOTATION, SECONDS_ANNOTATION)
+    keys = (CAUSE_ANNOTATION, GROWTH_ANNOTATION, GROWTH_DATA_ANNOTATION, SECONDS_ANNOTATION)
     return {key: annotations[key] for key in keys if key in annotations}
 
 

@@ -23,6 +23,8 @@ from evictd_schemas.decision import RestorePlan
 
 BACK_OFF_ANNOTATION = "back_off"
 """In a request's reason: why the cause backs off. Absent if it does not."""
+FREES_SPACE_ANNOTATION = "frees_space"
+"""In a request's reason: present if the stop closes deleted files, and so frees disk space."""
 UNSTARTABLE_RUNTIMES = ("cgroup", PROCESS_RUNTIME)
 
 
@@ -50,7 +52,7 @@ def annotate_plan(plan: RestorePlan) -> dict[str, str]:
         return {RESTORE_ANNOTATION: f"in {period}", BACK_OFF_ANNOTATION: plan.why}
     if plan.starved is not None:
         return {RESTORE_ANNOTATION: f"as soon as {qualified_name(plan.starved)} has recovered"}
-    return {RESTORE_ANNOTATION: "right away, if it fits"}
+    return {RESTORE_ANNOTATION: "as soon as it fits"}
 
 
 def annotate_disk_plan(plan: RestorePlan, files: str, *, frees_space: bool) -> dict[str, str]:
@@ -69,7 +71,7 @@ def annotate_disk_plan(plan: RestorePlan, files: str, *, frees_space: bool) -> d
             f"{when}. `evictd get disk` shows {files}, and `evictd hold 2h {name}` keeps it "
             "stopped while you work on them"
         )
-    }
+    } | ({FREES_SPACE_ANNOTATION: "true"} if frees_space else {})
 
 
 def describe_outlook(

@@ -103,13 +103,21 @@ class KillReporter:
         )
         events = [self._build_event(data, kill)]
         if pod is not None and series is not None and series.reports == LOOP_REPORTS:
-            period = format_period((series.end - series.start).total_seconds())
+            seconds = (series.end - series.start).total_seconds()
+            state = "" if offender else "and the host keeps running out of memory; "
+            remedy = _suggest_remedy(pod) if offender is None else advise(offender)
             message = (
                 f"the kernel has killed {series.killed} processes in {qualified_name(pod)} in "
-                f"{period}, {_describe_loop(kill, pod)}"
+                f"{format_period(seconds)}, {state}{remedy}"
             )
             loop = OOMKillLoop(
-                message=message, pod=kill.pod, signal=MEMORY_AVAILABLE, processes=series.killed
+                message=message,
+                pod=kill.pod,
+                signal=MEMORY_AVAILABLE,
+                processes=series.killed,
+                seconds=seconds,
+                limit=kill.limit,
+                remedy=remedy,
             )
             events.append(self._build_event(loop, kill))
         return events
@@ -142,12 +150,6 @@ class KillReporter:
 
 def _key_of(kill: OomKill) -> tuple[str, str]:
     return "" if kill.pod is None else qualified_name(kill.pod), kill.limit
-
-
-def _describe_loop(kill: OomKill, pod: Pod) -> str:
-    if kill.limit == Limit.HOST:
-        return f"and the host keeps running out of memory; {_suggest_remedy(pod)}"
-    return advise(build_offender(pod, Excess.MEMORY, peak=kill.limit_bytes, at_limit=True))
 
 
 def _suggest_remedy(pod: Pod) -> str:

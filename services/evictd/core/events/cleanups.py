@@ -1,7 +1,7 @@
 """Events about data that evictd has deleted to free disk space, or would delete."""
 
 from evictd.core.advice import NAME_LENGTH_MAX, Excess, Offender
-from evictd.core.events.definition import IfSet, SignalEvent
+from evictd.core.events.definition import SignalEvent
 from evictd.core.orders import TRUNCATE_LOGS
 from evictd_schemas import Number, StepOutcome
 from evictd_schemas.integrations import NotificationKind
@@ -40,8 +40,6 @@ class ReclaimFinished(CleanupEvent, frozen=True, kw_only=True):
     incident_nouns = ("log truncation", "log truncations")
 
     freed_inodes: int | None = None
-    summary: IfSet[str] = ""
-    """The message without its advice, if a log was truncated. Earlier releases do not set it."""
 
     @property
     def inapplicable_keys(self) -> tuple[str, ...]:

@@ -3,6 +3,7 @@
 from typing import ClassVar
 
 from evictd.core.advice import Offender
+from evictd.core.cause_growth import CauseGrowth
 from evictd.core.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionReason
 from evictd.core.restore_outlook import Outlook
@@ -26,6 +27,7 @@ class EvictionRequested(SignalEvent, frozen=True, kw_only=True):
     type: str = ""
     dry_run: bool = False
     offender: IfSet[Offender | None] = None
+    growth: IfSet[CauseGrowth | None] = None
 
     @property
     def notification_kind(self) -> NotificationKind | None:
@@ -105,9 +107,18 @@ class Evicted(EvictionResult, frozen=True, kw_only=True):
     metric_outcome = "evicted"
 
     pod: PodReference | None = None
+    service: IfSet[str] = ""
+    """Its service, if that has another name, as it does for a replica."""
     cause: IfSet[str] = ""
     """The workload or host process whose growth has caused the pressure."""
     offender: IfSet[Offender | None] = None
+    growth: IfSet[CauseGrowth | None] = None
+    note: IfSet[str] = ""
+    """A clause about the choice, such as why the victim is not the cause itself."""
+    process_failure: IfSet[str] = ""
+    """How an attempt to end only one of its processes has failed."""
+    request_reason: IfSet[str] = ""
+    """The text of a requester other than the evictor."""
     requesters: tuple[str, ...] = ()
     responder: str | None = None
     """The last responder that started, or None if none did or the kernel ended the target."""
@@ -119,6 +130,10 @@ class Evicted(EvictionResult, frozen=True, kw_only=True):
     """Why work may have been lost; empty after a clean stop."""
     restarting: bool = False
     restore: IfSet[Outlook | None] = None
+    outlook: str | None = None
+    """A clause that says when or how it runs again, or empty. None in earlier releases."""
+    frees_space: IfSet[bool] = False
+    """Under disk pressure, the stop has closed deleted files."""
     oom_killed: IfSet[bool] = False
     forced: Forced | None = None
     took_seconds: float = 0
@@ -143,6 +158,7 @@ class ProcessEvicted(SignalEvent, frozen=True, kw_only=True):
     service: str | None = None
     program: str | None = None
     offender: IfSet[Offender | None] = None
+    growth: IfSet[CauseGrowth | None] = None
 
 
 class NotEvicted(EvictionResult, frozen=True, kw_only=True):

@@ -47,6 +47,9 @@ class OOMKillLoop(SignalEvent, frozen=True, kw_only=True):
 
     pod: PodReference | None = None
     processes: int = 0
+    seconds: float = 0
+    limit: str = "unknown"
+    remedy: str = ""
 
 
 class OOMScoreRaised(SignalEvent, frozen=True, kw_only=True):

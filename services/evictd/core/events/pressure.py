@@ -3,6 +3,7 @@
 from msgspec import Struct
 
 from evictd.core.advice import Offender
+from evictd.core.cause_growth import CauseGrowth
 from evictd.core.events.definition import EventData, IfSet, Level, SignalEvent
 from evictd_schemas import Number, PodReference
 from evictd_schemas.common import Timestamp
@@ -88,6 +89,7 @@ class WouldEvict(ThresholdEvent, frozen=True, kw_only=True):
     """Set if it would be restarted, in which case the event describes no threshold."""
     pod: PodReference | None = None
     offender: IfSet[Offender | None] = None
+    growth: IfSet[CauseGrowth | None] = None
 
     @property
     def inapplicable_keys(self) -> tuple[str, ...]:
@@ -139,6 +141,10 @@ class NothingLeftToEvict(ThresholdEvent, frozen=True, kw_only=True):
     writer: IfSet[str] = ""
     """The workload that is confirmed to fill the disk."""
     offender: IfSet[Offender | None] = None
+    why: str = ""
+    """Why nothing is evicted, with any remedy. Empty in earlier releases."""
+    held: IfSet[tuple[str, ...]] = ()
+    """The first few workloads that a hold covers."""
 
 
 class EvictionDidNotHelp(SignalEvent, frozen=True, kw_only=True):

@@ -26,6 +26,8 @@ class Restored(StoppedEvent, frozen=True, kw_only=True):
     ordered: bool = False
     """evictd itself has started it."""
     address_changes: IfSet[tuple[AddressChange, ...]] = ()
+    drain: IfSet[str | None] = None
+    """The reason of the drain that had stopped it."""
 
 
 class StillStopped(StoppedEvent, frozen=True, kw_only=True):
@@ -39,6 +41,10 @@ class StillStopped(StoppedEvent, frozen=True, kw_only=True):
 
     seconds: float = 0
     why: str = ""
+    start_error: IfSet[str] = ""
+    """Set if a start after a requested stop has failed, which is reported at once."""
+    unstartable: IfSet[bool] = False
+    """The runtime refuses to start it, so `evictd restore` does not help."""
 
 
 class Forgotten(StoppedEvent, frozen=True, kw_only=True):
@@ -75,6 +81,12 @@ class AddressChanged(EventData, frozen=True, kw_only=True):
     address_changes: IfSet[tuple[AddressChange, ...]] = ()
     proxies: tuple[str, ...] = ()
     """The workloads whose `reloadCommand` is run for it."""
+    is_harmless: IfSet[bool] = False
+    """No running workload can have cached the former address, so it is not notified."""
+
+    @property
+    def notification_kind(self) -> NotificationKind | None:
+        return None if self.is_harmless else self.notification
 
 
 class ProxyReloaded(EventData, frozen=True, kw_only=True):

@@ -1,6 +1,7 @@
 """The evictor's warnings about workloads and disks. A warning stops nothing."""
 
 from evictd.core.advice import Offender
+from evictd.core.cause_growth import CauseGrowth
 from evictd.core.events.definition import IfSet, Level, SignalEvent
 from evictd_schemas import Number, PodReference
 from evictd_schemas.common import Timestamp
@@ -35,6 +36,7 @@ class LeakSuspected(SignalEvent, frozen=True, kw_only=True):
     seconds: float = 0
     expected_time: Timestamp | None = None
     limit: int | None = None
+    remedy: IfSet[str] = ""
 
 
 class RestartAboveIgnored(SignalEvent, frozen=True, kw_only=True):
@@ -46,10 +48,11 @@ class RestartAboveIgnored(SignalEvent, frozen=True, kw_only=True):
 
     restart_above: str = ""
     pod: PodReference | None = None
+    why: str = ""
 
 
 class DiskFilling(SignalEvent, frozen=True, kw_only=True):
-    """A disk is expected to fill. All fields but `urgent` are those of its `GrowthForecast`.
+    """A disk is expected to fill. The fields before `urgent` are those of its `GrowthForecast`.
 
     The event's subject is the writer, if a workload is to blame.
     """
@@ -80,6 +83,11 @@ class DiskFilling(SignalEvent, frozen=True, kw_only=True):
     logging: IfSet[bool] = False
     urgent: bool = False
     """Only hours are left."""
+    rate: str = ""
+    """The growth in words, such as `8Mi per second`."""
+    outlook: str = ""
+    """A clause that says what will happen, and when."""
+    remedy: str = ""
 
 
 class DiskFull(SignalEvent, frozen=True, kw_only=True):
@@ -94,3 +102,5 @@ class DiskFull(SignalEvent, frozen=True, kw_only=True):
 
     available: Number | None = None
     capacity: Number | None = None
+    growth: IfSet[CauseGrowth | None] = None
+    remedy: str = ""

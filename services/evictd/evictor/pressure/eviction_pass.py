@@ -12,7 +12,6 @@ from itertools import chain, filterfalse
 
 from evictd.core import structs
 from evictd.core.advice import offender_annotations
-from evictd.core.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import BusEffect, WakeAt
 from evictd.core.formatting import describe_breach, qualified_name
@@ -290,8 +289,7 @@ def evict(
                 *context.host_processes,
                 *list_targets(context.update.observation),
             ),
-            cause=choice.annotations.get(GROWTH_ANNOTATION, ""),
-            note=choice.annotations.get(NOTE_ANNOTATION, ""),
+            annotations=choice.annotations,
             offender=find_offender(context, state, threshold.signal, choice),
             now=context.now,
         )

@@ -1,12 +1,20 @@
 """Build the events that the evictor publishes, each with a message and supporting data."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TypeVar
 
 from evictd.core import structs
 from evictd.core.addresses import AddressChanges, summarize_changes
 from evictd.core.advice import Offender
-from evictd.core.causes import Rule, describe_cause, describe_leak, format_period
+from evictd.core.cause_growth import find_annotated_growth
+from evictd.core.causes import (
+    GROWTH_ANNOTATION,
+    NOTE_ANNOTATION,
+    Rule,
+    describe_cause,
+    describe_leak,
+    format_period,
+)
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Emit
 from evictd.core.events.cleanups import ReclaimFinished
@@ -21,7 +29,7 @@ from evictd.core.events.pressure import (
     WouldEvict,
 )
 from evictd.core.events.restores import Forgotten, Restored, StillStopped, StoppedEvent
-from evictd.core.events.warnings import DiskFilling, LeakSuspected
+from evictd.core.events.warnings import LeakSuspected
 from evictd.core.events.workers import WishAnswered
 from evictd.core.formatting import describe_breach, qualified_name, threshold_kind
 from evictd.core.log_advice import AFTER_TRUNCATION
@@ -43,7 +51,6 @@ from evictd.evictor.state import EvictorState
 from evictd.evictor.state.records import EXPIRY_SECONDS, Fate
 from evictd.evictor.state.restores import StoppedWorkload
 from evictd_schemas import (
-    GrowthForecast,
     OperatorCommandStatus,
     OrderStatus,
     Pod,
@@ -130,8 +137,7 @@ def would_evict(
     unit: Sequence[Pod],
     *,
     running: Sequence[Pod],
-    cause: str,
-    note: str,
+    annotations: Mapping[str, str],
     offender: Offender | None,
     now: Now,
 ) -> tuple[EvictorState, tuple[Emit, ...]]:
@@ -147,12 +153,17 @@ def would_evict(
         names += f" and {len(unit) - CONSUMERS_MAX} more"
     began = now.utc if threshold.first_observed is None else threshold.first_observed.time
     message = f"Would evict {names}: {describe_breach(threshold)}"
-    if cause:
+    if cause := annotations.get(GROWTH_ANNOTATION):
+        note = annotations.get(NOTE_ANNOTATION)
         clauses = (describe_cause_first(cause, threshold), f"{names} would be evicted", note)
         message = "; ".join(filter(None, clauses))
-    data = _add_threshold(
-        WouldEvict(message=message, pod=pod_reference(unit[0]), offender=offender), threshold
+    data = WouldEvict(
+        message=message,
+        pod=pod_reference(unit[0]),
+        offender=offender,
+        growth=find_annotated_growth(annotations),
     )
+    data = _add_threshold(data, threshold)
     event = build_workload_event(rules, now, data, unit[0], transition=f"{key}|{began.isoformat()}")
     return state.with_breaches(announced={**state.breaches.announced, key: unit[0].uid}), (event,)
 
@@ -168,7 +179,6 @@ def reclaim_finished(
     advice = AFTER_TRUNCATION if has_truncated(outcome.steps) else ""
     data = ReclaimFinished(
         message=summary + advice,
-        summary=summary if advice else "",
         signal=signal,
         freed_bytes=sum(step.freed_bytes for step in outcome.steps),
         freed_inodes=sum(step.freed_inodes for step in outcome.steps),
@@ -218,8 +228,9 @@ def nothing_left_to_evict(
     if is_host_disk:
         message += f". {INSPECT_ADVICE}"
     held = [qualified_name(row.pod) for row in ranking if row.verdict == Verdict.HELD]
+    details = structs.replace(details, why=why, held=tuple(held[:CONSUMERS_MAX]))
     if held and rules.profile.plain_words:
-        message += f". A hold covers {', '.join(held[:CONSUMERS_MAX])}; see `evictd status`"
+        message += f". A hold covers {', '.join(details.held)}; see `evictd status`"
     data = _add_threshold(structs.replace(details, message=message, consumers=consumers), threshold)
     transition = f"{threshold.signal}|{update.pressure.epoch}|{update.pressure.sequence}"
     return build_event(rules, now, data, transition=transition)
@@ -289,25 +300,10 @@ def did_not_help(rules: Rules, entry: Beneficiary, now: Now) -> Emit:
 def leak_suspected(rules: Rules, leak: SuspectedLeak, now: Now, *, advice: str = "") -> Emit:
     """Build the `LeakSuspected` event for a workload or host process that keeps growing."""
     message = "; ".join(filter(None, (describe_leak(leak, now.utc), advice)))
-    data = LeakSuspected(message=message, **structs.asdict(leak))
+    data = LeakSuspected(message=message, remedy=advice, **structs.asdict(leak))
     return build_workload_event(
         rules, now, data, leak.pod, transition=f"{leak.signal}|{leak.before}"
     )
-
-
-def disk_filling(
-    rules: Rules,
-    forecast: GrowthForecast,
-    now: Now,
-    *,
-    message: str,
-    subject: str | None,
-    is_urgent: bool,
-) -> Emit:
-    """Build the `DiskFilling` event. Its subject is the writer, if a workload is to blame."""
-    data = DiskFilling(message=message, urgent=is_urgent, **structs.asdict(forecast))
-    transition = f"{forecast.signal}|{now.utc.isoformat()}"
-    return build_event(rules, now, data, transition=transition, subject=subject)
 
 
 def restored(
@@ -331,6 +327,7 @@ def restored(
         seconds=seconds,
         ordered=ordered,
         address_changes=changes,
+        drain=stopped.drain.reason if stopped.drain else None,
     )
     return _build_stopped_event(rules, now, data, name, stopped)
 
@@ -338,11 +335,19 @@ def restored(
 def still_stopped(rules: Rules, name: str, workload: StoppedWorkload, now: Now) -> Emit:
     """Build the `StillStopped` event, which gives the reason and the remedy."""
     seconds, why = now.boot_seconds - workload.since_boot_seconds, workload.why
+    start_error = ""
     if workload.stopped.signal is None:
-        why = f"it failed to start: {workload.stopped.start_error or 'see its log'}"
+        start_error = workload.stopped.start_error or "see its log"
+        why = f"it failed to start: {start_error}"
     remedy = "" if workload.refusal else f"; {suggest_restore(name)}"
     message = f"{name} is still stopped after {format_period(seconds)}: {why}{remedy}"
-    data = StillStopped(message=message, seconds=seconds, why=why)
+    data = StillStopped(
+        message=message,
+        seconds=seconds,
+        why=why,
+        start_error=start_error,
+        unstartable=bool(workload.refusal),
+    )
     return _build_stopped_event(rules, now, data, name, workload.stopped)
 
 

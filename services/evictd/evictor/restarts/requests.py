@@ -11,6 +11,7 @@ from operator import attrgetter
 from msgspec import Struct
 
 from evictd.core import structs
+from evictd.core.cause_growth import CauseGrowth, annotate_growth
 from evictd.core.causes import GROWTH_ANNOTATION, format_amount, format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
@@ -163,7 +164,8 @@ def _restart(
         return state, ()
     if rules.mode is Mode.OBSERVE:
         message = f"Would restart {qualified_name(pod)}: {_describe_excess(instance)}"
-        return _report(rules, state, pod, now, WouldEvict(message=message))
+        data = WouldEvict(message=message, growth=_summarize_excess(instance))
+        return _report(rules, state, pod, now, data)
     reason = None if existing is None else existing.request.spec.reason
     if reason is None:
         state, reason = _plan_restart(context, state, instance)
@@ -201,11 +203,16 @@ def _plan_restart(
         outcome = "The task is stopped, and Swarm replaces it"
     elif pod.restore == RestorePolicy.NEVER or ACTION_ANNOTATION in annotations:
         outcome = "The workload is stopped"
-    annotations[GROWTH_ANNOTATION] = growth
+    annotations |= {GROWTH_ANNOTATION: growth, **annotate_growth(_summarize_excess(instance))}
     if pod.owner:
         annotations[OWNER_ANNOTATION] = pod.owner
     message = f"{outcome}: {growth}. "
     return state, Reason(signal=RESTART_SIGNAL, message=message, annotations=annotations)
+
+
+def _summarize_excess(instance: _Instance) -> CauseGrowth:
+    name, use = qualified_name(instance.pod), instance.use
+    return CauseGrowth(workload=name, amount=int(use.usage), restart_above=int(use.level))
 
 
 def _describe_excess(instance: _Instance) -> str:
@@ -244,7 +251,7 @@ def _is_needed(state: EvictorState, request: TrackedRequest, time: float, now: N
 
 def _report_ignored(rules: Rules, state: EvictorState, pod: Pod, why: str, now: Now) -> Step:
     message = f"{qualified_name(pod)} is not restarted above {pod.restart_above}: {why}"
-    return _report(rules, state, pod, now, RestartAboveIgnored(message=message))
+    return _report(rules, state, pod, now, RestartAboveIgnored(message=message, why=why))
 
 
 def _report(

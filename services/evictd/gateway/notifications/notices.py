@@ -23,7 +23,6 @@ from evictd.core.events.warnings import (
     StuckAtLimit,
 )
 from evictd.core.events.workers import ProtectionDegraded
-from evictd.core.log_advice import AFTER_TRUNCATION
 from evictd.core.orders import TRUNCATE_LOGS
 from evictd.core.reclaim_descriptions import has_truncated
 from evictd.gateway.notifications.titles import DEGRADED_TITLE, build_title
@@ -118,8 +117,6 @@ def _build_text(data: EventData) -> str:
     """Shorten the message, but keep what it says of the effects of a log's truncation."""
     if not (isinstance(data, ReclaimFinished) and has_truncated(data.steps)):
         return data.message[:TEXT_LENGTH_MAX]
-    if data.summary:
-        return data.summary[:TEXT_LENGTH_MAX] + AFTER_TRUNCATION
     return data.message[:UNDIVIDED_TEXT_LENGTH_MAX]
 
 

@@ -1,6 +1,7 @@
 """Stop the workloads that are filling a disk, whatever their rank, since a stop frees no space."""
 
 from evictd.core import structs
+from evictd.core.cause_growth import CauseGrowth, annotate_growth
 from evictd.core.causes import GROWTH_ANNOTATION, format_period
 from evictd.core.formatting import qualified_name
 from evictd.core.signals.filesystems import signals_on_same_disk
@@ -43,7 +44,11 @@ def select(subject: Subject) -> Selection:
     annotations = {}
     if growth:
         writes = descriptions.format_writes(threshold.signal, growth)
-        annotations[GROWTH_ANNOTATION] = f"{qualified_name(unit[0])} {writes}"
+        name = qualified_name(unit[0])
+        figures = CauseGrowth(
+            workload=name, amount=max(0, int(growth.grown)), seconds=round(growth.seconds)
+        )
+        annotations = {GROWTH_ANNOTATION: f"{name} {writes}", **annotate_growth(figures)}
     return Selection(
         ranking=mark_victim(rows, unit[0].uid),
         unit=unit,

@@ -36,8 +36,9 @@ RATE_UNITS = ((1, "second"), (60, "minute"), (3_600, "hour"))
 class DescribedForecast(Struct, frozen=True, kw_only=True, rename="camel"):
     """A forecast with its text. `seconds` is the time that is left.
 
-    `summary` is one sentence with the workload, the time and what will happen. `detail` has the
-    figures and the reasons, and `rate` the growth alone, such as `8Mi per second`.
+    `summary` is one sentence with the workload, the time and what will happen, and `outlook` is
+    that without the workload. `detail` has the figures and the reasons, and `rate` the growth
+    alone, such as `8Mi per second`.
     """
 
     forecast: GrowthForecast
@@ -45,6 +46,7 @@ class DescribedForecast(Struct, frozen=True, kw_only=True, rename="camel"):
     summary: str
     detail: str
     rate: str
+    outlook: str = ""
 
 
 def describe_forecast(
@@ -90,6 +92,7 @@ def describe_forecast(
         summary=f"{describe_grower(item)}; {action}.",
         detail=" ".join(notes),
         rate=_format_rate(item),
+        outlook=action,
     )
 
 

@@ -8,8 +8,9 @@ import math
 from enum import IntEnum
 
 from evictd.core import structs
+from evictd.core.cause_growth import CauseGrowth
 from evictd.core.effects import Emit
-from evictd.core.events.warnings import DiskFull
+from evictd.core.events.warnings import DiskFilling, DiskFull
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import service_key
 from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
@@ -130,7 +131,7 @@ def _report_filling(
     seconds = (item.expected_time - context.now.utc).total_seconds()
     holds = state.commands.received.values()
     described = describe_forecast(item, seconds, holds, pods=context.active_pods)
-    sentences = [described.summary, described.detail]
+    remedies = []
     writer = next((pod for pod in context.active_pods if pod.uid == item.pod.uid), None)
     if (
         writer
@@ -138,22 +139,30 @@ def _report_filling(
         and not writer.has_log_rotation
         and writer.runtime != KUBERNETES_RUNTIME
     ):
-        sentences.append(f"To rotate its log, {ROTATION_ADVICE}.")
+        remedies.append(f"To rotate its log, {ROTATION_ADVICE}.")
     if item.outcome == Outcome.TRUNCATE:
-        sentences.append(f"Truncation {TRUNCATION_EFFECTS}.")
+        remedies.append(f"Truncation {TRUNCATION_EFFECTS}.")
     if writer and item.exemption == Obstacle.NOT_OPTED_IN:
-        sentences.append(f"To let evictd stop it, {suggest_entry(writer)}.")
+        remedies.append(f"To let evictd stop it, {suggest_entry(writer)}.")
     if writer and item.exemption == Obstacle.NO_THRESHOLD and is_evictable(context.rules, writer):
-        sentences.append("`evictd doctor` prints the threshold to add.")
-    message = " ".join((*sentences, f"{INSPECT_ADVICE}."))
+        remedies.append("`evictd doctor` prints the threshold to add.")
+    remedy = " ".join((*remedies, f"{INSPECT_ADVICE}."))
+    data = DiskFilling(
+        message=f"{described.summary} {described.detail} {remedy}",
+        urgent=urgency >= Urgency.WITHIN_HOURS,
+        rate=described.rate,
+        outlook=described.outlook,
+        remedy=remedy,
+        **structs.asdict(item),
+    )
     subject = (
         None
         if item.exemption == Obstacle.UNATTRIBUTED
         else item.service or qualified_name(item.pod)
     )
-    is_urgent = urgency >= Urgency.WITHIN_HOURS
-    return events.disk_filling(
-        context.rules, item, context.now, message=message, subject=subject, is_urgent=is_urgent
+    transition = f"{item.signal}|{context.now.utc.isoformat()}"
+    return events.build_event(
+        context.rules, context.now, data, transition=transition, subject=subject
     )
 
 
@@ -165,15 +174,23 @@ def _report_full(context: PassContext, state: EvictorState, disk: Disk) -> Emit:
     reading = f"it has {amount} free" if place else f"{disk.signal} is {amount}"
     sentences = [f"{opening}, so writes fail: {reading}."]
     loss, subject = find_loss(context.layout, state, disk.signal), None
+    growth = None
     if loss and loss.growing and loss.unattributed <= EXPLAINED_SHARE * loss.lost:
         writer = loss.growing[0]
         subject = qualified_name(writer.pod)
+        written, seconds = max(0, int(writer.grown)), round(writer.seconds)
+        growth = CauseGrowth(workload=subject, amount=written, seconds=seconds)
         sentences.append(f"{subject} {format_writes(disk.signal, writer)}.")
+    remedy = f"{INSPECT_ADVICE}."
     if not disk.has_threshold:
-        sentences.append("If it is full by design, list it in sources.fileSystems.exclude.")
-    message = " ".join((*sentences, f"{INSPECT_ADVICE}."))
+        remedy += " If it is full by design, list it in sources.fileSystems.exclude."
     data = DiskFull(
-        message=message, signal=disk.signal, available=disk.available, capacity=disk.capacity
+        message=" ".join((*sentences, remedy)),
+        signal=disk.signal,
+        available=disk.available,
+        capacity=disk.capacity,
+        growth=growth,
+        remedy=remedy,
     )
     transition = f"{disk.signal}|{context.now.utc.isoformat()}"
     return events.build_event(

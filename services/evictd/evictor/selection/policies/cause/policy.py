@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from functools import partial
 
 from evictd.core import structs
+from evictd.core.cause_growth import annotate_growth, summarize_cause
 from evictd.core.causes import (
     CAUSE_ANNOTATION,
     GROWTH_ANNOTATION,
@@ -159,6 +160,7 @@ def _name_cause(signal: str, selection: Selection) -> Selection:
     relation = _describe_relation(shortfall, cause, selection.unit)
     text = "; ".join(filter(None, (growth, relation)))
     annotations = {GROWTH_ANNOTATION: growth, SECONDS_ANNOTATION: f"{cause.seconds:.0f}"}
+    annotations |= annotate_growth(summarize_cause(cause, shortfall))
     if relation:
         annotations[NOTE_ANNOTATION] = relation
     if cause.pod is not None:

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from evictd.core import structs
+from evictd.core.cause_growth import annotate_growth, summarize_cause
 from evictd.core.causes import (
     CAUSE_ANNOTATION,
     GROWTH_ANNOTATION,
@@ -126,6 +127,16 @@ def _build_selection(
     name = qualified_name(workload)
     growth = "; ".join(filter(None, (describe_process_growth(name, process), shortfall.starved)))
     note = f"the eviction targets only that process, not all of {name}"
+    figures = structs.replace(
+        summarize_cause(cause, shortfall),
+        workload=name,
+        before=process.before_bytes,
+        amount=process.memory_bytes,
+        seconds=0,
+        program=process.name,
+        replicas=0,
+        service_growth=0,
+    )
     return Selection(
         ranking=tuple(rows),
         unit=(target,),
@@ -134,6 +145,7 @@ def _build_selection(
         message=f"Cause: {growth}. ",
         annotations={
             GROWTH_ANNOTATION: growth,
+            **annotate_growth(figures),
             SECONDS_ANNOTATION: f"{cause.seconds:.0f}",
             NOTE_ANNOTATION: note,
             CAUSE_ANNOTATION: name,
