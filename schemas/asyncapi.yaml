@@ -1030,6 +1030,11 @@ components:
         hasHealthCheck:
           type: boolean
           default: false
+        staticNetworks:
+          type: array
+          items:
+            type: string
+          default: []
       required:
       - namespace
       - name
@@ -3847,6 +3852,9 @@ components:
       description: 'A workload''s IP address on one network, before it was stopped
         and after it started again.
 
+
+        `former` is empty if the workload is new on the network, and took a stopped
+        workload''s address.
 
         `takenFrom` is the workload that last had the `new` address, and `lostTo`
         the one that now

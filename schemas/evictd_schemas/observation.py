@@ -248,6 +248,8 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """
     has_health_check: bool = False
     """True if `ready` reflects a container's health check."""
+    static_networks: tuple[str, ...] = ()
+    """The networks on which it has a static address, and which `addresses` therefore omits."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -59,6 +59,7 @@ class StepOutcome(Struct, frozen=True, kw_only=True, rename="camel"):
 class AddressChange(Struct, frozen=True, kw_only=True, rename="camel"):
     """A workload's IP address on one network, before it was stopped and after it started again.
 
+    `former` is empty if the workload is new on the network, and took a stopped workload's address.
     `taken_from` is the workload that last had the `new` address, and `lost_to` the one that now
     has the `former` address. Each is a `namespace/name`, or empty if none is known.
     """

@@ -102,6 +102,9 @@ class ProxiedShop:
     def restore(self, service: str) -> str:
         return self.host.evictd("restore", f"shop/{service}")
 
+    def wait_for_event(self, text: str) -> None:
+        self.host.until(f"{text!r} is logged", lambda: text in self.host.read_log(), seconds=90)
+
     def wait_for_notification(self, text: str) -> None:
         self.host.until(f"{text!r} is sent", lambda: text in self.read_notifications(), seconds=90)
 

@@ -53,7 +53,7 @@ def test_reload_after_a_restart_at_the_address_of_a_finished_job(
         built.engine.docker("exec", "--detach", "shop-web-1", "python3", "-c", HOLD, "1100")
         shop.host.until("web has the job's address", lambda: shop.address("web") == freed)
         assert shop.measure_recovery() < RECOVERY_SECONDS
-        shop.wait_for_notification("It took the address of shop/job")
+        shop.wait_for_event("(last used by shop/job)")
 
 
 def test_reload_after_another_container_took_the_address(
@@ -63,11 +63,25 @@ def test_reload_after_another_container_took_the_address(
     with run_shop(built, tmp_path, proxy=RELOADED) as shop:
         shop.evict("web")
         shop.host.compose("up", "-d", "job")
+        shop.wait_for_event("shop/job took the address")
+        shop.wait_for_notification("shop/job")
         shop.host.compose("create", "--force-recreate", "web")
         shop.host.restart()
         shop.restore("web")
         assert shop.measure_recovery() < RECOVERY_SECONDS
-        shop.wait_for_notification("Its former address now leads to shop/job")
+        shop.wait_for_event("(now used by shop/job)")
+
+
+def test_reload_after_a_neighbor_took_the_address_of_a_stopped_job(
+    built: ComposeStack, tmp_path: Path
+) -> None:
+    with run_shop(built, tmp_path, ("job", "web", "api"), proxy=RELOADED, job={}) as shop:
+        freed = shop.address("job")
+        shop.evict("job")
+        shop.host.compose("restart", "--timeout=0", "web")
+        assert shop.address("web") == freed
+        assert shop.measure_recovery() < RECOVERY_SECONDS
+        shop.wait_for_event("(last used by shop/job)")
 
 
 def test_nginx_refuses_the_reload_until_the_lower_address_returns(
@@ -76,13 +90,13 @@ def test_nginx_refuses_the_reload_until_the_lower_address_returns(
     with run_shop(built, tmp_path, proxy=RELOADED) as shop:
         shop.evict("web", "api")
         shop.restore("api")
-        shop.wait_for_notification("It took the address of shop/web")
-        shop.wait_for_notification('host not found in upstream "web"')
+        shop.wait_for_event("(last used by shop/web)")
+        shop.wait_for_event("host not found in upstream")
         shop.wait_for_answers(web="api", api="failed")
 
         built.engine.docker("start", "shop-web-1")
         assert shop.measure_recovery() < RECOVERY_SECONDS
-        shop.wait_for_notification("The reloadCommand of shop/proxy succeeded")
+        shop.wait_for_event("The reloadCommand of shop/proxy succeeded")
 
 
 def test_start_during_a_slow_refusal_is_not_delayed(built: ComposeStack, tmp_path: Path) -> None:
@@ -107,7 +121,7 @@ def test_documented_resolver_works_while_the_lower_address_is_stopped(
         shop.evict("web", "api")
         shop.restore("api")
         shop.wait_for_answers(web="failed")
-        shop.wait_for_notification("give the proxy a DNS resolver or a reloadCommand")
-        assert " on bridge and from " in shop.read_notifications()
+        shop.wait_for_event("reload any proxy that forwards to shop/api or shop/web")
+        assert " on bridge and moved from " in shop.host.read_log()
         shop.restore("web")
         shop.wait_for_answers()

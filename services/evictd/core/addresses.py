@@ -11,16 +11,16 @@ Addresses: TypeAlias = Mapping[str, str]
 """IP addresses by network name."""
 AddressChanges: TypeAlias = tuple[AddressChange, ...]
 
-RELOAD_ADVICE = (
-    "If a proxy such as nginx forwards to it, reload that proxy now. To avoid this, give the proxy "
-    "a DNS resolver or a reloadCommand; see docs/operating/proxies-and-addresses.md"
-)
+
+def format_key(network: str, address: str) -> str:
+    """Return `network/address`, since two networks can have the same address."""
+    return f"{network}/{address}"
 
 
 def index_addresses(workloads: Iterable[tuple[str, Addresses]]) -> dict[str, str]:
     """Return the workloads' names by `network/address`."""
     return {
-        f"{network}/{address}": name
+        format_key(network, address): name
         for name, addresses in workloads
         for network, address in addresses.items()
     }
@@ -39,8 +39,8 @@ def find_changes(
             network=network,
             former=former[network],
             new=address,
-            taken_from=last_owners.get(f"{network}/{address}", ""),
-            lost_to=owners.get(f"{network}/{former[network]}", ""),
+            taken_from=last_owners.get(format_key(network, address), ""),
+            lost_to=owners.get(format_key(network, former[network]), ""),
         )
         for network, address in sorted(new.items())
         if former.get(network, address) != address
@@ -64,16 +64,26 @@ def summarize_changes(changes: Sequence[AddressChange]) -> str:
     )
 
 
-def describe_changes(name: str, changes: Sequence[AddressChange], proxies: Sequence[str]) -> str:
-    """Say whose requests may go astray, and which `proxies` evictd reloads or else what to do."""
-    moves = " and ".join(f"from {item.former} to {item.new} on {item.network}" for item in changes)
-    sentences = [f"The address of {name} changed {moves}"]
-    if taken := _join_names(change.taken_from for change in changes):
-        sentences.append(f"It took the address of {taken}, whose requests it may receive")
-    if lost := _join_names(change.lost_to for change in changes):
-        sentences.append(f"Its former address now leads to {lost}")
-    remedy = f"Running the reloadCommand of {_join_names(proxies)}" if proxies else RELOAD_ADVICE
-    return ". ".join((*sentences, remedy))
+def describe_changes(
+    name: str, changes: Sequence[AddressChange], proxies: Sequence[str], *, is_harmless: bool
+) -> str:
+    """Say where a workload is now, and which `proxies` evictd reloads or else what to do."""
+    if proxies:
+        outcome = f"running the reloadCommand of {_join_names(proxies)}"
+    elif is_harmless:
+        outcome = "no running workload can have the old address"
+    else:
+        owners = (change.taken_from for change in changes)
+        moved = (name for change in changes if change.former)
+        outcome = f"reload any proxy that forwards to {_join_names((*moved, *owners), 'or')}"
+    return f"{name} {' and '.join(map(_describe_change, changes))}; {outcome}"
+
+
+def _describe_change(change: AddressChange) -> str:
+    new = change.new + (f" (last used by {change.taken_from})" if change.taken_from else "")
+    former = change.former + (f" (now used by {change.lost_to})" if change.lost_to else "")
+    move = f"moved from {former} to {new}" if change.former else f"took the address {new}"
+    return f"{move} on {change.network}"
 
 
 def describe_reload_failure(name: str, problem: str, *, is_retried: bool) -> str:
@@ -85,8 +95,8 @@ def describe_reload_failure(name: str, problem: str, *, is_retried: bool) -> str
     )
 
 
-def _join_names(names: Iterable[str]) -> str:
-    return " and ".join(dict.fromkeys(filter(None, names)))
+def _join_names(names: Iterable[str], conjunction: str = "and") -> str:
+    return f" {conjunction} ".join(dict.fromkeys(filter(None, names)))
 
 
 def address_sort_key(address: str) -> tuple[int, int]:

@@ -35,6 +35,8 @@ PROTECTED_ANNOTATION = "evictd.io/protected"
 """The annotation that explains why a systemd unit is protected regardless of configuration."""
 KUBERNETES_RUNTIME = "kubernetes"
 """The `Pod.runtime` of a real Kubernetes pod."""
+OWN_COMPONENTS = frozenset({"evictd", "evictd's broker", "the socket proxy"})
+"""The `Pod.managed_by` values that the Docker runtime reports for evictd's own containers."""
 FINAL_PHASES = frozenset({"Succeeded", "Failed"})
 
 _HUGE_PAGES = "hugepages-"

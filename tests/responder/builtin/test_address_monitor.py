@@ -13,6 +13,7 @@ from tests.responder.builtin.fake_node import NODE, START, FakeNode, eviction, t
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import StartOutcome
 from evictd.core.errors import PeerError
+from evictd.infra.clock import LoopClock
 from evictd.responder.builtin.address_monitor import OVERLAPPING_ATTEMPTS_MAX, RELOAD_SECONDS
 from evictd.responder.builtin.policy.addresses import TIMEOUTS_MAX
 from evictd.runtimes.interface import Proxy
@@ -74,22 +75,32 @@ class Shop(FakeNode):
         self.engine = ProxiedRuntime()
         super().__init__(self.engine)
 
-    async def observe(self) -> None:
+    async def observe(self, *, omitted: str = "") -> None:
+        listed = (item.pod for item in (await self.engine.list()).workloads)
         observation = Observation(
             node=NODE,
             time=START,
             sequence=len(self.received),
             signals={"memory.available": SignalReading(available=1, capacity=2)},
-            pods=tuple(item.pod for item in (await self.engine.list()).workloads),
+            pods=tuple(pod for pod in listed if pod.name != omitted),
+            pods_complete=not omitted,
         )
         self.publish(observation, topics.OBSERVATION.at(NODE))
         await asyncio.sleep(2)
 
     async def begin(self, name: str, number: int, **fields: Any) -> PodReference:
-        pod = Pod(namespace="shop", name=name, uid="", addresses=addresses(number), **fields)
-        reference = self.engine.begin(pod)
+        reference = self.start(name, number, **fields)
         await self.observe()
         return reference
+
+    def start(self, name: str, number: int, **fields: Any) -> PodReference:
+        """Start a workload without an observation."""
+        fields = {"addresses": addresses(number), "start_time": LoopClock(START).now().utc} | fields
+        return self.engine.begin(Pod(namespace="shop", name=name, uid="", **fields))
+
+    async def end(self, name: str) -> None:
+        self.engine.end("shop", name)
+        await self.observe()
 
     async def evict(self, pod: PodReference) -> None:
         self.publish(eviction(pod, name=pod.uid), topic(pod.uid))
@@ -103,6 +114,19 @@ class Shop(FakeNode):
     def events(self, reason: str) -> list[dict[str, Any]]:
         sent = (item for item in self.received if item.topic.endswith(f"/{reason}"))
         return [msgspec.json.decode(item.payload)["data"] for item in sent]
+
+    @property
+    def changes(self) -> list[tuple[str, str, str, str]]:
+        """The workload, former and new host number, and previous owner of each change."""
+        return [
+            (event["pod"]["name"], item["former"][-1:], item["new"][-1], item["takenFrom"])
+            for event in self.events("AddressChanged")
+            for item in event["addressChanges"]
+        ]
+
+    @property
+    def harmless(self) -> list[bool]:
+        return [event.get("isHarmless", False) for event in self.events("AddressChanged")]
 
 
 @pytest.fixture(autouse=True)
@@ -120,16 +144,20 @@ async def shop(tmp_path: Path) -> Shop:
 async def test_swap_names_both_owners_after_a_restart_of_evictd(shop: Shop) -> None:
     shop.engine.proxies = {}
     async with shop.run_responder():
+        await shop.begin("nginx", 7)
         await shop.evict(await shop.begin("web", 2))
         await shop.move("api", 3, 2)
     async with shop.run_responder():
         await shop.begin("web", 3)
     first, second = (event["message"] for event in shop.events("AddressChanged"))
-    assert "shop/api changed from 10.0.0.3 to 10.0.0.2 on front" in first
-    assert "took the address of shop/web" in first
-    assert "a DNS resolver or a reloadCommand" in first
-    assert "took the address of shop/api" in second
-    assert "former address now leads to shop/api" in second
+    assert first == (
+        "shop/api moved from 10.0.0.3 to 10.0.0.2 (last used by shop/web) on front; "
+        "reload any proxy that forwards to shop/api or shop/web"
+    )
+    assert second == (
+        "shop/web moved from 10.0.0.2 (now used by shop/api) to 10.0.0.3 (last used by shop/api) "
+        "on front; reload any proxy that forwards to shop/web or shop/api"
+    )
 
 
 async def test_same_address_and_unrelated_restart_cause_nothing(shop: Shop) -> None:
@@ -146,7 +174,7 @@ async def test_restart_reloads_only_proxies_that_can_reach_it(shop: Shop) -> Non
         await shop.begin("other", 2)
     assert sorted(shop.engine.reloads) == ["host", "near"]
     (event,) = shop.events("AddressChanged")
-    assert event["message"].endswith("Running the reloadCommand of shop/near and shop/host")
+    assert event["message"].endswith("running the reloadCommand of shop/near and shop/host")
 
 
 async def test_order_status_has_the_change_although_the_file_is_damaged(shop: Shop) -> None:
@@ -238,3 +266,144 @@ async def test_passive_modes_only_report(shop: Shop, mode: Mode) -> None:
         shop.rules = Rules(node=NODE, mode=mode)
         await shop.begin("web", 2)
     assert (len(shop.events("AddressChanged")), shop.engine.reloads) == (1, [])
+
+
+@pytest.mark.parametrize("is_seen_down", [False, True])
+async def test_neighbor_takes_the_address_of_a_stopped_workload(
+    shop: Shop, *, is_seen_down: bool
+) -> None:
+    async with shop.run_responder():
+        await shop.begin("nginx", 7)
+        await shop.begin("web", 3)
+        await shop.evict(await shop.begin("batch", 2))
+        if is_seen_down:
+            await shop.end("web")
+        await shop.begin("web", 2)
+        await shop.begin("web", 2)
+    async with shop.run_responder():
+        await shop.observe()
+    assert (shop.changes, shop.harmless) == ([("web", "3", "2", "shop/batch")], [False])
+    assert shop.engine.reloads == ["proxy"]
+
+
+async def test_neighbor_moves_while_evictd_is_down(shop: Shop) -> None:
+    async with shop.run_responder():
+        await shop.begin("web", 3)
+        await shop.evict(await shop.begin("batch", 2))
+    async with shop.run_responder():
+        await shop.begin("web", 2)
+    assert shop.changes == [("web", "3", "2", "shop/batch")]
+
+
+async def test_each_new_neighbor_is_reported_once_and_unnamed_jobs_count_as_one(shop: Shop) -> None:
+    async with shop.run_responder():
+        await shop.evict(await shop.begin("web", 2))
+        for name in ("sad_pike", "backup", "happy_bose", "backup"):
+            await shop.begin(name, 2, runtime_name=name, lacks_restart_policy=True)
+            await shop.end(name)
+    assert shop.changes == [("sad_pike", "", "2", "shop/web"), ("backup", "", "2", "shop/web")]
+    assert shop.events("AddressChanged")[1]["message"] == (
+        "shop/backup took the address 10.0.0.2 (last used by shop/web) on front; "
+        "running the reloadCommand of shop/proxy"
+    )
+    assert len(shop.engine.reloads) == 2
+
+
+async def test_new_workload_at_the_address_of_a_forgotten_one_causes_nothing(shop: Shop) -> None:
+    async with shop.run_responder():
+        await shop.evict(web := await shop.begin("web", 2))
+        order = Order(uid="1", kind="Forget", target=web)
+        shop.publish(order, topics.ORDER.at(NODE, name="forget"))
+        await asyncio.sleep(1)
+        await shop.begin("job", 2)
+    assert shop.changes == []
+
+
+async def test_neighbors_move_up_one_after_another(shop: Shop) -> None:
+    async with shop.run_responder():
+        await shop.begin("web", 3)
+        await shop.begin("api", 4)
+        await shop.evict(await shop.begin("batch", 2))
+        await shop.begin("web", 2)
+        await shop.begin("api", 3)
+    assert shop.changes == [("web", "3", "2", "shop/batch"), ("api", "4", "3", "shop/web")]
+
+
+async def test_address_that_a_return_left_free_is_reported_once(shop: Shop) -> None:
+    async with shop.run_responder():
+        await shop.begin("web", 4)
+        await shop.move("batch", 3, 2)
+        for number in (3, 4, 3):
+            await shop.begin("web", number)
+    assert shop.changes == [("batch", "3", "2", ""), ("web", "4", "3", "shop/batch")]
+
+
+async def test_state_of_the_previous_release_is_continued(shop: Shop) -> None:
+    assert shop.addresses_file is not None
+    shop.addresses_file.write_text(
+        '{"stops": {"shop/web": {"uid": "1", "addresses": {"front": "10.0.0.3"}, "changes": null,'
+        ' "missedReload": false}}, "owners": {"front/10.0.0.3": "shop/web"}, "returns": [],'
+        ' "reloads": {}}'
+    )
+    async with shop.run_responder():
+        await shop.begin("nginx", 7)
+        await shop.begin("web", 2)
+    assert (shop.changes, shop.harmless) == ([("web", "3", "2", "")], [False])
+
+
+async def test_changes_after_a_drain_and_a_restart_of_the_engine_are_harmless(shop: Shop) -> None:
+    async with shop.run_responder():
+        await shop.begin("db", 5)
+        await shop.begin("nginx", 4)
+        await shop.evict(await shop.begin("web", 2))
+        await shop.evict(await shop.begin("worker", 3))
+    shop.start("db", 5)
+    shop.start("nginx", 2)
+    async with shop.run_responder():
+        await shop.observe()
+        await shop.begin("web", 3)
+        await shop.begin("worker", 4)
+    assert [change[0] for change in shop.changes] == ["nginx", "web", "worker"]
+    assert shop.harmless == [True, True, True]
+    assert shop.engine.reloads == ["proxy"] * 3
+
+
+@pytest.mark.parametrize(
+    ("peer", "is_harmless"),
+    [
+        ({"addresses": addresses(7)}, False),
+        ({"addresses": {}}, False),
+        ({"addresses": {"back": "10.1.0.7"}, "static_networks": ("front",)}, False),
+        ({"addresses": {"back": "10.1.0.7"}}, True),
+        ({"addresses": {}, "static_networks": ("back",)}, True),
+        ({"addresses": {}, "managed_by": "evictd"}, True),
+    ],
+)
+async def test_older_peer_matters_if_it_can_reach_the_network(
+    shop: Shop, peer: dict[str, Any], *, is_harmless: bool
+) -> None:
+    async with shop.run_responder():
+        await shop.begin("peer", 0, **peer)
+        await shop.move("web", 3, 2)
+    assert shop.harmless == [is_harmless]
+    (event,) = shop.events("AddressChanged")
+    assert event["proxies"] == ["shop/proxy"]
+
+
+async def test_peer_that_started_after_the_stop_can_have_the_previous_owner(shop: Shop) -> None:
+    async with shop.run_responder():
+        api = await shop.begin("api", 2)
+        await shop.evict(await shop.begin("web", 3))
+        await shop.begin("nginx", 7)
+        await shop.evict(api)
+        await shop.begin("web", 2)
+    assert shop.harmless == [False]
+
+
+async def test_peer_that_is_missing_from_an_incomplete_list_still_counts(shop: Shop) -> None:
+    async with shop.run_responder():
+        await shop.begin("nginx", 7)
+        await shop.evict(await shop.begin("web", 3))
+        shop.start("web", 2)
+        await shop.observe(omitted="nginx")
+    assert shop.harmless == [False]

@@ -20,4 +20,5 @@ def test_static_and_missing_addresses_are_omitted() -> None:
     container = msgspec.convert(response, ContainerDetails)
     expected = {"dual": "10.0.0.2", "half-static": "10.0.0.2", "six": "fd00::2"}
     assert container.dynamic_addresses == expected
+    assert container.static_networks == ("static", "static-six")
     assert container.networks.keys() == networks.keys() - {"host", "none"}

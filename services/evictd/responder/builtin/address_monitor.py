@@ -7,6 +7,7 @@ stop or start waits for them.
 import asyncio
 import itertools
 from collections.abc import Sequence
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -16,21 +17,21 @@ import msgspec
 import structlog
 from anyio.abc import TaskGroup
 
-from evictd.core import structs
-from evictd.core.addresses import Addresses, describe_changes, describe_reload_failure
+from evictd.core.addresses import Addresses, describe_changes, describe_reload_failure, format_key
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import EvictdError
 from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import emit
 from evictd.core.events.restores import AddressChanged, ProxyReloaded, ProxyReloadFailed
 from evictd.core.formatting import qualified_name
+from evictd.core.pods import is_active
 from evictd.infra.state_file import StateFile
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.policy import addresses
 from evictd.responder.builtin.policy.addresses import AddressState, Return
 from evictd.runtimes.interface import Proxy, ProxyLister, Runtime
-from evictd_schemas import AddressChange, Pod, PodReference
+from evictd_schemas import AddressChange, Pod, PodReference, topics
 from evictd_schemas.topics import Role
 
 FILE_NAME = "addresses.json"
@@ -48,7 +49,7 @@ log = structlog.get_logger(__name__)
 
 
 class AddressMonitor:
-    """Follows the addresses of the workloads that evictd stops. A `path` of None stores nothing."""
+    """Follows the addresses that evictd's stops free. A `path` of None stores nothing."""
 
     def __init__(
         self,
@@ -75,9 +76,12 @@ class AddressMonitor:
         decode = partial(msgspec.json.decode, type=AddressState)
         self._state = await self._file.read(decode, FILE_SECONDS) or self._state
 
-    def record_stop(self, name: str, uid: str, former: Addresses) -> None:
-        """Wait for the return of a workload, `namespace/name`, that evictd has stopped."""
-        self._update(addresses.record_stop(self._state, name, uid, former))
+    def record_stop(
+        self, name: str, uid: str, former: Addresses, time: datetime | None = None
+    ) -> None:
+        """Wait for the return of `namespace/name`, which evictd stopped at `time` or just now."""
+        time = time or self._context.clock.now().utc
+        self._update(addresses.record_stop(self._state, name, uid, former, time))
 
     def forget_stop(self, name: str) -> None:
         """Stop waiting for a workload that was removed."""
@@ -87,14 +91,18 @@ class AddressMonitor:
         """Return the changed addresses of a workload that has just started."""
         return addresses.compare_with_stop(self._state, name, new, self._pods)
 
-    def observe(self, pods: Sequence[Pod]) -> None:
-        """Take the running workloads of a live observation."""
+    def observe(self, listed: Sequence[Pod], *, is_complete: bool) -> None:
+        """Take a live observation's workloads. Those that an incomplete one lacks still run."""
+        known = listed if is_complete else (*self._pods, *listed)
+        pods = list(filter(is_active, {qualified_name(pod): pod for pod in known}.values()))
         previous, self._observed = self._observed, {pod.uid: pod.addresses for pod in pods}
         self._pods = pods
         if self._observed.keys() - previous.keys():
             self._update(addresses.retry_reloads(self._state))
         if self._observed != previous or self._state is not self._compared_state:
-            self._update(addresses.detect_returns(self._state, pods))
+            stopped = set(filter(self._is_stopped, addresses.list_awaited(self._state)))
+            time = self._context.clock.now().utc
+            self._update(addresses.detect_changes(self._state, pods, stopped, time))
             self._compared_state = self._state
         self._wake_if_due()
 
@@ -159,13 +167,22 @@ class AddressMonitor:
     def _report_changes(self, returned: Return, proxies: Sequence[Proxy]) -> None:
         concerned = (item for item in proxies if returned.concerns(item.pod, item.networks))
         names = tuple(qualified_name(proxy.pod) for proxy in concerned)
+        name, is_harmless = qualified_name(returned.pod), returned.is_harmless
         data = AddressChanged(
-            message=describe_changes(qualified_name(returned.pod), returned.changes, names),
+            message=describe_changes(name, returned.changes, names, is_harmless=is_harmless),
             pod=returned.pod,
             address_changes=returned.changes,
             proxies=names,
+            is_harmless=is_harmless,
         )
-        self._emit(data, returned.pod, transition=returned.pod.uid)
+        moves = (format_key(change.network, change.new) for change in returned.changes)
+        self._emit(data, returned.pod, transition="|".join(moves))
+
+    def _is_stopped(self, name: str) -> bool:
+        """Whether a workload has a `Stopped` record."""
+        namespace, _, own_name = name.partition("/")
+        topic = topics.STOPPED.at(self._context.node, namespace=namespace, name=own_name)
+        return topic in self._publisher.published
 
     def _is_acting(self) -> bool:
         rules = self._context.rules(self._context.node)
@@ -181,8 +198,7 @@ class AddressMonitor:
             self._work_added.set()
 
     def _update(self, state: AddressState) -> None:
-        """Replace the state. New owners alone are not worth a write."""
-        if structs.replace(state, owners=self._state.owners) != self._state:
+        if addresses.has_news(state, self._state):
             self._state_changed.set()
         self._state = state
 

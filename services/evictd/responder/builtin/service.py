@@ -316,7 +316,7 @@ class DefaultResponder:
         """Pass a message to the address monitor if it is a `Stopped` record."""
         if isinstance(message, Stopped) and (parsed_topic := topics.parse(topic)) is not None:
             name = f"{parsed_topic.names['namespace']}/{parsed_topic.names['name']}"
-            self._addresses.record_stop(name, message.uid, message.addresses)
+            self._addresses.record_stop(name, message.uid, message.addresses, message.time)
 
     def deliver(self, delivery: Delivery) -> None:
         """Decode a message and dispatch it by topic."""
@@ -390,7 +390,8 @@ class DefaultResponder:
             if not decoded.listed:
                 self.unavailable.observe(observation.pods)
                 is_unwanted = self.executor.is_unwanted_restart
-                self._addresses.observe([pod for pod in observation.pods if not is_unwanted(pod)])
+                wanted = [pod for pod in observation.pods if not is_unwanted(pod)]
+                self._addresses.observe(wanted, is_complete=observation.pods_complete)
                 self.order_tasks.restorer.observe(observation, self._tasks)
 
     def _receive_order(self, decoded: DecodedMessage) -> None:

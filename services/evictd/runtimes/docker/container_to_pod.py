@@ -146,6 +146,7 @@ def build_pod(
         else label_settings.restore,
         requests=_build_requests(container.host_config),
         addresses=container.dynamic_addresses,
+        static_networks=container.static_networks,
         limits=_build_limits(container.host_config),
         eviction_responders=label_settings.responders,
         lacks_restart_policy=unit is None and container.host_config.lacks_restart_policy,

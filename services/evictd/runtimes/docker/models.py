@@ -241,6 +241,11 @@ class ContainerDetails(Struct, frozen=True, kw_only=True, rename="pascal"):
         return {name: item.main_address for name, item in networks if not item.is_static}
 
     @property
+    def static_networks(self) -> tuple[str, ...]:
+        """The networks that `dynamic_addresses` omits."""
+        return tuple(name for name, item in self.networks.items() if item.is_static)
+
+    @property
     def is_build_step(self) -> bool:
         """Whether Docker's legacy builder runs the container.
 
