@@ -292,5 +292,5 @@ def test_one_unreadable_workload_does_not_hide_the_others(
     fine = workload("fine", host.group("fine", usage_mib=5))
     results = workloads.measure([odd, fine], host.proc)
     assert results[0].pod.stats is None
-    assert "cannot read the statistics of shop/odd" in (results[0].problem or "")
+    assert "cannot measure shop/odd" in (results[0].problem or "")
     assert results[1].pod.stats is not None

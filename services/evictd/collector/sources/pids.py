@@ -3,7 +3,9 @@
 Like the kubelet, this counts threads, because each thread uses a PID.
 """
 
+import math
 import re
+from collections.abc import Callable
 from pathlib import Path
 
 from evictd.collector.sources import kernel_files
@@ -16,6 +18,10 @@ from evictd_schemas import SignalReading
 PIDS = "pid.available"
 NEAR_LIMIT_FRACTION = 0.9
 """A process whose fork is refused often exits, which leaves the count just below the limit."""
+REFUSAL_SECONDS = 30.0
+"""How long a refused fork counts. This bridges the pauses between a program's attempts, and is
+too short for a single refusal to cause a warning.
+"""
 NAMESPACED_PID_MAX_SINCE = (6, 14)
 """From this Linux version on, `pid_max` is that of the reader's PID namespace in any procfs."""
 
@@ -53,8 +59,8 @@ def namespace_warning(proc: Path) -> str | None:
     if not ProcessStatus(try_read_text(proc / "self/status")).is_nested:
         return None
     return (
-        f"{PIDS} may be too high: the host's pid_max is not visible from the collector's PID"
-        " namespace; run the collector with `pid: host`"
+        "evictd may not notice when the host runs out of process IDs. It still watches memory and "
+        "disk space. Run the collector with `pid: host`, so that it sees the host's pid_max"
     )
 
 
@@ -75,13 +81,40 @@ def read_cgroup_pids(hierarchies: Hierarchies, scope: str) -> list[SignalReading
     return [] if not limit else [_build_reading(limit, used)]
 
 
-def read_reached_limit(cgroup: str, count: int) -> int | None:
-    """Return a cgroup's PID limit if `count` is at it, or near it after a refused fork."""
+class RefusalMeter:
+    """Follows a cgroup's count of refused forks, which never falls, while it is near its limit."""
+
+    def __init__(self, seconds: Callable[[], float]) -> None:
+        self._seconds = seconds
+        self._count: int | None = None
+        self._rise_seconds = -math.inf
+
+    @property
+    def is_following(self) -> bool:
+        return self._count is not None
+
+    def reset(self) -> None:
+        """Forget the count, so that refusals until the next reading do not count as a rise."""
+        self._count = None
+
+    def is_rising(self, cgroup: str) -> bool:
+        """Read the count, and return whether it has risen within `REFUSAL_SECONDS`."""
+        events = kernel_files.read_optional(path := f"{cgroup}/pids.events") or ""
+        previous, self._count = self._count, kernel_files.parse_counters(events, path).get("max", 0)
+        if previous is not None and self._count > previous:
+            self._rise_seconds = self._seconds()
+        return self._seconds() - self._rise_seconds < REFUSAL_SECONDS
+
+
+def read_reached_limit(cgroup: str, count: int, refusals: RefusalMeter | None = None) -> int | None:
+    """Return a cgroup's PID limit if `count` is at it, or near it while `refusals` are rising."""
     limit = kernel_files.read_amount(f"{cgroup}/pids.max")
     if not limit or count < NEAR_LIMIT_FRACTION * limit:
+        if refusals is not None:
+            refusals.reset()
         return None
-    events = kernel_files.read_optional(path := f"{cgroup}/pids.events") or ""
-    return limit if count >= limit or kernel_files.parse_counters(events, path).get("max") else None
+    is_refusing = refusals is not None and refusals.is_rising(cgroup)
+    return limit if is_refusing or count >= limit else None
 
 
 def _build_reading(capacity: int, used: int) -> SignalReading:

@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from evictd.collector.sources import kernel_files, psi
 from evictd.collector.sources.memory import read_cgroup_usage
-from evictd.collector.sources.pids import read_reached_limit
+from evictd.collector.sources.pids import RefusalMeter, read_reached_limit
 from evictd.collector.sources.starvation import StarvationMeter, count_refaults
 from evictd.collector.sources.swap_limit import read_swap_limit
 from evictd.core import structs
@@ -84,6 +84,7 @@ class WorkloadMeter:
         self._proc = proc
         self._seconds = seconds
         self._meters: dict[str, StarvationMeter] = {}
+        self._refusals: dict[str, RefusalMeter] = {}
         self._known: dict[str, tuple[object, MeasuredWorkload | None]] = {}
 
     def measure(
@@ -94,13 +95,16 @@ class WorkloadMeter:
         results = {id(workload): self._update(workload) for workload in ordered}
         self._known = {workload.pod.uid: results[id(workload)] for workload in workloads}
         self._meters = {uid: meter for uid, meter in self._meters.items() if uid in self._known}
+        self._refusals = {uid: item for uid, item in self._refusals.items() if uid in self._known}
         return tuple(filter(None, (results[id(workload)][1] for workload in workloads)))
 
     def _update(self, workload: Workload) -> tuple[object, MeasuredWorkload | None]:
         activity, refaults = _read_activity(workload.whereabouts)
         key, result = self._known.get(workload.pod.uid, (None, None))
-        if activity is None or key != (workload, activity) or not _is_reusable(result):
-            result = _measure(workload, self._proc)
+        refusals = self._refusals.setdefault(workload.pod.uid, RefusalMeter(self._seconds))
+        is_idle = activity is not None and key == (workload, activity)
+        if not (is_idle and _is_reusable(result)) or refusals.is_following:
+            result = _measure(workload, self._proc, refusals)
             if result is not None and refaults is not None:
                 result = self._add_starvation(workload, result, refaults)
         return (workload, activity), result
@@ -144,8 +148,7 @@ def _is_reusable(result: MeasuredWorkload | None) -> bool:
     """Return whether the result is complete, and has nothing that can end without activity."""
     if result is None or (stats := result.pod.stats) is None or (memory := stats.memory) is None:
         return False
-    is_limited = stats.process_stats and stats.process_stats.reached_limit
-    return not (memory.stall_percent or memory.starved_percent or result.is_rereading or is_limited)
+    return not (memory.stall_percent or memory.starved_percent or result.is_rereading)
 
 
 def has_exited(paths: WorkloadPaths, proc: Path) -> bool:
@@ -270,22 +273,24 @@ def _read_pids(file: Path | str) -> list[int]:
     return [parse_pid(word, file) for word in (kernel_files.read_optional(file) or "").split()]
 
 
-def _measure(workload: Workload, proc: Path) -> MeasuredWorkload | None:
+def _measure(workload: Workload, proc: Path, refusals: RefusalMeter) -> MeasuredWorkload | None:
     paths = workload.whereabouts
     pod, group = workload.pod, paths.memory_cgroup
     try:
         memory = read_memory_statistics(paths, proc)
         if (memory is None or memory.estimated) and has_exited(paths, proc):
             return None
-        processes = _read_process_statistics(paths, proc)
+        processes = _read_process_statistics(paths, proc, refusals)
         kills, breaches = (None, None) if group is None else read_cgroup_oom_counts(group)
         swap_limit = None
         if memory is not None and pod.restart_above and MEMORY in pod.limits:
             swap_limit = read_swap_limit(group, memory.swap_bytes or 0, proc)
     except HostError as error:
-        return MeasuredWorkload(
-            pod=pod, problem=f"cannot read the statistics of {qualified_name(pod)}: {error}"
+        problem = (
+            f"evictd cannot measure {qualified_name(pod)}, and so cannot tell if it grows. It "
+            f"still measures the host and the other workloads. The error was: {error}"
         )
+        return MeasuredWorkload(pod=pod, problem=problem)
     return MeasuredWorkload(
         pod=_with_statistics(pod, memory, processes, swap_limit),
         kill_count=kills,
@@ -294,11 +299,13 @@ def _measure(workload: Workload, proc: Path) -> MeasuredWorkload | None:
     )
 
 
-def _read_process_statistics(paths: WorkloadPaths, proc: Path) -> ProcessStatistics | None:
+def _read_process_statistics(
+    paths: WorkloadPaths, proc: Path, refusals: RefusalMeter
+) -> ProcessStatistics | None:
     if (count := count_processes(paths, proc)) is None:
         return None
     cgroup = paths.pids_cgroup or paths.unified_cgroup
-    limit = read_reached_limit(cgroup, count) if cgroup else None
+    limit = read_reached_limit(cgroup, count, refusals) if cgroup else None
     return ProcessStatistics(process_count=count, reached_limit=limit)
 
 
