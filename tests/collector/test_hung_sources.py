@@ -8,7 +8,6 @@ import msgspec
 import pytest
 
 from evictd.collector import sampler
-from evictd.collector.events import NO_PSI
 from evictd.collector.sampler import Sampler
 from evictd.collector.sources import disk, psi
 from evictd.infra.clock import SystemClock
@@ -87,8 +86,8 @@ async def test_slow_psi_source_is_not_reported_as_unsupported(
         answered=lambda _: late_result.set(),
     )
     async with anyio.create_task_group() as tasks:
-        assert NO_PSI not in (await host_sampler.sample(tasks)).problems
+        assert not (await host_sampler.sample(tasks)).limitations
         released.set()
         with anyio.fail_after(20):
             await late_result.wait()
-        assert NO_PSI in (await host_sampler.sample(tasks)).problems
+        assert "(no PSI)" in (await host_sampler.sample(tasks)).limitations[0]

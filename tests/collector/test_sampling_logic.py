@@ -159,7 +159,10 @@ def test_duplicate_pod_name_is_dropped_with_a_warning() -> None:
     )
     assert [item.runtime for item in pods] == ["docker"]
     assert problems == (
-        ("shop/web exists in both docker and stub; the stub workload is omitted from observations"),
+        (
+            "shop/web in stub is not watched, because docker has a workload of that name, which "
+            "still is. Rename one of them"
+        ),
     )
 
 

@@ -152,8 +152,8 @@ async def test_invalid_workload_is_omitted_without_affecting_others(
     assert not watcher.last.pods_complete
     assert watcher.reasons == ["ProtectionDegraded"]
     assert (
-        "shop/odd is omitted from observations: pods[0].labels[note]"
-        in watcher.events[0].data["message"]
+        "shop/odd cannot be evicted; the other workloads are still watched. Its description is "
+        "invalid: pods[0].labels[note]" in watcher.events[0].data["message"]
     )
 
 

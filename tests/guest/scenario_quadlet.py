@@ -135,7 +135,9 @@ async def test_quadlet_is_listed_by_podman_and_skipped_by_systemd_runtime(
     unit_listing = await units.list()
     await units.close()
     assert unit_listing.workloads == ()
-    assert unit_listing.problems == (f"{graceful} runs a container, which is listed by podman",)
+    assert unit_listing.problems == (
+        f"{graceful} is watched as a container of podman, not as a systemd unit",
+    )
 
 
 async def test_quadlet_is_protected_without_systemd_access(

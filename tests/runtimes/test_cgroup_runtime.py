@@ -10,7 +10,7 @@ from evictd.core.effects import StartResult
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes import Listing
 from evictd.runtimes.cgroup import mounts, owners
-from evictd.runtimes.cgroup.runtime import CgroupPaths, CgroupRuntime
+from evictd.runtimes.cgroup.runtime import UNWATCHED, CgroupPaths, CgroupRuntime
 from evictd.runtimes.settings import WorkloadSettings
 
 STAT = "{pid} (a ) name) S 1 1 1 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 {ticks} 0 0"
@@ -154,7 +154,7 @@ def test_parent_owned_by_an_engine_is_ignored(tree: Tree) -> None:
     tree.group("docker/web", 7)
     listing = listed(tree.runtime("/docker"))
     assert listing.workloads == ()
-    assert listing.problems == ("cgroup /docker belongs to docker and is ignored",)
+    assert listing.problems == (f"{UNWATCHED}: cgroup /docker belongs to docker",)
 
 
 def test_missing_cgroup_mount_makes_listing_incomplete(tmp_path: Path) -> None:
@@ -162,7 +162,9 @@ def test_missing_cgroup_mount_makes_listing_incomplete(tmp_path: Path) -> None:
     runtime = CgroupRuntime("/pods", own_process_id=1, paths=paths)
     listing = listed(runtime)
     assert not listing.complete
-    assert listing.problems == (f"no cgroup file system is mounted at {tmp_path / 'none'}",)
+    assert listing.problems == (
+        f"{UNWATCHED}: no cgroup file system is mounted at {tmp_path / 'none'}",
+    )
 
 
 def test_cgroup_containing_evictd_is_always_protected(tree: Tree) -> None:

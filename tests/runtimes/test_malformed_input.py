@@ -113,7 +113,7 @@ def test_problem_names_the_corrupt_file(
     listing = listed(runtime)
     assert not listing.complete
     assert message in listing.problems[-1]
-    assert "pods/web cannot be read: " in "".join(listing.problems)
+    assert "cannot read pods/web, " in "".join(listing.problems)
 
 
 @pytest.fixture

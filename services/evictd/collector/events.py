@@ -1,16 +1,19 @@
 """Build the collector's `SourceFailed` and `ProtectionDegraded` events.
 
-Each event is published when the state changes, not for every sample.
+Each event is published when the state changes, not for every sample. A problem's message
+becomes a notification, so it begins with what is affected and what still works.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from datetime import datetime
 
 from evictd.collector.sources.workloads import MeasuredWorkload
 from evictd.core.effects import Emit
 from evictd.core.events.envelope import emit
 from evictd.core.events.workers import ProtectionDegraded, SourceFailed
-from evictd_schemas import SignalReading
+from evictd.core.formatting import qualified_name
+from evictd.core.host_features import NO_MEMORY_ACCOUNTING
+from evictd_schemas import Pod
 from evictd_schemas.topics import Role
 
 PROBLEMS_MAX = 100
@@ -18,19 +21,10 @@ PROBLEMS_MAX = 100
 PROBLEM_LENGTH_MAX = 1_000
 """Maximum length of a problem message, which may quote an arbitrarily long label."""
 
-NO_PSI = (
-    "memory pressure stall information (PSI) is unavailable for this node, so psi.memory "
-    "thresholds are never met; boot with psi=1, or set sources.memory.cgroup to a cgroup "
-    "that has PSI"
-)
-NO_MEMORY_ACCOUNTING = (
-    "cgroup memory accounting is disabled, so workload memory is estimated by summing "
-    "over processes; boot with cgroup_enable=memory"
-)
 NO_CGROUPS = (
-    "no memory cgroups were found for the workloads, so their memory is estimated by summing "
-    "over processes; sources.cgroupPath must show the host's cgroups, and a rootless engine "
-    "needs cgroup v2 with the memory controller delegated"
+    "Each workload's memory is only estimated, because its cgroup was not found. Evictions still "
+    "work. sources.cgroupPath must show the host's cgroups, and a rootless engine needs cgroup v2 "
+    "with the memory controller delegated"
 )
 
 
@@ -53,14 +47,21 @@ def build_failure_events(
 
 
 def build_degraded_events(
-    before: Collection[str], problems: Collection[str], node: str, time: datetime
+    before: Collection[str],
+    problems: Collection[str],
+    limitations: Collection[str],
+    node: str,
+    time: datetime,
 ) -> tuple[Emit, ...]:
-    """Return a `ProtectionDegraded` event for each problem that is new in this sample."""
+    """Return a `ProtectionDegraded` event for each problem that is new in this sample.
+
+    `limitations` are the problems that last until the host is changed.
+    """
     return tuple(
         emit(
             ProtectionDegraded(
                 message=problem[:PROBLEM_LENGTH_MAX],
-                permanent=problem in (NO_PSI, NO_MEMORY_ACCOUNTING),
+                permanent=problem in (*limitations, NO_MEMORY_ACCOUNTING),
             ),
             node=node,
             worker=Role.COLLECTOR,
@@ -73,21 +74,32 @@ def build_degraded_events(
     )
 
 
-def describe_missing_features(
-    psi: Mapping[str, SignalReading] | None,
-    measured: Collection[MeasuredWorkload],
-    *,
-    accounted: bool,
-) -> tuple[str, ...]:
-    """Return warnings if the host lacks PSI or per-workload memory accounting.
+def describe_missing_psi(remedy: str) -> str:
+    return (
+        "evictd cannot see when workloads stall for memory (no PSI). It still acts when memory, "
+        f"disk space or process IDs run low. To see stalls: {remedy}"
+    )
 
-    `psi` is None if the PSI source has no result. `accounted` is true if the memory cgroup
-    controller is available.
+
+def describe_estimates(measured: Collection[MeasuredWorkload], *, accounted: bool) -> str | None:
+    """Return a warning if no workload's memory comes from its cgroup.
+
+    `accounted` is true if the memory cgroup controller is available.
     """
-    warnings = []
-    if psi is not None and not any(name.startswith("psi.memory.") for name in psi):
-        warnings.append(NO_PSI)
     statistics = [item.pod.stats.memory for item in measured if item.pod.stats is not None]
     if statistics and all(memory is not None and memory.estimated for memory in statistics):
-        warnings.append(NO_CGROUPS if accounted else NO_MEMORY_ACCOUNTING)
-    return tuple(warnings)
+        return NO_CGROUPS if accounted else NO_MEMORY_ACCOUNTING
+    return None
+
+
+def explain_label_problems(problems: Iterable[str], pods: Iterable[Pod]) -> tuple[str, ...]:
+    """Return the distinct problems. Those of a label, which a listing only names, get a lead-in."""
+    explained = {
+        f"{qualified_name(pod)}: {text}": (
+            f"{qualified_name(pod)} is still watched, but one of its settings does not work as "
+            f"written: {text}"
+        )
+        for pod in pods
+        for text in pod.label_problems
+    }
+    return tuple(dict.fromkeys(explained.get(problem, problem) for problem in problems))

@@ -106,7 +106,8 @@ def drop_invalid_pods(observation: Observation) -> tuple[Observation, tuple[str,
         for index, problem in invalid.items():
             name = format_names([pods[index]])
             warnings.append(
-                f"{name} is omitted from observations: {problem.field}: {problem.reason}"
+                f"{name} cannot be evicted; the other workloads are still watched. "
+                f"Its description is invalid: {problem.field}: {problem.reason}"
             )
         kept = tuple(pod for index, pod in enumerate(pods) if index not in invalid)
         observation = structs.replace(observation, pods=kept, pods_complete=False)
@@ -125,8 +126,8 @@ def drop_duplicate_names(pods: Iterable[Pod]) -> tuple[tuple[Pod, ...], tuple[st
         first = by_name.setdefault((pod.namespace, pod.name), pod)
         if first is not pod:
             problems.append(
-                f"{qualified_name(pod)} exists in both {first.runtime} and {pod.runtime}; "
-                f"the {pod.runtime} workload is omitted from observations"
+                f"{qualified_name(pod)} in {pod.runtime} is not watched, because {first.runtime} "
+                "has a workload of that name, which still is. Rename one of them"
             )
     return tuple(by_name.values()), tuple(problems)
 

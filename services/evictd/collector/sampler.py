@@ -72,6 +72,8 @@ class Sample(Struct, frozen=True, kw_only=True):
     problems: tuple[str, ...]
     unwatched_disks: Mapping[str, str] = {}
     """Why a file system that a container writes to has no signals, by mount point."""
+    limitations: tuple[str, ...] = ()
+    """Further problems, which last until the host is changed."""
 
 
 class Sampler:
@@ -128,6 +130,7 @@ class Sampler:
         self._memory_bytes: dict[str, int] = {}
         self._accounted = True
         self._pid_warning: str | None = None
+        self._psi_warning: str | None = None
         self._runtime_usage = RuntimeUsage(runtimes, clock)
         self._usage: Probe[Usage] = self._make_probe("workload usage", self._measure)
         self._meter = workloads.WorkloadMeter(self._proc)
@@ -158,7 +161,13 @@ class Sampler:
         return known
 
     def _read_psi(self) -> Signals:
-        return psi.read(self._proc, self.hierarchies(), self._sources.memory.cgroup)
+        location = self._proc, self.hierarchies(), self._sources.memory.cgroup
+        signals = psi.read(*location)
+        if any(name.startswith("psi.memory.") for name in signals):
+            self._psi_warning = None
+        elif self._psi_warning is None:
+            self._psi_warning = events.describe_missing_psi(psi.suggest_remedy(*location))
+        return signals
 
     def stall_file(self) -> Path | None:
         """Return the memory PSI file of the monitored host or cgroup, or None. Blocking."""
@@ -217,6 +226,7 @@ class Sampler:
             reading = {PSI_STARVED: starvation.build_reading(pods)}
             signals |= _timestamp_if_stale(self._usage, reading, now)
         unreadable = [item.problem for item in self._measured if item.problem is not None]
+        estimates = events.describe_estimates(self._measured, accounted=self._accounted)
         self._kills.consume()
         self._latest = Sample(
             readings=Readings(
@@ -232,15 +242,13 @@ class Sampler:
             failures=self._failures(),
             unwatched_disks=self._get_data_disks().unwatched,
             problems=(
-                *events.describe_missing_features(
-                    self._psi.value, self._measured, accounted=self._accounted
-                ),
                 *problems,
                 *duplicates,
                 *unreadable,
                 *disk.describe_failures(pods, disk_usage),
-                *filter(None, [self._pid_warning]),
+                *filter(None, [estimates, self._pid_warning]),
             ),
+            limitations=tuple(filter(None, [self._psi_warning])),
         )
         return self._latest
 

@@ -52,8 +52,8 @@ CHANGES_BURST = 50
 CHANGES_PER_SECOND = 0.2
 """Rate limit for early samples caused by changes, so that a drain does not sample nonstop."""
 TOO_MANY_PODS = (
-    "the observation exceeds the 1 MiB message limit; the workloads that use the least "
-    "memory are omitted"
+    "The workloads that use the least memory are not watched; the larger ones still are. "
+    "There are too many for one observation, which is limited to 1 MiB"
 )
 
 log = structlog.get_logger(__name__)
@@ -367,10 +367,11 @@ class Collector:
     def _publish_events(self, sample: Sample, problems: tuple[str, ...]) -> None:
         """Publish events for the failures and warnings that are new in this sample."""
         node, time = self._context.node, sample.readings.now.utc
-        problems = (*problems, *sample.problems)[: events.PROBLEMS_MAX]
+        found = (*sample.limitations, *problems, *sample.problems)
+        problems = events.explain_label_problems(found, sample.readings.pods)[: events.PROBLEMS_MAX]
         effects = [
             *events.build_failure_events(self._failures, sample.failures, node, time),
-            *events.build_degraded_events(self._problems, problems, node, time),
+            *events.build_degraded_events(self._problems, problems, sample.limitations, node, time),
         ]
         self._failures, self._problems = sample.failures, problems
         for effect in effects:

@@ -38,7 +38,11 @@ async def test_hung_container_is_reported_and_others_are_listed(
     assert [found.pod.name for found in listing.workloads] == ["web"]
     assert not listing.complete
     assert listing.problems == (
-        f"_/hung: container {hung[:12]}: the engine did not respond within 0.2 s",
+        (
+            "evictd cannot inspect _/hung, and may be unable to stop it. It still watches the "
+            f"other workloads. The error was: container {hung[:12]}: the engine did not respond "
+            "within 0.2 s"
+        ),
     )
 
 
@@ -288,7 +292,7 @@ async def test_disabled_memory_accounting_is_reported(
     double.information = json.loads(text)
     listing = await docker.list()
     (problem,) = listing.problems
-    assert problem.startswith("cgroup memory accounting is disabled: boot with")
+    assert "cgroup memory accounting is disabled" in problem
 
 
 async def test_container_removed_before_inspect_is_omitted(

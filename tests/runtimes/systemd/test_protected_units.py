@@ -51,7 +51,9 @@ async def test_essential_units_are_protected_even_if_selected(
     (found,) = listing.workloads
     assert found.pod.protected
     assert found.pod.annotations == {"evictd.io/protected": reason}
-    assert listing.problems == (f"configured units that are never stopped: {name} ({reason})",)
+    assert listing.problems == (
+        f"Some configured systemd units are watched, but never stopped: {name} ({reason})",
+    )
     outcome = await systemd.stop(found.reference, 0)
     assert outcome.result is StopResult.REFUSED
     assert outcome.why == f"the unit is protected: {reason}"
@@ -92,6 +94,8 @@ async def test_unit_wrapping_a_container_is_listed_only_without_an_engine(
     await anyio.Path(inside).mkdir()
     beside = await make_runtime(host, engine_listed=True).list()
     assert beside.workloads == ()
-    assert beside.problems == ("web.service runs a container, which is listed by podman",)
+    assert beside.problems == (
+        "web.service is watched as a container of podman, not as a systemd unit",
+    )
     alone = await make_runtime(host).list()
     assert [item.pod.name for item in alone.workloads] == ["web.service"]

@@ -160,7 +160,7 @@ async def test_too_many_units_make_listing_incomplete(
     listing = await make_runtime(host).list()
     assert not listing.complete
     assert len(listing.workloads) == 2
-    assert "sources.runtimes.systemd covers more than" in listing.problems[0]
+    assert "but sources.runtimes.systemd covers more" in listing.problems[0]
 
 
 async def test_listing_is_cached_until_a_unit_starts_or_stops(

@@ -168,8 +168,10 @@ def describe_failures(pods: Iterable[Pod], storage: Mapping[str, DiskUsage]) -> 
     for pod in pods:
         usage = storage.get(pod.uid)
         if usage is not None and usage.layer_error and not (usage.layer or usage.large_layer):
-            name = qualified_name(pod)
-            yield f"the writable layer size of {name} is unknown: {usage.layer_error}"
+            yield (
+                f"evictd cannot see how much {qualified_name(pod)} writes inside its container. "
+                f"It still watches free disk space. The layer size is unknown: {usage.layer_error}"
+            )
 
 
 def measure_logs(file: Path, time: datetime) -> FileSystemStatistics | None:

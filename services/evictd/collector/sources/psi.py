@@ -10,8 +10,9 @@ from pathlib import Path
 
 from evictd.collector.sources import kernel_files, memory
 from evictd.core.errors import HostError
+from evictd.core.host_features import suggest_psi_remedy
 from evictd.infra.files import split_lines
-from evictd.runtimes.cgroup.mounts import Hierarchies
+from evictd.runtimes.cgroup.mounts import Hierarchies, try_read_text
 from evictd_schemas import SignalReading
 
 CAPACITY = 100
@@ -77,6 +78,23 @@ def pressure_files(proc: Path, hierarchies: Hierarchies, scope: str | None) -> d
     if memory.is_meminfo_virtualized(proc):
         return {}
     return {name: proc / "pressure" / name for name in ("memory", "io")}
+
+
+def suggest_remedy(proc: Path, hierarchies: Hierarchies, scope: str | None) -> str:
+    """Say how to get the memory signals, given that `read` has returned none."""
+    path = pressure_files(proc, hierarchies, scope).get("memory", proc / "pressure/memory")
+    return suggest_psi_remedy(
+        has_file=try_read_text(path) is not None,
+        is_system_container=memory.is_meminfo_virtualized(proc),
+        has_cgroup=scope is not None,
+        boot_parameter=read_boot_parameter(proc),
+    )
+
+
+def read_boot_parameter(proc: Path) -> str | None:
+    """Return the last `psi=` parameter on the kernel command line, or None."""
+    parameters = (try_read_text(proc / "cmdline") or "").split()
+    return next((item for item in reversed(parameters) if item.startswith("psi=")), None)
 
 
 def parse(content: str, source: object = "pressure file") -> dict[str, float]:

@@ -107,7 +107,6 @@ def check_labels(probe: EngineProbe, problems: Sequence[str]) -> Iterator[Findin
             yield note(
                 "labels",
                 text.removesuffix(f"; {swarm.UNREADABLE_REMEDY}"),
-                means="a task gets 10 s to stop, and deploy.labels do not protect it",
                 remedy=swarm.UNREADABLE_REMEDY,
             )
     problems = [text for text in problems if not text.startswith(swarm.UNREADABLE)]

@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 
 from msgspec import Struct
 
+from evictd.core.host_features import MEMORY_CGROUP_PARAMETERS, suggest_psi_remedy
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 
 EARLIEST_PLAUSIBLE_YEAR = 2024
@@ -14,11 +15,8 @@ FUTURE_FILE_TOLERANCE = timedelta(minutes=5)
 
 BOOT_FILES = ("/boot/firmware/cmdline.txt", "/boot/cmdline.txt")
 """Raspberry Pi kernel command line files, with the current location first."""
-MEMORY_CGROUP_PARAMETERS = "cgroup_enable=memory cgroup_memory=1"
-"""Kernel parameters that enable the memory cgroup on both old and new Raspberry Pi kernels."""
 RECOMMENDED_PID_MAX = 32_768
 """The default `pid_max` on small hosts. One heavily threaded container can exhaust it."""
-PSI_PARAMETER = "psi=1"
 NO_PSI_IMPACT = (
     "PSI thresholds never trigger, so thrashing is detected late while memory is available"
 )
@@ -291,7 +289,7 @@ def check_psi(facts: PsiFacts) -> Iterator[Finding]:
             "stalls",
             f"cgroup {facts.group} has no PSI, because it is not in the cgroup v2 hierarchy",
             means=NO_PSI_IMPACT,
-            remedy="set sources.memory.cgroup to a v2 cgroup, or remove it to monitor the host",
+            remedy=_suggest_psi_remedy(facts),
         )
         return
     if facts.private_memory and facts.group is None:
@@ -302,9 +300,7 @@ def check_psi(facts: PsiFacts) -> Iterator[Finding]:
                 "container"
             ),
             means=f"PSI is ignored because the scopes differ: {NO_PSI_IMPACT}",
-            remedy=(
-                "run evictd on the host, or set sources.memory.cgroup to this container's cgroup"
-            ),
+            remedy=_suggest_psi_remedy(facts),
         )
         return
     scope = "the whole host" if facts.group is None else f"cgroup {facts.group}"
@@ -316,7 +312,9 @@ def check_starvation(facts: PsiFacts) -> Iterator[Finding]:
     """Check that the kernel has the counters for each workload that show it to be starved."""
     means = "a workload whose files are pushed out of memory is not noticed"
     if facts.has_cgroup_psi is False:
-        remedy = "boot with `psi=1`, on a host that mounts cgroup v2, alone or beside v1"
+        remedy = "mount cgroup v2, alone or beside v1"
+        if not facts.exists or facts.error is not None:
+            remedy += f", and enable PSI: {_suggest_psi_remedy(facts)}"
         yield note("starvation", "cgroups have no PSI", means=means, remedy=remedy)
     elif facts.has_refaults is False:
         remedy = "enable the memory controller, and use cgroup v2 or Linux 6.1 or later"
@@ -328,15 +326,16 @@ def check_starvation(facts: PsiFacts) -> Iterator[Finding]:
 def _diagnose_missing_psi(facts: PsiFacts) -> Finding:
     detail = f" ({facts.boot_word} is on the kernel command line)" if facts.boot_word else ""
     reason = "does not exist" if not facts.exists else f"cannot be read: {facts.error}"
-    kernel = "the kernel must be 4.20 or later, built with CONFIG_PSI"
-    remedy = f"add `{PSI_PARAMETER}` to the kernel command line and reboot; {kernel}"
-    return problem(
-        "stalls",
-        f"{facts.place} {reason}{detail}",
-        means=NO_PSI_IMPACT,
-        remedy=f"{kernel}; in a container, mount the host's /proc"
-        if facts.boot_word == PSI_PARAMETER
-        else remedy,
+    text = f"{facts.place} {reason}{detail}"
+    return problem("stalls", text, means=NO_PSI_IMPACT, remedy=_suggest_psi_remedy(facts))
+
+
+def _suggest_psi_remedy(facts: PsiFacts) -> str:
+    return suggest_psi_remedy(
+        has_file=facts.exists and facts.error is None,
+        is_system_container=facts.private_memory,
+        has_cgroup=facts.group is not None,
+        boot_parameter=facts.boot_word,
     )
 
 

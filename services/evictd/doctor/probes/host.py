@@ -302,14 +302,11 @@ def probe_psi(sources: Sources) -> PsiFacts:
     root, proc = Path(sources.cgroup_path), Path(sources.proc_path)
     group = sources.memory.cgroup
     path, hierarchies = _find_psi_file(proc, root, group), locate(root)
-    parameters = [
-        parameter for parameter in read_kernel_parameters(proc) if parameter.startswith("psi=")
-    ]
     return PsiFacts(
         place=str(path),
         exists=exists(path),
         error=_reading_error(path),
-        boot_word=parameters[-1] if parameters else None,
+        boot_word=psi.read_boot_parameter(proc),
         private_memory=has_virtual_meminfo(proc),
         group=group,
         group_lacks_psi=group is not None and path.is_relative_to(proc),

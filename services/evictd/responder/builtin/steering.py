@@ -46,6 +46,10 @@ WRITE_WAIT_SECONDS = 0.1
 """The longest that a slow disk may delay a raise. The write then finishes in the background."""
 FILE_SECONDS = 5.0
 SHUTDOWN_SECONDS = 5.0
+FAILURE_EFFECTS = {
+    "raise": "If memory runs out, the kernel may kill another workload instead of {}.",
+    "restore": "If memory runs out, the kernel kills {} first, although it no longer should.",
+}
 REMEDY = "the responder needs to run as root with CAP_DAC_OVERRIDE; run `evictd doctor`"
 
 
@@ -220,7 +224,11 @@ class Steering:
         if (action, target.uid) not in self._reported:
             self._reported.add((action, target.uid))
             why = f"{error.strerror}; {REMEDY}" if isinstance(error, PermissionError) else error
-            message = f"cannot {action} the OOM score of {qualified_name(target)}: {why}"
+            name = qualified_name(target)
+            message = (
+                f"{FAILURE_EFFECTS[action].format(name)} Evictions still work. evictd cannot "
+                f"{action} its OOM score: {why}"
+            )
             self._emit(ProtectionDegraded(message=message), target)
 
     def _emit(

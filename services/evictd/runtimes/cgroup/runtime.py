@@ -79,6 +79,7 @@ would make the cost of a drain quadratic.
 RESYNC_SECONDS = 60.0
 RESYNC_SHARE = 0.1
 """Share of the cgroups reread every `RESYNC_SECONDS`: a process moved out causes no event."""
+UNWATCHED = "No plain cgroup can be evicted, but the host and other runtimes are still watched"
 GROUPS_MAX = 2_000
 """Maximum child cgroups read. With more, the listing is marked incomplete."""
 
@@ -341,17 +342,17 @@ class CgroupRuntime:
     def _read_listing(self, expire_share: float = 0.0) -> Listing:
         hierarchies = mounts.locate(self._paths.cgroup)
         if not hierarchies.roots:
-            problem = f"no cgroup file system is mounted at {self._paths.cgroup}"
+            problem = f"{UNWATCHED}: no cgroup file system is mounted at {self._paths.cgroup}"
             return Listing(complete=False, problems=(problem,))
         systemd_booted = is_systemd_booted(self._paths.run)
         if (owner := find_owner(self._parent, systemd_booted=systemd_booted)) is not None:
-            return Listing(problems=(f"cgroup {self._parent} belongs to {owner} and is ignored",))
+            return Listing(problems=(f"{UNWATCHED}: cgroup {self._parent} belongs to {owner}",))
         parents = [root / self._parent.strip("/") for root in hierarchies.roots]
         self._cache.begin_listing(parents, expire_share)
         names = self._list_unmanaged_children(hierarchies)
         truncated = len(names) > GROUPS_MAX
         problems = (
-            [f"{self._parent} has {len(names)} cgroups; only {GROUPS_MAX} were read"]
+            [f"Only {GROUPS_MAX} of the {len(names)} cgroups in {self._parent} are watched"]
             if truncated
             else []
         )
@@ -360,15 +361,18 @@ class CgroupRuntime:
         for name in names[:GROUPS_MAX]:
             if (invalid := segment_problem(name)) is not None:
                 problems.append(
-                    f"cgroup {name!r} in {self._parent} is ignored and cannot be evicted:"
-                    f" {invalid}; rename it"
+                    f"Cgroup {name!r} in {self._parent} cannot be evicted; the others are still "
+                    f"watched. Rename it: {invalid}"
                 )
                 continue
             try:
                 workloads.append(self._cache.get(name, partial(self._read_workload, hierarchies)))
             except HostError as error:
                 unread.add(name)
-                problems.append(f"{self.namespace}/{name} cannot be read: {error}")
+                problems.append(
+                    f"evictd cannot read {self.namespace}/{name}, and may be unable to stop it. It "
+                    f"still watches the other workloads. The error was: {error}"
+                )
         running = tuple(workload for workload in workloads if workload is not None)
         self._oom_kills.set_running({workload.pod.uid for workload in running})
         return Listing(

@@ -13,6 +13,7 @@ from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.errors import PeerError
 from evictd.core.formatting import qualified_name
+from evictd.core.host_features import NO_MEMORY_ACCOUNTING
 from evictd.core.pods import pod_reference
 from evictd.core.restart_level import is_stop_forbidden
 from evictd.infra.concurrency import RunBlocking
@@ -51,10 +52,6 @@ ENDED_MAX = 200
 
 CONCURRENT_INSPECTIONS = 8
 """Additional concurrent inspect calls would only queue inside the engine."""
-NO_MEMORY_ACCOUNTING = (
-    "cgroup memory accounting is disabled: boot with cgroup_enable=memory cgroup_memory=1 "
-    "(Raspberry Pi: in cmdline.txt)"
-)
 
 
 class ComponentSettings(Struct, frozen=True, kw_only=True):
@@ -373,7 +370,10 @@ class ContainerDiscovery:
                     )
                 except PeerError as error:
                     self._unresponsive.add(container_id)
-                    errors[container_id] = f"{name.namespace}/{name.name}: {error}"
+                    errors[container_id] = (
+                        f"evictd cannot inspect {name.namespace}/{name.name}, and may be unable to "
+                        f"stop it. It still watches the other workloads. The error was: {error}"
+                    )
 
         async with anyio.create_task_group() as tasks:
             for container_id, name in names.items():
@@ -517,5 +517,8 @@ def _add_namespace_owners(
 def _check_name(name: WorkloadName) -> str | None:
     for segment in name.key:
         if (problem := segment_problem(segment)) is not None:
-            return f"container name {segment!r} cannot be used in an MQTT topic: {problem}"
+            return (
+                f"Container {segment!r} cannot be evicted; the others are still watched. Its name "
+                f"cannot be used in an MQTT topic: {problem}"
+            )
     return None

@@ -29,7 +29,10 @@ SWARM_ID = re.compile("[0-9a-z]{1,64}")
 REFRESH_SECONDS = 30.0
 """How long a listing reuses a service's labels, or a failure. Neither causes a container event."""
 CONCURRENT_CALLS = 8
-UNREADABLE = "cannot read the stop grace periods and deploy.labels of Swarm services"
+UNREADABLE = (
+    "Swarm tasks are still watched, but get only 10 s to stop, and their deploy.labels do not "
+    "protect them: evictd cannot read their services"
+)
 UNREADABLE_REMEDY = (
     f"set {STOP_GRACE_PERIOD} and evictd.protect under `labels`, or on a manager node allow "
     "GET /tasks/ID and /services/ID in the socket proxy"

@@ -138,7 +138,8 @@ def check_topic_name(unit: Unit) -> str | None:
     return (
         None
         if problem is None
-        else f"unit name {unit.id!r} cannot be used in an MQTT topic: {problem}"
+        else f"Unit {unit.id!r} cannot be evicted; the others are still watched. Its name cannot "
+        f"be used in an MQTT topic: {problem}"
     )
 
 
@@ -453,7 +454,7 @@ class SystemdRuntime:
         )
         problems = (
             *(
-                (f"sources.runtimes.systemd covers more than {UNITS_MAX} units",)
+                (f"Only {UNITS_MAX} units are watched, but sources.runtimes.systemd covers more",)
                 if listed.cut
                 else ()
             ),
@@ -470,7 +471,7 @@ class SystemdRuntime:
             return None
         for directory in processes.find_cgroup(hierarchies, unit.control_group).directories:
             if (owner := owners.find_nested_owner(directory, systemd_booted=False)) is not None:
-                return f"{unit.id} runs a container, which is listed by {owner}"
+                return f"{unit.id} is watched as a container of {owner}, not as a systemd unit"
         return None
 
     def _read_stop_rules(self) -> StopRules:
@@ -516,4 +517,5 @@ def _report_protected(workloads: Iterable[Workload]) -> tuple[str, ...]:
     if not reasons:
         return ()
     more = f" and {len(reasons) - NAMED_MAX} more" if len(reasons) > NAMED_MAX else ""
-    return (f"configured units that are never stopped: {', '.join(reasons[:NAMED_MAX])}{more}",)
+    listed = ", ".join(reasons[:NAMED_MAX])
+    return (f"Some configured systemd units are watched, but never stopped: {listed}{more}",)
