@@ -36,7 +36,8 @@ from evictd.core.events.evictions import (
     ResponderTransition,
     find_failure_event,
 )
-from evictd.core.formatting import sanitize_text
+from evictd.core.following import parse_following
+from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.identity import service_key
 from evictd.core.plain_words import (
     describe_evicted,
@@ -335,6 +336,7 @@ def _evicted_event(
         note=annotations.get(NOTE_ANNOTATION, ""),
         process_failure=annotations.get(FALLBACK_ANNOTATION, ""),
         request_reason=explanation,
+        followers=tuple(map(qualified_name, parse_following(own_reason))),
         requesters=tuple(requesters),
         responder=last_started_responder(eviction),
         failed_responders=list_responders(WarningKind.FAILED),

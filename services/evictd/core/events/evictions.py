@@ -119,6 +119,8 @@ class Evicted(EvictionResult, frozen=True, kw_only=True):
     """How an attempt to end only one of its processes has failed."""
     request_reason: IfSet[str] = ""
     """The text of a requester other than the evictor."""
+    followers: IfSet[tuple[str, ...]] = ()
+    """The first few workloads that are evicted after it, because they stop together."""
     requesters: tuple[str, ...] = ()
     responder: str | None = None
     """The last responder that started, or None if none did or the kernel ended the target."""

@@ -3,7 +3,7 @@
 The messages and annotations of pressure evictions match the kubelet's `evictionMessage`.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from enum import StrEnum
 
 from msgspec import Struct
@@ -11,6 +11,7 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Publish
+from evictd.core.following import FOLLOWING_ANNOTATION, format_following, parse_following
 from evictd.core.formatting import format_kubelet_threshold
 from evictd.core.pods import MEMORY, container_request, memory_bytes, pod_reference
 from evictd.core.protocol.conditions import failure_reason, is_condition_true
@@ -54,11 +55,6 @@ STARVED_RESOURCE = "starved_resource"
 
 UID_CHARACTERS = 8
 """Length of the UID prefix in a request name, enough to distinguish instances of one pod."""
-
-FOLLOWING_ANNOTATION = "following"
-"""Annotation listing the pods to evict after the target, as comma-separated
-`namespace/name/uid`.
-"""
 
 FOLLOWING_MAX = 100
 """Maximum number of pods evicted along with one victim; a larger group is a misconfiguration."""
@@ -202,7 +198,7 @@ def build_pressure_request(
     """
     following = following[:FOLLOWING_MAX]
     if following:
-        annotations = {**reason.annotations, FOLLOWING_ANNOTATION: _format_following(following)}
+        annotations = {**reason.annotations, FOLLOWING_ANNOTATION: format_following(following)}
         reason = structs.replace(reason, annotations=annotations)
     grace_seconds = pressure_grace_seconds(rules, pod, hard=hard)
     kind = RequestType.HARD if hard else RequestType.SOFT
@@ -271,7 +267,7 @@ def recover_request(retained: RetainedRequest, now: Now) -> TrackedRequest | Non
         ),
         pod=PodReference(namespace=namespace, name=target.name, uid=target.uid),
         asked_boot_seconds=now.boot_seconds,
-        following=_parse_following(spec.reason),
+        following=parse_following(spec.reason),
     )
 
 
@@ -285,20 +281,6 @@ def request_topic(node: str, requester: str, pod: Pod) -> str:
 def request_name(pod: Pod | PodReference) -> str:
     """Return a name unique to the instance, so that a repeat updates the same request."""
     return f"{topics.truncate(pod.name, NAME_BYTES_MAX)}-{pod.uid[:UID_CHARACTERS]}"
-
-
-def _format_following(following: Iterable[PodReference]) -> str:
-    return ",".join(f"{pod.namespace}/{pod.name}/{pod.uid}" for pod in following)
-
-
-def _parse_following(reason: Reason | None) -> tuple[PodReference, ...]:
-    text = "" if reason is None else reason.annotations.get(FOLLOWING_ANNOTATION, "")
-    parts = (entry.split("/") for entry in text.split(","))
-    return tuple(
-        PodReference(namespace=part[0], name=part[1], uid=part[2])
-        for part in parts
-        if len(part) == len(("namespace", "name", "uid"))
-    )
 
 
 def _build_spec(
