@@ -24,6 +24,7 @@ class WorkloadProcess(Struct, frozen=True, kw_only=True, rename="camel", omit_de
     - `workload_before_bytes`, `workload_per_second`: the workload's memory before the growth, and
       its present growth rate.
     - `slot`: the process that must keep running or be replaced: this one, or a helper's worker.
+    - `pool_size_before`: how many processes like it there were before the growth; 0 if unknown.
     """
 
     workload_uid: Uid
@@ -38,6 +39,7 @@ class WorkloadProcess(Struct, frozen=True, kw_only=True, rename="camel", omit_de
     workload_before_bytes: int = 0
     workload_per_second: float = 0
     slot: ProcessSlot | None = None
+    pool_size_before: int = 0
 
     @property
     def growth_bytes(self) -> int:

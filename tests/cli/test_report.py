@@ -15,7 +15,7 @@ from click.testing import Result
 from evictd.app import event_log
 from evictd.app.pressure_log import CONDITIONS, PressureLog
 from evictd.collector.oom_kills.reports import KillReporter
-from evictd.core.advice import Excess, build_offender
+from evictd.core.advice import Excess, build_disk_offender, build_offender
 from evictd.core.errors import NotFoundError
 from evictd.infra.bus import Delivery
 from evictd_schemas import Event, NodeCondition, OomKill, Pod, PodReference, Pressure, topics
@@ -227,7 +227,7 @@ def test_each_hang_counts_and_runs_of_a_job_share_a_line(offline_run: Run, host_
             image="etl:2",
             lacks_restart_policy=True,
         )
-        offender = build_offender(pod, Excess.PIDS, peak=64, at_limit=True)
+        offender = build_offender(pod, Excess.PIDS, peak=64, at_limit=True, ceiling=9_000)
         return event(hours_ago, "StuckAtLimit", "pid.available", offender=offender)
 
     record(host_root, hang(9, "stoic_curie"), hang(5, "bold_bell"))
@@ -235,3 +235,26 @@ def test_each_hang_counts_and_runs_of_a_job_share_a_line(offline_run: Run, host_
         f"  containers of etl:2 such as _/bold_bell caused 2 hangs {last_at(5)}: "
         "at its limit of 64 PIDs; set `--pids-limit 128` in its run command"
     )
+
+
+@pytest.mark.parametrize("dry_run", [False, True])
+def test_filling_data_disk_is_listed_in_every_mode(
+    offline_run: Run, host_root: Path, dry_run: bool
+) -> None:
+    signal = "disk:mnt:data.available"
+    writer = build_disk_offender(signal, Pod(namespace="shop", name="web", uid="1"))
+    record(
+        host_root,
+        *(event(age, "DiskFilling", signal, offender=writer, dryRun=dry_run) for age in (500, 9)),
+        event(5, "DiskFull", signal, offender=build_disk_offender(signal, None)),
+    )
+    assert offline_run("report").stdout.splitlines()[1:3] == [
+        (
+            f"  unattributed writes to /mnt/data caused 1 full disk {last_at(5)}: "
+            "delete old files, or enlarge the disk; see `evictd get disk`"
+        ),
+        (
+            f"  shop/web caused 1 warning of a filling disk {last_at(9)}: "
+            "make it delete old files on /mnt/data, or enlarge that disk; see `evictd get disk`"
+        ),
+    ]

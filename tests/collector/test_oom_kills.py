@@ -323,6 +323,21 @@ async def test_loop_at_the_own_limit_is_reported_once(harness, kernel, restarts,
     assert "at its limit of 400Mi; set `mem_limit: 800m`" in message
 
 
+@pytest.mark.parametrize(
+    ("available_mib", "remedy"), [(300, "set `mem_limit: 690m`"), (30, "add memory, because")]
+)
+async def test_advice_for_a_loop_fits_the_host(harness, kernel, available_mib, remedy):
+    kernel.host.memory(available_mib, total_mib=500 + available_mib)
+    kernel.start("app", 390, 400)
+    async with harness.running() as watcher:
+        for _ in range(3):
+            await asyncio.sleep(12)
+            kernel.kill("app", at_own_limit=True)
+            await asyncio.sleep(11)
+    (message,) = messages(watcher, "OOMKillLoop")
+    assert remedy in message
+
+
 def start_process(host, name, pid, usage_mib):
     host.write(f"proc/{pid}/stat", f"{pid} ({name}) S{' 1' * 30}\n")
     host.write(f"proc/{pid}/status", f"Name:\t{name}\nRssAnon:\t{usage_mib * 1024} kB\n")

@@ -1,19 +1,23 @@
 """The setting that is suggested for the cause of an incident."""
 
+import re
 from typing import Any
 
 import pytest
+from hypothesis import given, strategies
 from msgspec import structs
 
 from evictd.core.advice import (
     Excess,
     advise,
     build_offender,
+    compute_ceiling,
     find_annotated_offender,
+    measure_spare,
     offender_annotations,
     suggest_setting,
 )
-from evictd_schemas import Pod, Reason
+from evictd_schemas import Pod, Reason, ThresholdStatus
 
 MI = 2**20
 APP = Pod(namespace="shop", name="app-2", service="app", uid="1", runtime="docker")
@@ -69,9 +73,80 @@ def test_no_limit_is_suggested_close_to_the_normal_usage() -> None:
     assert advise(offender).endswith("so add memory or move a workload")
 
 
-def test_reached_limit_is_doubled() -> None:
-    offender = build_offender(APP, Excess.PIDS, peak=64, at_limit=True)
-    assert advise(offender) == "at its limit of 64 PIDs; set `pids_limit: 128` in its Compose file"
+@pytest.mark.parametrize(
+    ("ceiling", "setting"),
+    [
+        (20_000, "set `mem_limit: 10240m` in its Compose file, or `restartAbove: 80%`"),
+        (5_799, "set `mem_limit: 5700m` in its Compose file (the host can spare no more), or `"),
+        (5_400, "add memory, because the host cannot spare a higher limit, or set `restartAbove"),
+        (0, "add memory, because"),
+        (None, "raise its memory limit as far as the host can spare, or set `restartAbove"),
+    ],
+)
+def test_reached_limit_is_doubled_as_far_as_the_host_can_spare(
+    ceiling: int | None, setting: str
+) -> None:
+    offender = build_offender(
+        APP, Excess.MEMORY, peak=5_120 * MI, at_limit=True, ceiling=ceiling and ceiling * MI
+    )
+    assert advise(offender).startswith(f"at its limit of 5Gi; {setting}")
+
+
+@pytest.mark.parametrize(
+    ("ceiling", "setting"),
+    [
+        (9_000, "set `pids_limit: 128` in its Compose file"),
+        (65, "raise the host's PID limit, because the host cannot spare a higher limit"),
+    ],
+)
+def test_reached_pid_limit_fits_the_host(ceiling: int, setting: str) -> None:
+    offender = build_offender(APP, Excess.PIDS, peak=64, at_limit=True, ceiling=ceiling)
+    assert advise(offender) == f"at its limit of 64 PIDs; {setting}"
+
+
+SIZES = strategies.integers(0, 2**36)
+
+
+@given(SIZES, SIZES, SIZES, strategies.booleans())
+def test_every_figure_lies_between_the_normal_usage_and_the_ceiling(
+    normal: int, growth: int, ceiling: int, at_limit: bool
+) -> None:
+    peak = normal + growth
+    offender = build_offender(
+        APP, Excess.MEMORY, normal=normal, peak=peak, at_limit=at_limit, ceiling=ceiling
+    )
+    text = suggest_setting(offender)
+    limit = int(found[1]) * MI if (found := re.search(r"mem_limit: (\d+)m", text)) else None
+    assert limit is None or normal < limit <= ceiling
+    if found := re.search(r"restartAbove: (\d+)%", text):
+        assert normal < int(found[1]) / 100 * (peak if at_limit else limit or 0)
+
+
+@pytest.mark.parametrize(
+    ("ceiling", "setting"),
+    [(1_290 * MI, LIMIT.replace("250", "1200") + RESTART), (None, "give it a memory limit")],
+)
+def test_without_a_normal_usage_the_limit_is_the_highest_that_fits(
+    ceiling: int | None, setting: str
+) -> None:
+    offender = build_offender(APP, Excess.MEMORY, peak=1_536 * MI, ceiling=ceiling)
+    assert advise(offender) == f"peak 1.5Gi; {setting}"
+
+
+def test_replicas_share_what_the_host_can_spare() -> None:
+    thresholds = [
+        ThresholdStatus(
+            signal=signal, operator="", value="", grace_period_seconds=0, quantity=quantity
+        )
+        for signal, quantity in (
+            ("memory.available", 100),
+            ("memory.available", 200),
+            ("nodefs.available", 900),
+        )
+    ]
+    spare = measure_spare(thresholds, "memory.available", 1_000)
+    assert (spare, compute_ceiling(500, spare, replicas=4)) == (800, 700)
+    assert compute_ceiling(500, -100, replicas=4) == 400
 
 
 def test_offender_passes_through_a_request() -> None:

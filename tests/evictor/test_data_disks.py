@@ -44,6 +44,9 @@ def test_disk_without_a_threshold_only_warns_each_time(inodes, filling, full):
         assert "will not stop it because this disk has no threshold" in first
         assert second.startswith(full)
         assert "shop/db " in second
+        for _, data in host.events:
+            offender = data["offender"]
+            assert (offender["workload"], offender["disk"]) == ("shop/db", "/mnt/data")
     assert (host.stops, host.reclaims) == ([], [])
 
 

@@ -225,7 +225,8 @@ class PressureLog:
             self._record_activity(activity)
 
     def _record_activity(self, activity: Activity) -> None:
-        if (finding := activity.finding) is not None:
+        # A disk can fill again without a change of its condition, and is reported only if news.
+        if (finding := activity.finding) is not None and not activity.definition.is_always_news:
             findings = self._state_of(activity.node, activity.condition).findings
             if finding in findings or len(findings) >= FINDINGS_MAX:
                 return
@@ -263,7 +264,7 @@ def _build_activity(node: str, event: Event) -> Activity | None:
     match data:
         case EvictionRequested(dry_run=True):
             return structs.replace(activity, reason=WouldEvict.reason)
-        case EvictionResult(dry_run=True) | DiskFilling(dry_run=True) if event.subject:
+        case EvictionResult(dry_run=True) if event.subject:
             return None  # The outcome of a dry-run eviction adds nothing to its request.
         case ThresholdEvent():
             return structs.replace(activity, hard=data.hard)

@@ -384,6 +384,7 @@ class Collector:
 
     def _on_pressure(self, pressure: Pressure) -> None:
         self._watcher.on_pressure(pressure)
+        self._oom_kills.thresholds = pressure.thresholds
         self._watches_starvation = any(item.signal == PSI_STARVED for item in pressure.thresholds)
         self._processes.on_pressure(pressure)
         if self._last_seconds is not None:

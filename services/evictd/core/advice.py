@@ -5,7 +5,7 @@ workload that was evicted for another's growth is no offender, so no limit is su
 """
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from typing import Annotated
 
@@ -19,17 +19,23 @@ from evictd.core.identity import NO_PROJECT, is_unnamed_job, service_key
 from evictd.core.log_advice import ROTATION_LINE
 from evictd.core.pods import KUBERNETES_RUNTIME, MEMORY
 from evictd.core.restart_level import has_restart_level
-from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
+from evictd.core.signals.data_disks import mount_point_of
+from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.signals.quantities import MEBIBYTE
 from evictd.core.workload_kinds import BUILD_RUNTIME, Kind, is_build
 from evictd.core.workload_policy import RestorePolicy
-from evictd_schemas import Pod, Reason
+from evictd_schemas import Pod, Reason, ThresholdStatus
 
 OFFENDER_KEY = "offender"
 """The key of an `Offender`'s JSON in a request's annotations."""
 GROWTH_FACTOR_MIN = 2
 """A limit is suggested if the peak is this many times the normal usage. It would be tight below."""
-RESTART_PERCENT = 80
+LIMIT_FACTOR_MIN = 1.25
+"""A suggested limit is at least this many times the normal usage."""
+MARGIN_FACTOR = 1.1
+"""The least ratio of a raised limit to the old one, and of a restart level to the normal usage."""
+RESTART_PERCENTS = (80, 90)
+"""The suggested `restartAbove` is the first of these that is clear of the normal usage."""
 STEPS = (1, 1.2, 1.5, 2, 2.5, 3, 4, 5, 6, 7, 8, 10)
 """A suggested limit is one of these times a power of ten, which is at most 15% off."""
 NAME_LENGTH_MAX = 1_000
@@ -79,10 +85,15 @@ LIMITS: Mapping[str, Mapping[Excess, str]] = {
 class Offender(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """The service that caused an incident. Amounts are bytes or PIDs, and None if unknown.
 
+    - `workload`: empty if a disk is filling, and no workload explains that.
+    - `normal`: the highest usage that it has held steadily.
     - `at_limit`: `peak` is its own limit, so the host was not short.
     - `restartable`: it has no `restartAbove`, and that setting would work for it.
-    - `program`: the single process of the workload that grew, if any.
+    - `program`: the process of the workload that grew, if any.
     - `image`: set for a job whose name changes with each run.
+    - `ceiling`: the most that it can use without putting the host under pressure.
+    - `is_pool`: the number of processes of `program` has grown, not their size.
+    - `disk`: the mount point of the data disk that it fills.
     """
 
     workload: Name
@@ -94,6 +105,9 @@ class Offender(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=
     restartable: bool = False
     program: Name = ""
     image: Name = ""
+    ceiling: Amount | None = None
+    is_pool: bool = False
+    disk: Name = ""
 
 
 def build_offender(
@@ -103,9 +117,12 @@ def build_offender(
     normal: int | None = None,
     peak: int | None = None,
     at_limit: bool = False,
+    ceiling: int | None = None,
 ) -> Offender:
     """Describe a workload or host process as the cause of an incident."""
-    advised = structs.replace(pod, restart_above=f"{RESTART_PERCENT}%", limits={MEMORY: MEBIBYTE})
+    advised = structs.replace(
+        pod, restart_above=f"{RESTART_PERCENTS[0]}%", limits={MEMORY: MEBIBYTE}
+    )
     name = service_key(pod)  # That of a host process ends in its PID.
     returns = pod.restore != RestorePolicy.NEVER or pod.kind == Kind.SWARM_TASK or bool(pod.owner)
     return Offender(
@@ -117,7 +134,34 @@ def build_offender(
         runtime=BUILD_RUNTIME if is_build(pod) else str(pod.kind or pod.runtime),
         restartable=returns and not pod.restart_above and has_restart_level(advised),
         image=pod.image if is_unnamed_job(pod) else "",
+        ceiling=ceiling,
     )
+
+
+def build_disk_offender(signal: str, writer: Pod | None, *, is_log: bool = False) -> Offender:
+    """Describe what fills a signal's disk. `writer` is None if no workload explains it."""
+    excess = Excess.LOGS if is_log else Excess.FILES
+    offender = build_offender(writer, excess) if writer else Offender(workload="", excess=excess)
+    return structs.replace(offender, disk=mount_point_of(signal) or "")
+
+
+def measure_spare(thresholds: Iterable[ThresholdStatus], signal: str, available: float) -> float:
+    """Return how much of the `available` memory or PIDs lies above every threshold.
+
+    The result is negative under pressure.
+    """
+    spare = [available]
+    for item in thresholds:
+        if item.signal == signal:
+            spare.append(available - (item.quantity or 0))
+        elif (signal, item.signal) == (MEMORY_AVAILABLE, ALLOCATABLE_MEMORY_AVAILABLE):
+            spare += [] if item.available is None else [item.available - (item.quantity or 0)]
+    return min(spare)
+
+
+def compute_ceiling(usage: float, spare: float, replicas: int = 1) -> int:
+    """Return the most that a workload can use. A service's `replicas` all get the same limit."""
+    return max(0, int(usage + min(spare, spare / max(1, replicas))))
 
 
 def offender_annotations(offender: Offender | None) -> dict[str, str]:
@@ -151,36 +195,93 @@ def suggest_setting(offender: Offender) -> str:
     if offender.excess is Excess.LOGS:
         return f"set `{ROTATION_LINE}`"
     if offender.excess is Excess.FILES:
-        return "make it delete old files, or give it its own disk; see `evictd get disk`"
+        return f"{_suggest_cleanup(offender)}; see `evictd get disk`"
     if offender.program:  # At a limit on the workload, the kernel could kill any of its processes.
-        return f"limit the memory per process in the settings of {offender.program}"
+        quantity = "number of processes" if offender.is_pool else "memory per process"
+        return f"limit the {quantity} in the settings of {offender.program}"
     if offender.runtime == BUILD_RUNTIME:
         return "run fewer build jobs in parallel, or build on another host"
-    return _suggest_limit(offender)
+    return _suggest_raise(offender) if offender.at_limit else _suggest_limit(offender)
+
+
+def _suggest_cleanup(offender: Offender) -> str:
+    if not offender.workload:
+        return "delete old files, or enlarge the disk"
+    if offender.disk:
+        return f"make it delete old files on {offender.disk}, or enlarge that disk"
+    return "make it delete old files, or give it its own disk"
 
 
 def _suggest_limit(offender: Offender) -> str:
-    """Suggest a limit halfway to the usage that exhausted the host, or twice a reached limit."""
-    is_memory = offender.excess is Excess.MEMORY
-    normal, peak = offender.normal or 0, offender.peak or 0
-    if not offender.at_limit and peak < GROWTH_FACTOR_MIN * normal:
-        remedy = "add memory" if is_memory else "raise the host's PID limit"
-        return f"the host has too little headroom for it, so {remedy} or move a workload"
-    if not peak:
-        return f"{'raise its' if offender.at_limit else 'give it a'} {offender.excess} limit"
-    unit = MEBIBYTE if is_memory else 1
-    limit = math.ceil(2 * peak / unit) if offender.at_limit else _round((normal + peak) / 2 / unit)
+    """Suggest a limit halfway from the normal usage to the peak that exhausted the host.
+
+    Without a normal usage, any lower limit than the host requires might keep it from starting.
+    """
+    unit, normal, peak = _get_unit(offender), offender.normal or 0, offender.peak or 0
+    if not peak or (not normal and offender.ceiling is None):
+        return f"give it a {'memory' if unit > 1 else 'PID'} limit"
+    most = _round_down(min(peak, peak if offender.ceiling is None else offender.ceiling) / unit)
+    limit = min(most, _round((normal + peak) / 2 / unit)) if normal else most
+    if peak < GROWTH_FACTOR_MIN * normal or limit * unit < max(1, LIMIT_FACTOR_MIN * normal):
+        remedy = f"{_suggest_capacity(offender)} or move a workload"
+        return f"the host has too little headroom for it, so {remedy}"
+    restart = _suggest_restart(offender, limit)
+    return _format_limit(offender, limit) + (f", and {restart} if it leaks" if restart else "")
+
+
+def _suggest_raise(offender: Offender) -> str:
+    """Suggest twice a reached limit, or as much of that as the host can spare."""
+    unit, reached = _get_unit(offender), offender.peak or 0
+    restart = _suggest_restart(offender, reached // unit)
+    if offender.ceiling is None or not reached:
+        text = f"raise its {'memory' if unit > 1 else 'PID'} limit as far as the host can spare"
+    elif (limit := _fit_doubled(reached, offender.ceiling, unit)) * unit >= MARGIN_FACTOR * reached:
+        text = _format_limit(offender, limit)
+        text += " (the host can spare no more)" if limit * unit < 2 * reached else ""
+        return text + (f", or {restart} if it leaks" if restart else "")
+    else:
+        text = f"{_suggest_capacity(offender)}, because the host cannot spare a higher limit"
+    return text + (f", or set {restart} if it leaks" if restart else "")
+
+
+def _fit_doubled(reached: int, ceiling: int, unit: int) -> int:
+    doubled = math.ceil(2 * reached / unit)
+    return doubled if doubled * unit <= ceiling else _round_down(ceiling / unit)
+
+
+def _get_unit(offender: Offender) -> int:
+    """Return the unit in which a limit is written: a mebibyte or one PID."""
+    return MEBIBYTE if offender.excess is Excess.MEMORY else 1
+
+
+def _suggest_capacity(offender: Offender) -> str:
+    return "add memory" if offender.excess is Excess.MEMORY else "raise the host's PID limit"
+
+
+def _format_limit(offender: Offender, limit: int) -> str:
     if offender.runtime == PROCESS_RUNTIME:
         return f"run it with systemd, and set {LIMITS['systemd'][offender.excess].format(limit)}"
     container = RUN_LIMITS if offender.workload.startswith(f"{NO_PROJECT}/") else COMPOSE_LIMITS
-    text = f"set {LIMITS.get(offender.runtime, container)[offender.excess].format(limit)}"
-    if not (is_memory and offender.restartable):
-        return text
-    level = f"{RESTART_PERCENT}%"
-    if offender.runtime == KUBERNETES_RUNTIME:  # A pod needs a size.
-        level = f"{(peak // unit if offender.at_limit else limit) * RESTART_PERCENT // 100}Mi"
-    restart = f"`restartAbove: {level}` in evictd's configuration"
-    return f"{text}, {'or' if offender.at_limit else 'and'} {restart} if it leaks"
+    return f"set {LIMITS.get(offender.runtime, container)[offender.excess].format(limit)}"
+
+
+def _suggest_restart(offender: Offender, limit: int) -> str:
+    """Name a `restartAbove` for a limit in mebibytes; empty if none would work."""
+    is_process = offender.runtime == PROCESS_RUNTIME
+    if offender.excess is not Excess.MEMORY or not offender.restartable or is_process:
+        return ""
+    least = MARGIN_FACTOR * (offender.normal or 0) / MEBIBYTE
+    for percent in RESTART_PERCENTS:
+        if (size := limit * percent // 100) > least:
+            level = f"{size}Mi" if offender.runtime == KUBERNETES_RUNTIME else f"{percent}%"
+            return f"`restartAbove: {level}` in evictd's configuration"  # A pod needs a size.
+    return ""
+
+
+def _round_down(amount: float) -> int:
+    """Keep two significant digits."""
+    step: int = 10 ** max(0, len(str(int(amount))) - 2)
+    return int(amount) // step * step
 
 
 def _round(amount: float) -> int:

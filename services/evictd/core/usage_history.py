@@ -47,12 +47,14 @@ class Series(Struct, frozen=True, kw_only=True):
     - `since_seconds`: only the usage from this time on is measured.
     - `initial`: the baseline that it inherited at that time; 0 for a new workload. None if it was
       already running when it was first measured.
+    - `steady`: the steady usage that it inherited with `initial`; None if there was none.
     """
 
     uid: str | None
     usage: array  # type: ignore[type-arg]  # array is generic at run time only from Python 3.12
     since_seconds: float
     initial: float | None = None
+    steady: float | None = None
 
 
 class UsageHistory(Struct, frozen=True, kw_only=True):
@@ -151,6 +153,7 @@ class _StoredSeries(Struct, array_like=True):
     usage: bytes
     since_seconds: float
     initial: float | None
+    steady: float | None = None
 
 
 class _StoredHistory(Struct):
@@ -172,7 +175,7 @@ def encode(histories: UsageHistories) -> bytes:
             history.times,
             {
                 name: _StoredSeries(
-                    item.uid, item.usage.tobytes(), item.since_seconds, item.initial
+                    item.uid, item.usage.tobytes(), item.since_seconds, item.initial, item.steady
                 )
                 for name, item in history.series.items()
             },
@@ -209,11 +212,12 @@ def _restore(stored: _StoredHistory) -> UsageHistory:
             usage=array("f", item.usage),
             since_seconds=item.since_seconds,
             initial=item.initial,
+            steady=item.steady,
         )
         for name, item in stored.series.items()
     }
     for name, item in series.items():
-        is_finite = math.isfinite(sum(item.usage) + (item.initial or 0))
+        is_finite = math.isfinite(sum(item.usage) + (item.initial or 0) + (item.steady or 0))
         if not (0 < len(item.usage) <= len(times) and is_finite and min(item.usage) >= 0):
             raise ValueError(f"the usage of {name!r} is invalid")
     return UsageHistory(moment=stored.moment, times=times, series=series)

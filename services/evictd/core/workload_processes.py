@@ -29,6 +29,8 @@ PREFIX_BYTES_MAX = topics.SEGMENT_BYTES_MAX - 40
 """Leaves room for the program and the PID in a target's name."""
 EXIT_SECONDS = 5.0
 """How long a process may take to exit after its last signal."""
+POOL_SIZE_ASSUMED = 4
+"""Stands for a pool's former size if that was zero or is unknown, so that a few are not a crowd."""
 SHELLS = frozenset({"sh", "ash", "bash", "busybox", "dash", "fish", "ksh", "mksh", "zsh"})
 POSTGRESQL_PROGRAMS = ("postgres", "postmaster")
 REDIS_PREFIXES = ("redis-", "valkey-", "keydb-")
@@ -83,6 +85,15 @@ def find_scope(rules: Rules, pod: Pod) -> Scope:
 def may_kill(workload: Pod, process: WorkloadProcess) -> bool:
     """Whether SIGKILL may follow SIGTERM. For PostgreSQL, it would start a crash recovery."""
     return not workload.protected and process.role != ProcessRole.BACKEND
+
+
+def is_growing_in_number(process: WorkloadProcess) -> bool:
+    """Whether added processes hold most of the growth of the pool that this process leads.
+
+    That is so if the former members would hold less than half, even if all had grown as much.
+    """
+    former = process.pool_size_before or POOL_SIZE_ASSUMED
+    return process.pool_growth_bytes > 2 * former * process.growth_bytes
 
 
 def is_workload_process(pod: Pod) -> bool:

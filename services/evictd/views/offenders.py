@@ -26,6 +26,8 @@ class OffenderSummary(Struct, frozen=True, kw_only=True, rename="camel"):
     advice: str
     image: str
     """Set if the incidents are those of all unnamed containers of this image."""
+    disk: str = ""
+    """The mount point of a data disk that is filling. `workload` is empty if no writer is known."""
 
 
 def summarize_offenders(episodes: Iterable[Sequence[Activity]]) -> list[OffenderSummary]:
@@ -39,7 +41,7 @@ def summarize_offenders(episodes: Iterable[Sequence[Activity]]) -> list[Offender
             incident = event if event.finding is None else (number, event.reason)
             for offender in event.offenders:
                 name = offender.image or offender.workload
-                found[event.node, name, offender.excess][incident] = event, offender
+                found[event.node, name, offender.excess, offender.disk][incident] = event, offender
     summaries = (_summarize([*incidents.values()]) for incidents in found.values())
     return sorted(summaries, key=lambda item: (-sum(item.incidents.values()), item.workload))
 
@@ -57,6 +59,7 @@ def _summarize(incidents: Sequence[tuple[Activity, Offender]]) -> OffenderSummar
         peak=offender.peak,
         advice=advise(offender),
         image=offender.image,
+        disk=offender.disk,
     )
 
 
@@ -74,6 +77,7 @@ def format_offenders(summaries: Sequence[OffenderSummary], *, names_node: bool) 
         name = (
             f"containers of {item.image} such as {item.workload}" if item.image else item.workload
         )
+        name = name or f"unattributed writes{f' to {item.disk}' if item.disk else ''}"
         last = format_timestamp(item.last_time)
         yield sanitize_text(f"  {name}{place} caused {counts} (last at {last}): {item.advice}")
     yield ""

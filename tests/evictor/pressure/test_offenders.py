@@ -1,23 +1,68 @@
-"""Events name the workload that fills a disk, whether or not it can be stopped."""
+"""The figures from which advice on the cause of memory pressure is made."""
 
 import pytest
-from tests.evictor.harness import EvictorHarness, rules_of
-from tests.views.test_disk_reasons import writer
+from tests.evictor.default_host import DAY, HOUR, MIB, DefaultHost, flat, leak, ramp, started
+from tests.evictor.pool_host import PoolHost
 
-from evictd.core.compiled_config import Mode
-from evictd.core.effects import Emit
-from evictd.core.events.envelope import read_data
+from evictd.core.advice import advise, find_annotated_offender
 
 
-@pytest.mark.parametrize("protected", [False, True])
-@pytest.mark.parametrize(("sizes", "excess"), [(("6Gi", "1Gi"), "files"), (("1Gi", "6Gi"), "logs")])
-def test_disk_writer_is_the_offender(
-    sizes: tuple[str, str], excess: str, *, protected: bool
-) -> None:
-    harness = EvictorHarness(rules_of("nodefs.available<2Gi", mode=Mode.OBSERVE, reclaim_steps=()))
-    for left, used in (("9Gi", ("0", "0")), ("1Gi", sizes)):
-        harness.pods = [writer("db", "9Gi"), writer("web", *used, protected=protected)]
-        result = harness.observe(signals={"nodefs.available": left}, after=30)
-    events = (effect.event for effect in result.effects if isinstance(effect, Emit))
-    (offender,) = (item for event in events for item in read_data(event).offenders)
-    assert (offender.workload, offender.excess) == ("shop/web", excess)
+def find_offender(host):
+    return find_annotated_offender(host.requests[-1].spec.reason)
+
+
+def step_then_leak(seconds):
+    return ramp(300, 2_000, HOUR, 60)(seconds) + leak(0, 5, 4 * HOUR, 1)(seconds)
+
+
+@pytest.mark.parametrize(
+    ("curve", "quiet_seconds", "step", "normal"),
+    [
+        pytest.param(leak(200, 50, HOUR, 1), HOUR, 1, 200, id="leak after an hour"),
+        pytest.param(leak(200, 100, 3 * DAY, HOUR), 3 * DAY, HOUR / 2, 200, id="slow leak"),
+        pytest.param(step_then_leak, 4 * HOUR, 10, 2_300, id="leak after a step"),
+        pytest.param(started(HOUR, leak(1, 200, HOUR, 1)), HOUR, 1, None, id="fast from the start"),
+        pytest.param(started(HOUR, leak(1, 1, HOUR, 1)), HOUR, 20, None, id="slow from the start"),
+    ],
+)
+def test_normal_usage_is_the_highest_steady_one(curve, quiet_seconds, step, normal):
+    host = DefaultHost(3_600, {"app": curve, "db": flat(4_000)})
+    host.run(quiet_seconds, quiet_seconds / 60)
+    assert host.run(quiet_seconds + 200 * step, step) == ["app"]
+    offender = find_offender(host)
+    assert offender.normal == (normal and pytest.approx(normal * MIB, rel=0.05))
+    assert ("normally" in advise(offender)) == bool(normal)
+    assert offender.ceiling < offender.peak + host.free * MIB
+
+
+@pytest.mark.parametrize(("steady_seconds", "normal"), [(0, None), (HOUR, 200 * MIB)])
+def test_next_instances_inherit_only_a_usage_that_was_steady(steady_seconds, normal):
+    app = started(600, leak(200, 200, 600 + steady_seconds, 1))
+    host = DefaultHost(3_600, {"app": app, "db": flat(4_000)})
+    host.run(600 + steady_seconds, 100)
+    for count in range(1, 4):
+        assert len(host.run(host.harness.seconds + 30, 1)) == count
+        assert find_offender(host).normal == normal
+        host.run(host.harness.seconds + 20, 5)
+        host.restart_evictor()
+        host.redeploy("app", leak(200, 200, host.harness.seconds, 1))
+
+
+def test_pool_that_adds_workers_is_no_runaway_process():
+    host = PoolHost([flat(5), flat(5)], fields={"priority": -1})
+    host.run(120, 10)
+    for pid in range(100, 160):
+        host.workers[pid] = host.harness.seconds, flat(70)
+        if host.run(host.harness.seconds + 4, 2):
+            break
+    assert host.victims == ["web"]
+    assert advise(find_offender(host)).endswith(
+        "limit the number of processes in the settings of gunicorn"
+    )
+
+
+def test_workers_that_leak_evenly_need_a_limit_per_process():
+    host = PoolHost([leak(100, 1, 60, 1)] * 12)
+    host.run(300, 5)
+    assert host.victims[0].startswith("web.gunicorn-")
+    assert "limit the memory per process" in advise(find_offender(host))

@@ -13,13 +13,16 @@ def make_harness(settings=""):
     return EvictorHarness(rules_of(loaded.configuration, NODE))
 
 
-def run(harness, seconds, usage=255, pid_limit=None, **stalls):
+def run(harness, seconds, usage=255, pid_limit=None, free="8Gi", **stalls):
     stats = PodStatistics(
         memory=MemoryStatistics(usage_bytes=usage * MIB, working_set_bytes=usage * MIB, **stalls),
         process_stats=ProcessStatistics(process_count=50, reached_limit=pid_limit),
     )
     harness.pods = [pod_of("app", stats=stats, limits={"memory": 256 * MIB})]
-    results = [harness.observe("8Gi", after=10) for _ in range(seconds // 10)]
+    results = [
+        harness.observe(free, after=10, signals={"pid.available": "8Gi"})
+        for _ in range(seconds // 10)
+    ]
     assert not any(result.requests for result in results)
     events = (data for result in results for data in result.event_data)
     return [data["message"] for data in events if data["reason"] == "StuckAtLimit"]
@@ -61,3 +64,12 @@ def test_no_warning(settings, state):
 def test_short_bursts_do_not_add_up():
     harness = make_harness()
     assert not any(run(harness, 30, pid_limit=50) + run(harness, 40) for _ in range(5))
+
+
+@pytest.mark.parametrize(
+    ("free", "remedy"), [("3100Mi", "set `mem_limit: 350m`"), ("3010Mi", "add memory, because")]
+)
+def test_suggested_limit_keeps_the_host_above_its_threshold(free, remedy):
+    harness = make_harness("evictionHard: {memory.available: 3000Mi}")
+    (message,) = run(harness, 80, free=free, stall_percent=80)
+    assert remedy in message

@@ -22,10 +22,12 @@ from evictd.collector.sampler import Sample
 from evictd.collector.sources.kernel_files import is_nested_host
 from evictd.collector.sources.memory import is_meminfo_virtualized
 from evictd.collector.sources.workloads import MeasuredWorkload
+from evictd.core.advice import compute_ceiling, measure_spare
 from evictd.core.effects import Emit
 from evictd.core.errors import EvictdError, HostError
 from evictd.core.host_processes import is_host_process, process_pod
-from evictd.core.pods import pod_reference
+from evictd.core.identity import service_key
+from evictd.core.pods import MEMORY, pod_reference
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.kernel_values import read_boot_id
@@ -33,7 +35,7 @@ from evictd.runtimes import Runtime, Workload
 from evictd.runtimes.cgroup.mounts import locate
 from evictd.runtimes.interface import OomReporter
 from evictd.runtimes.processes import PROCESS_ERRORS, open_process
-from evictd_schemas import Cause, Pod, TrackedProcess
+from evictd_schemas import Cause, Pod, ThresholdStatus, TrackedProcess
 from evictd_schemas.sources import Sources
 
 POLL_SECONDS = 1.0
@@ -49,6 +51,8 @@ class OomKillMonitor:
         self, node: str, sources: Sources, runtimes: Sequence[Runtime], run_blocking: RunBlocking
     ) -> None:
         self.reporter = KillReporter(node)
+        self.thresholds: Sequence[ThresholdStatus] = ()
+        """The evaluator's latest thresholds, which advice must keep clear of."""
         self._runtimes = runtimes
         self._run_blocking = run_blocking
         self._proc, self._root = Path(sources.proc_path), Path(sources.cgroup_path)
@@ -138,9 +142,23 @@ class OomKillMonitor:
         ):
             if is_foreign and (kill.pod is None or kill.likely):
                 continue
-            pod = None if kill.pod is None else finder.instances[kill.pod.uid].pod
-            events += self.reporter.report(kill, pod)
+            victim = None if kill.pod is None else finder.instances[kill.pod.uid]
+            if victim is None:
+                events += self.reporter.report(kill, None)
+            else:
+                events += self.reporter.report(kill, victim.pod, self._find_ceiling(victim, host))
         return events
+
+    def _find_ceiling(self, victim: Instance, host: HostMemory) -> int | None:
+        """Return the most that the victim could have used, going by the peaks around the kill."""
+        if not host.capacity:
+            return None
+        service = service_key(victim.pod)
+        pods = (item.pod for item in self._finder.instances.values())
+        replicas = {pod.name for pod in pods if service_key(pod) == service}
+        usage = min(max(0, victim.usage.value), victim.pod.limits.get(MEMORY, host.capacity))
+        spare = measure_spare(self.thresholds, MEMORY_AVAILABLE, host.available)
+        return compute_ceiling(usage, spare, len(replicas))
 
     async def _read_local_kills(self) -> dict[str, int] | None:
         """Return None, unless the host is a system container that sees its neighbors' kills too."""

@@ -79,8 +79,8 @@ class KillReporter:
             for kill in kills:
                 store_recent(self._recent, _key_of(kill), kill, RECENT_MAX)
 
-    def report(self, kill: OomKill, pod: Pod | None) -> list[Emit]:
-        """Record a kill of `pod`, and return its events."""
+    def report(self, kill: OomKill, pod: Pod | None, ceiling: int | None = None) -> list[Emit]:
+        """Record a kill of `pod`, and return its events. `ceiling` is as in an `Offender`."""
         earlier = self._recent.get(_key_of(kill))
         times = earlier.times if earlier and kill.time - earlier.time < RECENT_TIME else 0
         kill = structs.replace(kill, message=describe_kill(kill), times=times + 1)
@@ -88,7 +88,9 @@ class KillReporter:
         series = None if pod is None else self._extend_series(kill, pod)
         offender = None
         if pod is not None and kill.limit == Limit.WORKLOAD:
-            offender = build_offender(pod, Excess.MEMORY, peak=kill.limit_bytes, at_limit=True)
+            offender = build_offender(
+                pod, Excess.MEMORY, peak=kill.limit_bytes, at_limit=True, ceiling=ceiling
+            )
         data = SystemOOM(
             message=kill.message,
             killed=kill.killed,

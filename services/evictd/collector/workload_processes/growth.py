@@ -109,9 +109,14 @@ def measure_growth(baseline: Scan, latest: Scan) -> dict[int, int]:
 
 def sum_pool_growth(latest: Scan, growth: Mapping[int, int], member: Member) -> int:
     """Add up the growth of a process and of those like it, other than its ancestors."""
+    return sum(growth[pid] for pid in list_pool(latest, latest, member))
+
+
+def list_pool(scan: Scan, latest: Scan, member: Member) -> list[int]:
+    """Return the PIDs in `scan` that are like a member of `latest`, other than its ancestors."""
     ancestors = {item.pid for item in latest.list_ancestors(member)}
-    return sum(
-        growth[pid]
-        for pid, other in latest.members.items()
+    return [
+        pid
+        for pid, other in scan.members.items()
         if (other.name, other.is_fork) == (member.name, member.is_fork) and pid not in ancestors
-    )
+    ]

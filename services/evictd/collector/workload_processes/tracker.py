@@ -13,6 +13,7 @@ from evictd.collector.workload_processes.growth import (
     Member,
     Scan,
     ScanHistory,
+    list_pool,
     measure_growth,
     sum_pool_growth,
 )
@@ -113,6 +114,7 @@ class WorkloadTracker:
             workload_before_bytes=baseline.usage,
             workload_per_second=sample.per_second,
             slot=slot,
+            pool_size_before=len(list_pool(baseline, latest, member)),
         )
 
     def _classify(self, scan: Scan, member: Member, scope: Scope) -> Position | None:

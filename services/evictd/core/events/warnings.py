@@ -60,6 +60,8 @@ class DiskFilling(SignalEvent, frozen=True, kw_only=True):
     title = "Disk filling"
     severity = Level.WARNING
     notification = "disk"
+    has_advice = True
+    incident_nouns = ("warning of a filling disk", "warnings of a filling disk")
     is_always_news = True
     in_home_assistant = True
 
@@ -88,6 +90,7 @@ class DiskFilling(SignalEvent, frozen=True, kw_only=True):
     outlook: str = ""
     """A clause that says what will happen, and when."""
     remedy: str = ""
+    offender: IfSet[Offender | None] = None
 
 
 class DiskFull(SignalEvent, frozen=True, kw_only=True):
@@ -99,8 +102,11 @@ class DiskFull(SignalEvent, frozen=True, kw_only=True):
     is_always_news = True
     in_home_assistant = True
     shows_pressure = True
+    has_advice = True
+    incident_nouns = ("full disk", "full disks")
 
     available: Number | None = None
     capacity: Number | None = None
     growth: IfSet[CauseGrowth | None] = None
     remedy: str = ""
+    offender: IfSet[Offender | None] = None

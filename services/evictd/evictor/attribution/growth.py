@@ -29,6 +29,10 @@ STEP_SECONDS = 5.0
 DRIFT_FRACTION = 0.02
 MEDIAN_SAMPLES = 25
 """Evenly spaced times weigh the history by duration, at a fixed cost."""
+STEADY_SECONDS = 60.0
+"""Usage is steady once it has stayed level for this long."""
+STEADY_FRACTION = 0.25
+"""Usage is level while it rises at no more than this fraction of the rate of its growth."""
 BUILD_SECONDS = 3_600.0
 """A build's baseline is its lowest usage in this time, which is that of its idle builder.
 
@@ -89,6 +93,20 @@ class Growth(Struct, frozen=True, kw_only=True, dict=True):
             for (start, end), level in zip(pairwise(self.times), self.levels, strict=False)
         )
 
+    def find_plateau(self, below: float) -> float | None:
+        """Return the highest level under `below` that has lasted for much of the rise."""
+        duration = max(STEADY_SECONDS, self.seconds * STEADY_FRACTION)
+        rise = self.amount * min(1, duration / self.seconds) * STEADY_FRACTION
+        least = self.levels[0] + self.amount * STEADY_FRACTION
+        spans = (
+            (level, self._level_at(time + duration))
+            for time, level in zip(self.times, self.levels, strict=True)
+            if level >= least and time + duration <= self.fitted_until
+        )
+        return max(
+            (end for start, end in spans if end - start <= rise and end < below), default=None
+        )
+
     def rise_within(self, seconds: float) -> float:
         """Return how much of the growth is at most this old."""
         return self.levels[-1] - self._level_at(max(self.times[0], self.times[-1] - seconds))
@@ -121,7 +139,7 @@ class Timeline:
         if series.initial is not None and started < self.times[0]:
             self.times = (started, *self.times)
             self.usage.insert(0, series.initial)
-        self._initial = series.initial
+        self._initial, self._inherited_steady = series.initial, series.steady
         self._fitted_until = history.times[-1] - shortage_seconds
 
     def _find_peak(self, start: float, end: float) -> float:
@@ -155,6 +173,30 @@ class Timeline:
         step = (self._fitted_until - start) / MEDIAN_SAMPLES
         times = (start + step * (number + 0.5) for number in range(MEDIAN_SAMPLES))
         return float(median_low(self.usage[max(0, bisect_right(self.times, t) - 1)] for t in times))
+
+    def find_steady(self, below: float = inf) -> float | None:
+        """Return the highest usage that was held steadily, or None if none was.
+
+        Unlike the baseline, this is never a point on a ramp. A level that was reached during the
+        present growth counts only if it is under `below`.
+        """
+        baseline = self.baseline
+        growth = self.measure_growth(baseline)
+        if growth is not None and (plateau := growth.find_plateau(below)) is not None:
+            return plateau
+        start = self.times[0]
+        end = min(self._fitted_until, inf if growth is None else growth.times[0])
+        if end - start < STEADY_SECONDS:
+            return self._inherited_steady
+        # The first half covers a warm-up, and the last quarter the beginning of the growth.
+        quarter = (end - start) / 4
+        earlier, later = (self._find_peak(-inf, end - count * quarter) for count in (2, 1))
+        rate = 0 if growth is None else growth.amount / growth.seconds
+        if later - earlier > max(rate * quarter * STEADY_FRACTION, later * DRIFT_FRACTION):
+            return self._inherited_steady
+        if baseline != self._initial:
+            return baseline or None
+        return max(min(baseline, later), self._inherited_steady or 0) or None
 
     @property
     def final_peak(self) -> float:

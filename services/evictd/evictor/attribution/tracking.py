@@ -23,7 +23,7 @@ from evictd.core.usage_history import (
 )
 from evictd.evictor.attribution.causes import NOTABLE_FRACTION, RESERVE_FRACTION_MAX, is_released
 from evictd.evictor.attribution.growth import Measurement
-from evictd.evictor.attribution.samples import UsageSample
+from evictd.evictor.attribution.samples import SIMILAR_FRACTION, UsageSample
 from evictd_schemas import Observation, Pod
 
 TRACKED_SIGNALS = (MEMORY_AVAILABLE, PID_AVAILABLE)
@@ -182,7 +182,10 @@ def forget_growth(
         has_released = peak - baseline >= notable and is_released(baseline, peak, usage)
         if baseline < peak and (has_ended or has_released or earlier.uid in relieved):
             since = before.history.times[-1] + SPACING_SECONDS_MIN / 2
-            reset[name] = structs.replace(series, since_seconds=since, initial=baseline)
+            steady = timeline.find_steady(below=peak * SIMILAR_FRACTION)
+            reset[name] = structs.replace(
+                series, since_seconds=since, initial=baseline, steady=steady
+            )
     return structs.replace(history, series=history.series | reset) if reset else history
 
 

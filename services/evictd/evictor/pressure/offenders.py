@@ -1,13 +1,17 @@
 """Describe the cause of pressure, so that reports and notifications can advise on it."""
 
 from evictd.core import structs
-from evictd.core.advice import Excess, Offender, build_offender
+from evictd.core.advice import Offender, build_disk_offender
 from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import PID_AVAILABLE, Resource, resource_of
+from evictd.core.workload_processes import is_growing_in_number, pair_with_workloads
 from evictd.evictor.disk.selection import victim_growth
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.selection.policies.common import Selection
 from evictd.evictor.state import EvictorState
+from evictd.evictor.usage.offenders import measure_offender
+from evictd_schemas import Cause, DiskGrowth, Pod
+from evictd_schemas.processes import WorkloadProcess
 
 
 def find_offender(
@@ -21,9 +25,15 @@ def find_offender(
         running = (*context.active_pods, *context.host_processes)
         if (pod := next((pod for pod in running if pod.uid == cause.pod.uid), None)) is None:
             return None
-        excess = Excess.PIDS if signal == PID_AVAILABLE else Excess.MEMORY
-        offender = build_offender(pod, excess, normal=cause.before, peak=cause.usage)
-        return structs.replace(offender, program=choice.process.name if choice.process else "")
+        offender = measure_offender(context, state, pod, signal, cause.usage, at_limit=False)
+        process = choice.process or (
+            _find_pool(context, pod, cause) if signal != PID_AVAILABLE else None
+        )
+        if process is None:
+            return offender
+        return structs.replace(
+            offender, program=process.name, is_pool=is_growing_in_number(process)
+        )
     named = (pod for pod in context.active_pods if writer and qualified_name(pod) == writer)
     writes = [
         (growth, pod)
@@ -33,5 +43,19 @@ def find_offender(
     if not writes:
         return None
     growth, pod = max(writes, key=lambda pair: pair[0].grown)
+    return describe_writer(signal, pod, growth)
+
+
+def describe_writer(signal: str, pod: Pod, growth: DiskGrowth) -> Offender:
+    """Describe a workload that fills a disk with its log or with other files."""
     is_log = resource_of(signal) is not Resource.INODES and growth.logs > growth.grown / 2
-    return build_offender(pod, Excess.LOGS if is_log else Excess.FILES)
+    return build_disk_offender(signal, pod, is_log=is_log)
+
+
+def _find_pool(context: PassContext, pod: Pod, cause: Cause) -> WorkloadProcess | None:
+    """Return a member of the pool whose added processes hold most of the workload's growth."""
+    for workload, process in pair_with_workloads(context.update.observation):
+        holds_growth = process.pool_growth_bytes >= (cause.usage - cause.before) / 2
+        if workload.uid == pod.uid and holds_growth and is_growing_in_number(process):
+            return process
+    return None

@@ -5,8 +5,10 @@ The host is not short of anything, so no threshold is met. A warning never stops
 
 from collections.abc import Iterable, Iterator
 
+from msgspec import Struct
+
 from evictd.core import structs
-from evictd.core.advice import Excess, Offender, build_offender, suggest_setting
+from evictd.core.advice import suggest_setting
 from evictd.core.causes import format_amount
 from evictd.core.effects import Emit
 from evictd.core.events.warnings import StuckAtLimit
@@ -19,6 +21,7 @@ from evictd.evictor.inputs import PassContext
 from evictd.evictor.reporting.events import build_workload_event
 from evictd.evictor.state import EvictorState, Step
 from evictd.evictor.state.usage import LimitRecord
+from evictd.evictor.usage.offenders import measure_offender
 from evictd_schemas import Pod
 from evictd_schemas.relief import StuckWorkload
 
@@ -28,10 +31,19 @@ STALL_PERCENT_MIN = 50.0
 """At its memory limit, a workload is stuck if it waits for its pages this share of the time."""
 
 
+class _Reached(Struct, frozen=True):
+    """A limit that a workload has reached, with a clause about the effect."""
+
+    pod: Pod
+    signal: str
+    limit: int
+    effect: str
+
+
 def check_own_limits(context: PassContext, state: EvictorState) -> Step:
     """Emit `StuckAtLimit` once for each period in which an instance is stuck."""
     pods = context.active_pods if context.rules.profile.checks_relief else ()
-    found = {(pod.uid, item[0].signal): item for pod in pods for item in _list_reached(pod)}
+    found = {(pod.uid, item.signal): item for pod in pods for item in _list_reached(pod)}
     if not found and not state.own_limits:
         return state, ()
     running, now = {pod.uid for pod in pods}, context.now.boot_seconds
@@ -44,8 +56,8 @@ def check_own_limits(context: PassContext, state: EvictorState) -> Step:
         if key not in found and (seconds <= 0 or has_exited):
             continue
         if key in found and reported is None and seconds >= STUCK_SECONDS:
-            reported, offender = found[key]
-            effects.append(_build_event(context, reported, offender))
+            reported, event = _report(context, state, found[key])
+            effects.append(event)
         records[key] = LimitRecord(seconds=seconds, boot_seconds=now, reported=reported)
     return structs.replace(state, own_limits=records), tuple(effects)
 
@@ -61,37 +73,32 @@ def recover_own_limits(
     return structs.replace(state, own_limits=state.own_limits | records)
 
 
-def _list_reached(pod: Pod) -> Iterator[tuple[StuckWorkload, Offender]]:
+def _list_reached(pod: Pod) -> Iterator[_Reached]:
     if pod.stats is None:
         return
     memory, processes = pod.stats.memory, pod.stats.process_stats
     percent = max(memory.starved_percent or 0, memory.stall_percent or 0) if memory else 0
     if percent >= STALL_PERCENT_MIN and is_at_own_limit(pod):
         effect = f"waits {percent:.0f}% of the time for pages that do not fit"
-        yield _describe(pod, MEMORY_AVAILABLE, int(pod.limits[MEMORY]), effect)
+        yield _Reached(pod, MEMORY_AVAILABLE, int(pod.limits[MEMORY]), effect)
     if processes and processes.reached_limit:
         effect = "cannot start processes or threads; look for zombie processes in it"
-        yield _describe(pod, PID_AVAILABLE, processes.reached_limit, effect)
+        yield _Reached(pod, PID_AVAILABLE, processes.reached_limit, effect)
 
 
-def _describe(pod: Pod, signal: str, limit: int, effect: str) -> tuple[StuckWorkload, Offender]:
-    excess = Excess.PIDS if signal == PID_AVAILABLE else Excess.MEMORY
-    offender = build_offender(pod, excess, peak=limit, at_limit=True)
+def _report(
+    context: PassContext, state: EvictorState, reached: _Reached
+) -> tuple[StuckWorkload, Emit]:
+    pod, signal, limit = reached.pod, reached.signal, reached.limit
+    offender = measure_offender(context, state, pod, signal, limit, at_limit=True)
     message = (
         f"{qualified_name(pod)} is stuck at its own limit of {format_amount(signal, limit)}, and "
-        f"{effect}. If it needs more, {suggest_setting(offender)}"
+        f"{reached.effect}. If it needs more, {suggest_setting(offender)}"
     )
     stuck = StuckWorkload(pod=pod_reference(pod), signal=signal, limit=limit, message=message)
-    return stuck, offender
-
-
-def _build_event(context: PassContext, stuck: StuckWorkload, offender: Offender) -> Emit:
     data = StuckAtLimit(
-        message=stuck.message,
-        pod=stuck.pod,
-        signal=stuck.signal,
-        limit=stuck.limit,
-        offender=offender,
+        message=message, pod=stuck.pod, signal=signal, limit=limit, offender=offender
     )
-    transition = f"{stuck.signal}|{context.now.utc.isoformat()}"
-    return build_workload_event(context.rules, context.now, data, stuck.pod, transition=transition)
+    transition = f"{signal}|{context.now.utc.isoformat()}"
+    event = build_workload_event(context.rules, context.now, data, stuck.pod, transition=transition)
+    return stuck, event

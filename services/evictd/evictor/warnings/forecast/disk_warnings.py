@@ -8,6 +8,7 @@ import math
 from enum import IntEnum
 
 from evictd.core import structs
+from evictd.core.advice import build_disk_offender
 from evictd.core.cause_growth import CauseGrowth
 from evictd.core.effects import Emit
 from evictd.core.events.warnings import DiskFilling, DiskFull
@@ -28,6 +29,7 @@ from evictd.evictor.disk.descriptions import format_writes, suggest_entry
 from evictd.evictor.disk.selection import find_loss
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.inputs import PassContext
+from evictd.evictor.pressure.offenders import describe_writer
 from evictd.evictor.reporting import events
 from evictd.evictor.state import EvictorState, Step
 from evictd.evictor.state.disk import DiskWarning
@@ -153,6 +155,7 @@ def _report_filling(
         rate=described.rate,
         outlook=described.outlook,
         remedy=remedy,
+        offender=build_disk_offender(item.signal, writer, is_log=bool(writer) and item.logging),
         **structs.asdict(item),
     )
     subject = (
@@ -174,12 +177,14 @@ def _report_full(context: PassContext, state: EvictorState, disk: Disk) -> Emit:
     reading = f"it has {amount} free" if place else f"{disk.signal} is {amount}"
     sentences = [f"{opening}, so writes fail: {reading}."]
     loss, subject = find_loss(context.layout, state, disk.signal), None
-    growth = None
+    growth, offender = None, build_disk_offender(disk.signal, None)
     if loss and loss.growing and loss.unattributed <= EXPLAINED_SHARE * loss.lost:
         writer = loss.growing[0]
         subject = qualified_name(writer.pod)
         written, seconds = max(0, int(writer.grown)), round(writer.seconds)
         growth = CauseGrowth(workload=subject, amount=written, seconds=seconds)
+        if pod := next((pod for pod in context.active_pods if pod.uid == writer.pod.uid), None):
+            offender = describe_writer(disk.signal, pod, writer)
         sentences.append(f"{subject} {format_writes(disk.signal, writer)}.")
     remedy = f"{INSPECT_ADVICE}."
     if not disk.has_threshold:
@@ -190,6 +195,7 @@ def _report_full(context: PassContext, state: EvictorState, disk: Disk) -> Emit:
         available=disk.available,
         capacity=disk.capacity,
         growth=growth,
+        offender=offender,
         remedy=remedy,
     )
     transition = f"{disk.signal}|{context.now.utc.isoformat()}"

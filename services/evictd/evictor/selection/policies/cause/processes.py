@@ -25,6 +25,7 @@ from evictd.core.workload_processes import (
     build_target,
     describe_process_growth,
     find_scope,
+    is_growing_in_number,
     pair_with_workloads,
 )
 from evictd.evictor.attribution.causes import NOTABLE_FRACTION, Consumer, publish_cause
@@ -97,6 +98,8 @@ def _holds_growth(breach: Breach, cause: Consumer, process: WorkloadProcess) -> 
     half = min(cause.growth.amount, max(seen, breach.reserve * NOTABLE_FRACTION)) / 2
     if process.growth_bytes >= max(half, process.pool_growth_bytes * SOLE_FRACTION):
         return True
+    if process.role == ProcessRole.WORKER and is_growing_in_number(process):
+        return False  # The worker is of ordinary size, and would be replaced at once.
     buys_time = process.growth_bytes >= process.workload_per_second * RELIEF_SECONDS
     return process.role != ProcessRole.BACKEND and buys_time and process.pool_growth_bytes >= half
 
