@@ -1557,7 +1557,8 @@ components:
         is only listed to show that it still runs.\n- `workloadBeforeBytes`, `workloadPerSecond`:
         the workload's memory before the growth, and\n  its present growth rate.\n-
         `slot`: the process that must keep running or be replaced: this one, or a
-        helper's worker."
+        helper's worker.\n- `poolSizeBefore`: how many processes like it there were
+        before the growth; 0 if unknown."
       type: object
       properties:
         workloadUid:
@@ -1594,6 +1595,9 @@ components:
           - $ref: '#/components/schemas/ProcessSlot'
           - type: 'null'
           default: null
+        poolSizeBefore:
+          type: integer
+          default: 0
       required:
       - workloadUid
       - name
@@ -2673,7 +2677,9 @@ components:
         all workloads and
 
         the growth of that usage. `rule` selected the victim; it is empty for the
-        rest of its group.'
+        rest of its group.
+
+        `oomKilled` means that the kernel ended the victim before evictd could.'
       type: object
       properties:
         pod:
@@ -2706,6 +2712,9 @@ components:
         rule:
           type: string
           default: ''
+        oomKilled:
+          type: boolean
+          default: false
       required:
       - pod
       - signal
@@ -3568,6 +3577,9 @@ components:
         killed:
           type: boolean
           default: false
+        skipsRestore:
+          type: boolean
+          default: false
       required: []
     Setback:
       title: Setback
@@ -3659,6 +3671,9 @@ components:
           type: boolean
           default: false
         killed:
+          type: boolean
+          default: false
+        skipsRestore:
           type: boolean
           default: false
       required:

@@ -127,6 +127,8 @@ class ResponderStatus(Struct, frozen=True, kw_only=True, rename="camel", omit_de
     """The built-in responder found that the kernel's OOM killer ended the target first."""
     killed: bool = False
     """The built-in responder's stop ended with SIGKILL."""
+    skips_restore: bool = False
+    """The target ended before the built-in responder stopped it, and evictd will not start it."""
 
 
 class Forced(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -198,6 +200,8 @@ class Report(Struct, frozen=True, kw_only=True, rename="camel"):
     """The kernel's OOM killer ended the target. Counts only together with `target_gone`."""
     killed: bool = False
     """The stop ended with SIGKILL. Counts only together with `target_gone`."""
+    skips_restore: bool = False
+    """The target ended by itself, and is not restored. Counts only together with `target_gone`."""
 
 
 class LabelSelector(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -97,6 +97,7 @@ class Relief(Struct, frozen=True, kw_only=True, rename="camel"):
 
     The baseline consists of the free amount (including swap), the usage outside all workloads and
     the growth of that usage. `rule` selected the victim; it is empty for the rest of its group.
+    `oom_killed` means that the kernel ended the victim before evictd could.
     """
 
     pod: PodReference
@@ -109,6 +110,7 @@ class Relief(Struct, frozen=True, kw_only=True, rename="camel"):
     outside_before: int = 0
     outside_growth_per_second: float = 0
     rule: str = ""
+    oom_killed: bool = False
 
 
 class Beneficiary(Struct, frozen=True, kw_only=True, rename="camel"):

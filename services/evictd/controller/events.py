@@ -47,6 +47,7 @@ from evictd.core.plain_words import (
     name_participant,
     name_participants,
 )
+from evictd.core.pods import is_active
 from evictd.core.protocol import responders
 from evictd.core.protocol.conditions import (
     failure_reason,
@@ -72,6 +73,7 @@ from evictd.core.restore_outlook import (
     FREES_SPACE_ANNOTATION,
     Outlook,
     describe_outlook,
+    describe_own_exit,
 )
 from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
 from evictd.core.time import Now
@@ -171,7 +173,7 @@ def _eviction_effects(
         if before == eviction:
             continue
         yield Publish(topic=eviction_topic(rules.node, eviction), message=eviction)
-        yield from _transition_events(rules, before, eviction, new.departed or new.pod, now)
+        yield from _transition_events(rules, before, eviction, new, now)
         if _is_finished(eviction) and (before is None or not _is_finished(before)):
             yield SaveToHistory(eviction=eviction)
     for eviction in previous.values():
@@ -181,7 +183,11 @@ def _eviction_effects(
 
 
 def _transition_events(
-    rules: ControllerRules, before: Eviction | None, eviction: Eviction, pod: Pod | None, now: Now
+    rules: ControllerRules,
+    before: Eviction | None,
+    eviction: Eviction,
+    target: TargetState,
+    now: Now,
 ) -> Iterator[Emit]:
     states = {} if before is None else _responder_states(before)
     for name, state in _responder_states(eviction).items():
@@ -193,7 +199,7 @@ def _transition_events(
         if workload := find_process_workload(eviction):
             yield _process_evicted_event(rules, eviction, workload, now)
         else:
-            yield _evicted_event(rules, eviction, pod, now)
+            yield _evicted_event(rules, eviction, target, now)
     cause = failure_reason(conditions)
     if cause is not None and failure_reason(previous) is None:
         yield _failed_event(rules, eviction, cause, now)
@@ -297,11 +303,12 @@ def _responder_event(
 
 
 def _evicted_event(
-    rules: ControllerRules, eviction: Eviction, workload: Pod | None, now: Now
+    rules: ControllerRules, eviction: Eviction, target: TargetState, now: Now
 ) -> Emit:
     """Build the `Evicted` event, emitted once per Eviction when its target has terminated."""
     status, pod = eviction.status, eviction.spec.target.pod
     assert pod is not None  # noqa: S101 - only a pod target can be evicted
+    workload = target.departed or target.pod
     gone_time = transition_time(status.conditions, _EVICTED)
     duration = gone_time - (eviction.metadata.creation_timestamp or gone_time)
     requesters = [item.name for item in status.requesters if item.intent == Intent.EVICTION]
@@ -310,14 +317,18 @@ def _evicted_event(
     own_reason, explanation = _split_reason(eviction)
     annotations = own_reason.annotations
     message = _describe_eviction(eviction, requesters, is_restart=restarting)
-    details = f" ({'; '.join(map(str, warnings))})" if warnings else ""
+    listed = [item for item in warnings if item.kind is not WarningKind.OOM_KILLED]
+    details = f" ({'; '.join(map(str, listed))})" if listed else ""
     if rules.simulated:
         details += " (simulated stop on a demo node)"
     outlook, text = Outlook.AUTOMATIC if restarting else None, ""
     if workload is not None and not (restarting or rules.simulated):
         is_own = _was_stopped_by_evictd(eviction, workload)
         reason = status.reason or Reason()
-        outlook, text = describe_outlook(workload, reason, is_stopped_by_evictd=is_own)
+        own_exit = _describe_own_exit(eviction, workload, target.pod)
+        outlook, text = describe_outlook(
+            workload, reason, is_stopped_by_evictd=is_own, own_exit=own_exit
+        )
         details += f"; {text[:EXPLANATION_LENGTH_MAX]}" if text else ""
 
     service = "" if workload is None else service_key(workload)
@@ -363,11 +374,27 @@ def _was_stopped_by_evictd(eviction: Eviction, workload: Pod) -> bool:
     """
     status = eviction.status
     entry = responder_status(status.responders, DEFAULT_RESPONDER)
-    if entry is None or last_started_responder(eviction) != DEFAULT_RESPONDER:
+    if entry is None or entry.start_time is None or entry.skips_restore:
         return False
     if entry.heartbeat_time is None and (status.reason or Reason()).signal is None:
         return False
     return workload.action != EvictionAction.WEBHOOK or status.type == RequestType.HARD
+
+
+def _describe_own_exit(eviction: Eviction, workload: Pod, successor: Pod | None) -> str:
+    """Say what follows if the target ended by itself while evictd was to stop it; else nothing.
+
+    Without the built-in responder's final report, only a new instance shows that.
+    """
+    entry = responder_status(eviction.status.responders, DEFAULT_RESPONDER)
+    if entry is None:
+        return ""
+    is_running = successor is not None and successor.uid != workload.uid and is_active(successor)
+    is_unreported = entry.start_time is not None and entry.completion_time is None
+    has_ended_first = entry.skips_restore and (entry.oom_killed or is_running)
+    if has_ended_first or (is_unreported and is_running):
+        return describe_own_exit(workload, is_running_again=is_running)
+    return ""
 
 
 def _process_evicted_event(
@@ -411,9 +438,14 @@ def _describe_eviction(eviction: Eviction, requesters: list[str], *, is_restart:
     subject, (reason, explanation) = _subject(eviction), _split_reason(eviction)
     annotations = reason.annotations
     note = f', with the reason "{explanation}"' if explanation else ""
-    if text := describe_evicted(subject, reason, is_restart=is_restart):
+    is_oom_killed = was_oom_killed(eviction)
+    if text := describe_evicted(
+        subject, reason, is_restart=is_restart, is_oom_killed=is_oom_killed
+    ):
         return text
     action = f"{'Restarting' if is_restart else 'Evicted'} {subject}"
+    if is_oom_killed:
+        action = f"The kernel's OOM killer ended {subject} during its eviction"
     if reason.signal == RESTART_SIGNAL and GROWTH_ANNOTATION in annotations:
         clauses = (annotations[GROWTH_ANNOTATION], annotations.get(NOTE_ANNOTATION))
         return f"{action}: {'; '.join(filter(None, clauses))}"

@@ -26,6 +26,7 @@ def describe_unused_results(responder: str, report: Report) -> Iterator[str]:
         "restarting": report.restarting,
         "oomKilled": report.oom_killed,
         "killed": report.killed,
+        "skipsRestore": report.skips_restore,
     }
     for name, is_set in flags.items():
         if is_set and responder != DEFAULT_RESPONDER:

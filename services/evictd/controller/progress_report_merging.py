@@ -70,7 +70,7 @@ def apply_report(policy: Policy, state: TargetState, update: ReportUpdate, now: 
         return state
     entry = responder_status(eviction.status.responders, update.responder)
     if entry is not None and _confirms_oom_kill(eviction, update):
-        entry = structs.replace(entry, oom_killed=True)
+        entry = structs.replace(entry, oom_killed=True, skips_restore=update.report.skips_restore)
         eviction = _with_responder_status(eviction, entry)
         state = with_eviction(state, eviction)
     if future_time_fields(update.report, now) or entry is None or entry.start_time is None:
@@ -184,6 +184,7 @@ def _merge_report(
         failed=report.failed and completion is not None,
         restarting=report.restarting and _confirms_target_gone(eviction, entry.name, report),
         killed=report.killed and _confirms_target_gone(eviction, entry.name, report),
+        skips_restore=report.skips_restore and _confirms_target_gone(eviction, entry.name, report),
     )
     if heartbeat == entry.heartbeat_time:
         return updated

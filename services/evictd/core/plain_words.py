@@ -146,12 +146,16 @@ def describe_cause_first(cause: str, threshold: ThresholdStatus) -> str:
     return ", while ".join(filter(None, (f"{cause}, and {level}", describe_conditions(threshold))))
 
 
-def describe_evicted(name: str, reason: Reason, *, is_restart: bool) -> str:
+def describe_evicted(
+    name: str, reason: Reason, *, is_restart: bool, is_oom_killed: bool = False
+) -> str:
     """Say that a workload was stopped because of some growth; empty if no growth is known."""
     resource, growth = resource_of(reason.signal or ""), reason.annotations.get(GROWTH_ANNOTATION)
     if resource is None or not growth:
         return ""
     outcome = "is being restarted" if is_restart else "was evicted"
+    if is_oom_killed:
+        outcome = "was killed by the kernel's OOM killer before evictd could stop it"
     shortage = "" if reason.signal == PSI_STARVED else f", and {SHORTAGES[resource]}"
     shortage += _read_conditions(reason)
     failure = reason.annotations.get(FALLBACK_ANNOTATION)

@@ -17,6 +17,7 @@ from evictd.core.workload_policy import (
     EvictionAction,
     RestorePolicy,
     allows_restore,
+    has_restart_policy,
 )
 from evictd_schemas import Pod, Reason
 from evictd_schemas.decision import RestorePlan
@@ -75,15 +76,20 @@ def annotate_disk_plan(plan: RestorePlan, files: str, *, frees_space: bool) -> d
 
 
 def describe_outlook(
-    pod: Pod, reason: Reason, *, is_stopped_by_evictd: bool
+    pod: Pod, reason: Reason, *, is_stopped_by_evictd: bool, own_exit: str = ""
 ) -> tuple[Outlook, str]:
-    """Return what becomes of a stopped workload, with a clause that says so; it may be empty."""
+    """Return what becomes of a stopped workload, with a clause that says so; it may be empty.
+
+    `own_exit` comes from `describe_own_exit`, if the workload has ended by itself.
+    """
     if pod.kind == Kind.SWARM_TASK:
         return Outlook.EXTERNAL, "Swarm replaces the task"
     if pod.runtime == KUBERNETES_RUNTIME:
         return Outlook.EXTERNAL, ""
-    if pod.kind == Kind.BUILD or pod.runtime in UNSTARTABLE_RUNTIMES or not is_stopped_by_evictd:
-        return Outlook.EXTERNAL, "evictd does not start it again"
+    is_unstartable = pod.kind == Kind.BUILD or pod.runtime in UNSTARTABLE_RUNTIMES
+    if is_unstartable or own_exit or not is_stopped_by_evictd:
+        text = "" if is_unstartable else own_exit
+        return Outlook.EXTERNAL, text or "evictd does not start it again"
     remedy = suggest_restore(qualified_name(pod))
     if pod.restore == RestorePolicy.NEVER:  # as for a `--rm` container or a transient unit
         return Outlook.MANUAL, f"it stays stopped; {remedy}, unless the stop has removed it"
@@ -93,6 +99,15 @@ def describe_outlook(
     if why := reason.annotations.get(BACK_OFF_ANNOTATION):
         return Outlook.BACK_OFF, f"it starts again {when}, because {why}"
     return Outlook.AUTOMATIC, f"it starts again {when}"
+
+
+def describe_own_exit(pod: Pod, *, is_running_again: bool) -> str:
+    """Say what becomes of a workload that has ended before evictd could stop it, if known."""
+    if is_running_again:
+        return "it is already running again"
+    if pod.lacks_restart_policy:
+        return "it has no restart policy, so it stays stopped until you start it"
+    return "its restart policy starts it again" if has_restart_policy(pod) else ""
 
 
 def explain_unrestartable(pod: Pod) -> str | None:

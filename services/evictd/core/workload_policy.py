@@ -88,6 +88,13 @@ def is_restarted(pod: Pod, reason: Reason | None) -> bool:
     return pod.action == EvictionAction.RESTART and allows_restart(reason)
 
 
+def has_restart_policy(pod: Pod) -> bool:
+    """Whether its runtime is known to start it again after a crash."""
+    is_service = pod.runtime == "systemd" and pod.name.endswith(".service")
+    is_container = pod.runtime in ("docker", "podman") and pod.managed_by is None
+    return (is_service or is_container) and not pod.lacks_restart_policy
+
+
 def is_job(pod: Pod) -> bool:
     """Whether neither its runtime nor its settings ask for the workload to be restarted."""
     is_restarted_by_setting = pod.action == EvictionAction.RESTART or bool(pod.restart_above)

@@ -39,6 +39,7 @@ from evictd.evictor.state import (
     apply_restore_step,
     pressure_sort_key,
 )
+from evictd.evictor.usage import verification
 from evictd_schemas import Layout, topics
 
 
@@ -102,6 +103,7 @@ def _dispatch(  # noqa: C901 - one case for each type of input
             return _handle_order_status(rules, state, update, now)
         case EvictionUpdate():
             state = progress.handle_eviction(state, update)
+            state = verification.record_oom_kill(state, update.eviction)
             state, fallbacks = handle_refusal(rules, state, update, now)
             state, withdrawals = progress.skip_blocked_victim(state, update, now)
             return state, (*fallbacks, *withdrawals)

@@ -431,6 +431,49 @@ async def test_evicted_event_says_how_the_workload_returns(
     assert data["message"].endswith(f"; {text}")
 
 
+GROWTH = {**MEMORY, "annotations": {"cause_growth": "shop/web grew"}}
+WITH_POLICY = {"runtime": "docker"}
+WITHOUT_POLICY = {"runtime": "docker", "lacksRestartPolicy": True}
+
+
+@pytest.mark.parametrize(
+    ("fields", "skips_restore", "is_back", "restore", "outlook"),
+    [
+        (WITH_POLICY, True, False, "external", "its restart policy starts it again"),
+        (WITH_POLICY, True, True, "external", "it is already running again"),
+        (WITHOUT_POLICY, False, False, "auto", "it starts again once the pressure has ended"),
+        (WITHOUT_POLICY, True, False, "external", "it has no restart policy, so it stays stopped"),
+    ],
+)
+async def test_evicted_event_says_what_follows_a_kill_by_the_kernel(
+    harness, *, fields, skips_restore, is_back, restore, outlook
+):
+    await harness.start()
+    await harness.observe(web() | fields)
+    await harness.request(requester="evictd.io/node-pressure", reason=GROWTH)
+    await harness.report(heartbeatTime=harness.time(), pointOfNoReturn=True)
+    if is_back:
+        await harness.observe(web() | fields | {"uid": OTHER})
+    await harness.report(targetGone=True, oomKilled=True, skipsRestore=skips_restore)
+    data = harness.event("Evicted")["data"]
+    assert (data["oomKilled"], data["restore"]) == (True, restore)
+    assert data["outlook"].startswith(outlook)
+    assert data["message"] == (
+        "shop/web grew, and memory ran low; shop/web was killed by the kernel's OOM killer before "
+        f"evictd could stop it; {data['outlook']}"
+    )
+
+
+async def test_no_restore_is_promised_for_a_workload_that_is_back_before_the_report(harness):
+    await harness.begin()
+    await harness.request(reason=MEMORY)
+    await harness.report(heartbeatTime=harness.time(), pointOfNoReturn=True)
+    await harness.observe(web() | {"uid": OTHER})
+    await harness.advance(10)
+    data = harness.event("Evicted")["data"]
+    assert (data["restore"], data["outlook"]) == ("external", "it is already running again")
+
+
 async def test_target_that_scaling_renames_is_not_taken_for_evicted(
     harness: ControllerHarness,
 ) -> None:

@@ -16,7 +16,7 @@ from evictd.core.usage_history import OUTSIDE
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import UsageSample, gauge_of
 from evictd.evictor.state import EvictorState
-from evictd_schemas import Moment, PodReference, Relief, ThresholdStatus
+from evictd_schemas import Eviction, Moment, PodReference, Relief, ThresholdStatus
 
 RELEASE_SECONDS = 10.0
 """How long a stopped workload may take to release its usage, unless the release is progressing."""
@@ -87,6 +87,19 @@ def track_requests(state: EvictorState, rule: str = "") -> EvictorState:
     return state.with_evictions(reliefs=(*state.evictions.reliefs, *new.values())[-RELIEFS_MAX:])
 
 
+def record_oom_kill(state: EvictorState, eviction: Eviction | None) -> EvictorState:
+    """Note if the kernel, and not the stop, has ended an Eviction's target."""
+    if eviction is None or (pod := eviction.spec.target.pod) is None:
+        return state
+    if not any(entry.oom_killed for entry in eviction.status.responders):
+        return state
+    reliefs = (
+        structs.replace(item, oom_killed=True) if item.pod.uid == pod.uid else item
+        for item in state.evictions.reliefs
+    )
+    return state.with_evictions(reliefs=tuple(reliefs))
+
+
 def _take_baseline(state: EvictorState, pod: PodReference, signal: str, rule: str) -> Relief:
     sample = state.usage.samples[gauge_of(signal)]
     return Relief(
@@ -108,7 +121,11 @@ def _refresh_baseline(state: EvictorState, relief: Relief) -> Relief:
     """
     latest = _take_baseline(state, relief.pod, relief.signal, relief.rule)
     has_shrunk = (latest.expected or 0) < (relief.expected or 0) * RELEASED_FRACTION
-    return relief if has_shrunk or latest.free_before > relief.free_before else latest
+    return (
+        relief
+        if relief.oom_killed or has_shrunk or latest.free_before > relief.free_before
+        else latest
+    )
 
 
 def _note_outside_growth(relief: Relief, measurement: Measurement | None) -> Relief:
@@ -186,7 +203,8 @@ def release_wait_reason(state: EvictorState, threshold: ThresholdStatus) -> str 
 
 def describe_relief(relief: Relief) -> str:
     """Describe how much memory or how many PIDs an eviction freed, and how much was expected."""
-    subject = f"stopping {qualified_name(relief.pod)}"
+    action = "the kernel's kill of" if relief.oom_killed else "stopping"
+    subject = f"{action} {qualified_name(relief.pod)}"
     expected = format_amount(relief.signal, relief.expected)
     if relief.actual is None:
         return f"{subject} is expected to free {expected}"

@@ -34,7 +34,7 @@ class OomKillTracker:
 
         A victim stays in its cgroup while its memory is freed, and has not survived that kill.
         """
-        count = _count_kills(memory_cgroup)
+        count = count_kills(memory_cgroup)
         _, survived = self._survived.get(uid) or (None, 0)
         if count > survived and any(self._is_dying(pid) for pid in pids if pid):
             count -= 1
@@ -47,7 +47,7 @@ class OomKillTracker:
     def has_new_kill(self, uid: str) -> bool:
         """Return whether there was an OOM kill since the instance was last seen alive."""
         memory_cgroup, survived = self._survived.get(uid) or (None, 0)
-        return _count_kills(memory_cgroup) > survived
+        return count_kills(memory_cgroup) > survived
 
     def _is_dying(self, pid: int) -> bool:
         text = try_read_text(self._proc / f"{pid}/stat")
@@ -58,7 +58,7 @@ class OomKillTracker:
         return bool(stat.flags & PF_SIGNALED or stat.pending_signals & (1 << (signal.SIGKILL - 1)))
 
 
-def _count_kills(memory_cgroup: Path | None) -> int:
+def count_kills(memory_cgroup: Path | None) -> int:
     """Count the kills in a cgroup and its descendants, which cgroup v1 does not add up."""
     if memory_cgroup is None:
         return 0

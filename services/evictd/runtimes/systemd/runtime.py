@@ -18,6 +18,7 @@ from msgspec import Struct
 
 from evictd.config.validation.units import unit_patterns
 from evictd.core import structs
+from evictd.core.bounded import store_recent
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError
 from evictd.core.pods import PROTECTED_ANNOTATION
@@ -39,6 +40,7 @@ from evictd.runtimes.interface import (
 from evictd.runtimes.settings import SettingsFor, apply_settings, no_settings
 from evictd.runtimes.systemd import protected_units
 from evictd.runtimes.systemd.dependents import DependentsStore, DependentsTracker
+from evictd.runtimes.systemd.oom_kills import wait_for_oom_kill
 from evictd.runtimes.systemd.systemctl_client import STOP_TIMEOUT_SECONDS_MAX, Manager
 from evictd.runtimes.systemd.units import UNITS_MAX, StopSet, StopSets, Unit, resolve_stop_sets
 from evictd_schemas import Pod, PodReference, Resources
@@ -60,6 +62,7 @@ samples ten times a second, too often to spawn `systemctl` each time.
 """
 WATCH_SECONDS = 1.0
 """Polling interval for started and stopped units, if inotify is unavailable."""
+OOM_KILLED_MAX = 100
 NAMED_MAX = 5
 """Maximum unit names in one message. The rest are only counted."""
 
@@ -239,6 +242,9 @@ class SystemdRuntime:
         self._refresh: asyncio.Task[Listing] | None = None
         self._units: tuple[Unit, ...] = ()
         self._listed: dict[str, Pod] = {}
+        self._memory_cgroups: dict[str, str | None] = {}
+        self._oom_killed: dict[str, None] = {}
+        """The UIDs that the kernel has killed while their stop was pending."""
         self._monitor: ChangeMonitor | None = None
         self._invocations: dict[str, str] | None = None
         self._invocations_lock = asyncio.Lock()
@@ -288,6 +294,9 @@ class SystemdRuntime:
         self._units = units
         self._cached = None if invocations is None else (cached_seconds, invocations, listing)
         self._listed = {workload.pod.name: workload.pod for workload in listing.workloads}
+        self._memory_cgroups = {
+            workload.pod.uid: workload.whereabouts.memory_cgroup for workload in listing.workloads
+        }
         return listing
 
     async def _update_units(self, changed: set[str]) -> tuple[Unit, ...] | None:
@@ -317,7 +326,7 @@ class SystemdRuntime:
         if (listed := self._get_listed(pod)) is None:
             raise NotFoundError("only a listing shows whether the unit is a workload")
         if not (listed.protected or pod.name.endswith(".slice")):
-            link = self._paths.run / "systemd" / "units" / f"{INVOCATION_PREFIX}{pod.name}"
+            link = self._locate_link(pod.name)
             with suppress(OSError):
                 if instance_uid(pod.name, str(await self._run_blocking(link.readlink))) == pod.uid:
                     return listed
@@ -328,7 +337,9 @@ class SystemdRuntime:
         return None
 
     async def was_oom_killed(self, pod: PodReference) -> bool:
-        """Return whether systemd attributes the end of this invocation to an OOM kill."""
+        """Return whether an OOM kill has ended this invocation, as `stop` or systemd found."""
+        if pod.uid in self._oom_killed:
+            return True
         return self._is_selected(pod) and any(
             unit.result == "oom-kill" and not unit.runs and StopSet(unit=unit).uid == pod.uid
             for unit in await self._manager.show((pod.name,))
@@ -361,10 +372,31 @@ class SystemdRuntime:
         async def check(stop_set: StopSet) -> StopOutcome | None:
             return await self._prepare_stop(pod, stop_set)
 
-        outcome = await self._manager.stop(pod.name, grace_seconds, check)
+        outcome = StopOutcome(result=StopResult.NOT_FOUND)
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._abandon_after_oom_kill, pod, tasks.cancel_scope)
+            outcome = await self._manager.stop(pod.name, grace_seconds, check)
+            tasks.cancel_scope.cancel()
         if outcome.result is not StopResult.GONE:  # an exit shows in the invocation symlinks
             self._cached = None
         return outcome
+
+    async def _abandon_after_oom_kill(self, pod: PodReference, stop: anyio.CancelScope) -> None:
+        """Record an OOM kill that overtakes a stop, and cancel the stop if it has not begun.
+
+        Once `systemctl stop` is running, only its result shows whether the unit is left stopped.
+        """
+        if (cgroup := self._memory_cgroups.get(pod.uid)) is None:
+            return
+        link, is_stopping = (
+            self._locate_link(pod.name),
+            partial(self._manager.is_stopping, pod.name),
+        )
+        with suppress(EvictdError):
+            await wait_for_oom_kill(link, Path(cgroup), is_stopping, self._run_blocking)
+            store_recent(self._oom_killed, pod.uid, None, OOM_KILLED_MAX)
+            if not is_stopping():
+                stop.cancel()
 
     async def start(self, namespace: str, name: str, runtime_id: str) -> StartOutcome:
         """Start the unit and the units that were stopped with it."""
@@ -402,6 +434,9 @@ class SystemdRuntime:
 
     def _is_selected(self, pod: PodReference) -> bool:
         return pod.namespace == NAMESPACE and self._selection.covers(pod.name)
+
+    def _locate_link(self, name: str) -> Path:
+        return self._paths.run / "systemd" / "units" / f"{INVOCATION_PREFIX}{name}"
 
     def _get_listed(self, pod: PodReference) -> Pod | None:
         listed = self._listed.get(pod.name)

@@ -408,6 +408,10 @@ class Manager:
         finally:
             del self._stops[stop_set.unit.id]
 
+    def is_stopping(self, name: str) -> bool:
+        """Whether a stop of this unit has passed its checks, and has not finished."""
+        return name in self._stops
+
     async def start(self, name: str) -> StartOutcome:
         """Start a unit and confirm that it is running. Errors are returned in the outcome."""
         if units.check_unit_name(name, (*units.SUFFIXES, *units.TRIGGER_SUFFIXES)) is not None:

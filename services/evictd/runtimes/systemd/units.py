@@ -197,7 +197,7 @@ def _build_unit(fields: dict[str, str]) -> Unit:
         needs=frozenset((*words.get("Requires", ()), *words.get("Wants", ()))),
         refuses_stop=fields.get("RefuseManualStop") == "yes",
         refuses_start=fields.get("RefuseManualStart") == "yes",
-        lacks_restart_policy=fields.get("Restart") == "no",
+        lacks_restart_policy=fields.get("Restart") in ("no", "on-success", "on-watchdog"),
         is_transient=fields.get("Transient") == "yes" or fields["Id"].endswith(".scope"),
     )
 

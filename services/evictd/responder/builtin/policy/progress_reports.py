@@ -157,6 +157,7 @@ def report_completion(
     restarting: bool = False,
     oom_killed: bool = False,
     killed: bool = False,
+    skips_restore: bool = False,
 ) -> StopState:
     """Report that the built-in responder has finished handling an Eviction.
 
@@ -171,6 +172,7 @@ def report_completion(
         restarting=restarting,
         oom_killed=oom_killed,
         killed=killed and not oom_killed,
+        skips_restore=skips_restore,
     )
     return structs.replace(state, phase=Phase.DONE, report=report)
 

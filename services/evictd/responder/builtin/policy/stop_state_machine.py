@@ -29,6 +29,7 @@ from evictd.core.protocol.constants import PRESSURE_REQUESTERS, RESTART_ABOVE, R
 from evictd.core.restart_level import is_stop_forbidden
 from evictd.core.restore_outlook import explain_unrestartable
 from evictd.core.time import Now, truncate_to_second
+from evictd.core.workload_policy import has_restart_policy
 from evictd.core.workload_processes import is_process, is_workload_process
 from evictd.responder.builtin.policy import (
     disruption_budgets,
@@ -306,7 +307,9 @@ def _on_oom_kill(rules: Rules, state: StopState, uid: str, now: Now) -> Step:
     if not state.awaits_stop or target is None or target.uid != uid:
         return _reconcile(rules, state, now)
     message = progress_reports.describe_oom_kill(target)
-    state = progress_reports.report_completion(state, message, now, gone=True, oom_killed=True)
+    state = progress_reports.report_completion(
+        state, message, now, gone=True, oom_killed=True, skips_restore=True
+    )
     assert state.report is not None  # noqa: S101 - set on the previous line
     topic = progress_reports.report_topic_of(rules, state)
     return state, (Publish(topic=topic, message=state.report),)
@@ -330,7 +333,7 @@ def _on_stop_result(rules: Rules, state: StopState, result: StopEnded, now: Now)
         if oom_killed
         else progress_reports.describe_exit(target, outcome)
     )
-    is_own = _was_stopped_by_evictd(state, outcome)
+    is_own = _was_stopped_by_evictd(state, state.pod, result)
     restarting = (
         is_own and check_mode(rules) is None and eviction_actions.should_restart(state, outcome)
     )
@@ -342,6 +345,7 @@ def _on_stop_result(rules: Rules, state: StopState, result: StopEnded, now: Now)
         restarting=restarting,
         oom_killed=oom_killed,
         killed=outcome.killed,
+        skips_restore=not is_own,
     )
     if restarting:
         return _reconcile(rules, structs.replace(state, phase=Phase.STARTING, attempts=0), now)
@@ -376,15 +380,16 @@ def _on_pod_eviction_result(rules: Rules, state: StopState, outcome: StopOutcome
     return _reconcile(rules, pod_eviction.handle_outcome(state, outcome, now), now)
 
 
-def _was_stopped_by_evictd(state: StopState, outcome: StopOutcome) -> bool:
+def _was_stopped_by_evictd(state: StopState, pod: Pod, result: StopEnded) -> bool:
     """Whether the exited workload needs a `Stopped` record. One that is running again does not.
 
     "Not found" counts as stopped, because that is the result after a worker crash during a stop.
-    The exception is a workload that had exited before the stop began, such as during a hold.
+    The exception is a workload that had exited before the stop began, such as during a hold,
+    and one that the kernel has killed and that its restart policy starts again.
     """
-    if outcome.result is StopResult.NOT_FOUND:
-        return not state.found_gone
-    return outcome.result is not StopResult.OTHER_UID
+    if result.outcome.result is StopResult.NOT_FOUND:
+        return not (state.found_gone or (result.oom_killed and has_restart_policy(pod)))
+    return result.outcome.result is not StopResult.OTHER_UID
 
 
 def _track_unconfirmed_stop(rules: Rules, state: StopState, now: Now) -> Step:
