@@ -133,8 +133,7 @@ class ProfileRunner:
         ):
             self._step()
         self._outcome.restorable = self._restorable
-        messages = list_messages(self._events)
-        self._outcome.notifications = [f"{item.title}\n{item.body}" for item in messages]
+        self._outcome.notifications = list_messages(self._events)
         return self._outcome
 
     @property

@@ -29,6 +29,7 @@ from math import inf
 
 from lab.incidents.generator import SYSTEM, Incident
 from lab.incidents.host import Host
+from lab.incidents.notifications import Delivery
 from lab.incidents.patterns import DAY, HOUR
 
 USEFUL_DELAY_SECONDS = 60.0
@@ -53,7 +54,7 @@ class Outcome:
     restorable: set[str] = field(default_factory=set)
     warnings: list[tuple[float, str]] = field(default_factory=list)
     breached_at: float = inf
-    notifications: list[str] = field(default_factory=list)
+    notifications: list[Delivery] = field(default_factory=list)
 
 
 class FirstVictim(StrEnum):

@@ -84,6 +84,7 @@ class ProcessStatistics(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A pod's process count. The fields are in snake case, as in the kubelet Summary API."""
 
     process_count: int | None = None
+    """The number of its PIDs, which includes threads."""
     reached_limit: int | None = None
     """The pod's own PID limit, while that keeps it from starting processes."""
 

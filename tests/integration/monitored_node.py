@@ -52,13 +52,15 @@ def run_monitored_node(directory: Path, **sections: object) -> Iterator[Monitore
 
 
 @contextmanager
-def run_webhook(port=0, status=200):
-    """Yield an Apprise URL and the messages that it has received."""
+def run_webhook(port=0, status=200, headers=None):
+    """Yield an Apprise URL and the messages that it has received. `headers` collects those."""
     messages = []
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self):
             messages.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            if headers is not None:
+                headers.append(self.headers)
             self.send_response(status)
             self.end_headers()
 

@@ -1,14 +1,21 @@
 """Notifications through real Apprise to a local webhook."""
 
+import re
 from datetime import UTC, datetime
 
 import msgspec
+import pytest
 from tests.integration.deployment import LOCAL_NODE, until
 from tests.integration.monitored_node import run_monitored_node, run_webhook
 
 from evictd.cli.connection import run_async
+from evictd.core import structs
+from evictd.core.events.envelope import encode_data
+from evictd.core.events.evictions import Evicted
+from evictd.core.restore_outlook import Outlook
 from evictd.gateway.notifications.apprise_process import deliver
-from evictd_schemas import Event
+from evictd.gateway.notifications.saved_notices import NOTICES_FILE
+from evictd_schemas import Event, PodReference
 
 
 def test_eviction_is_delivered_although_another_url_fails(tmp_path):
@@ -25,10 +32,10 @@ def test_eviction_is_delivered_although_another_url_fails(tmp_path):
         log = node.deployment.log("up")
 
     assert [(item["type"], item["title"]) for item in messages] == [
-        ("warning", "evictd on edge-7: pods/job was stopped"),
+        ("warning", "pods/job stopped (edge-7)"),
         ("info", "evictd on edge-7: test"),
     ]
-    assert "and memory ran low; pods/job was evicted" in messages[0]["message"]
+    assert messages[0]["message"].endswith("and memory ran low. evictd does not start it again.")
     assert result.returncode == 5
     assert "notifications.urls[0] (nosuchservice): failed: Apprise does not accept" in result.stdout
     assert "notifications.urls[1] (json): sent" in result.stdout
@@ -43,6 +50,94 @@ def test_reason_for_a_refusal_does_not_quote_the_secret_topic():
     assert [item["topic"] for item in messages] == ["my-secret-topic"]
     assert "topic '(not shown)'" in reason
     assert "403" in reason
+
+
+@pytest.mark.parametrize(
+    ("query", "is_urgent", "priority"),
+    [
+        ("", False, None),
+        ("", True, "high"),
+        ("?format=text", True, "high"),
+        ("?priority=low", True, "low"),
+    ],
+)
+def test_urgent_message_gets_a_high_priority_unless_the_url_sets_one(query, is_urgent, priority):
+    headers = []
+    with run_webhook(headers=headers) as (url, _):
+        ntfy = url.replace("json://", "ntfy://") + query
+        assert run_async(deliver(ntfy, "title", "body", "failure", is_urgent=is_urgent)) is None
+    assert [item["X-Priority"] for item in headers] == [priority]
+
+
+def test_summary_of_a_drain_survives_an_immediate_restart(tmp_path):
+    with (
+        run_webhook() as (url, messages),
+        run_monitored_node(tmp_path, notifications={"urls": [url], "events": ["evicted"]}) as node,
+    ):
+        deployment = node.deployment
+        data = Evicted(
+            drain="new kernel", restore=Outlook.MANUAL, warnings=("it had to be killed",)
+        )
+        event = Event(
+            id="1",
+            source="test",
+            type="t",
+            time=datetime.now(UTC),
+            subject="shop/worker",
+            data=encode_data(data),
+        )
+        deployment.publish(
+            f"{deployment.root}/events/controller/Evicted", msgspec.to_builtins(event)
+        )
+        until("the event arrives", lambda: deployment.subscriber.events(LOCAL_NODE, "Evicted"))
+        epoch = deployment.status("up")["epoch"]
+        deployment.processes["up"].terminate()
+        deployment.processes["up"].wait()
+        (saved,) = tmp_path.rglob(NOTICES_FILE)
+        assert url.partition("://")[2] not in saved.read_text()
+        assert saved.stat().st_mode & 0o077 == 0
+        deployment.start("up")
+        deployment.await_ready("up", after_epoch=epoch)
+        until("the notification arrives", lambda: messages, seconds=60)
+        until("it is no longer saved", lambda: "shop/worker" not in saved.read_text())
+
+    (message,) = messages
+    assert message["title"] == "Host drained; work may be lost (edge-7)"
+    assert re.match(r"At \d\d:\d\d \S+, \d+ s ago: 1 workload stopped", message["message"])
+    assert "Check shop/worker (it had to be killed)." in message["message"]
+
+
+@pytest.mark.parametrize("options", [(), ("--file",)])
+def test_stop_under_a_hold_says_how_to_end_the_hold(tmp_path, options):
+    with (
+        run_webhook() as (url, messages),
+        run_monitored_node(tmp_path, notifications={"urls": [url], "events": ["evicted"]}) as node,
+    ):
+        deployment = node.deployment
+        assert deployment.ends("hold", "1h", "pods/job", *options).returncode == 0
+        until("the node reports the hold", lambda: deployment.status("up").get("fileHolds"))
+        data = Evicted(signal="memory.available", restore=Outlook.AUTOMATIC, outlook="soon")
+        data = structs.replace(data, pod=PodReference(namespace="pods", name="job", uid="gone"))
+        event = Event(
+            id="1",
+            source="test",
+            type="t",
+            time=datetime.now(UTC),
+            subject="pods/job",
+            data=encode_data(data),
+        )
+        node.workload.kill()
+        until(
+            "the workload is gone",
+            lambda: not deployment.subscriber.latest(f"{deployment.root}/observation")["pods"],
+        )
+        deployment.publish(
+            f"{deployment.root}/events/controller/Evicted", msgspec.to_builtins(event)
+        )
+        until("the notification arrives", lambda: messages, seconds=40)
+
+    assert "A hold keeps it stopped until " in messages[0]["message"]
+    assert "To start it, run `evictd hold --end pods/job`." in messages[0]["message"]
 
 
 def test_restart_does_not_repeat_a_notification(tmp_path):
@@ -67,8 +162,8 @@ def test_restart_does_not_repeat_a_notification(tmp_path):
         assert deployment.log("up").count("pods/job was evicted") == 1
 
     assert [item["title"] for item in messages] == [
-        "evictd on edge-7: pods/job was stopped",
-        "evictd on edge-7: pods/other was stopped",
+        "pods/job stopped (edge-7)",
+        "pods/other stopped (edge-7)",
     ]
 
 

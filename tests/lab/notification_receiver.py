@@ -38,7 +38,8 @@ def receive_notifications(
         return output.read_text().split("\n")[:-1]
 
     def read_messages() -> str:
-        return "\n".join(json.loads(line)["message"] for line in read_lines()[1:])
+        messages = map(json.loads, read_lines()[1:])
+        return "\n".join(f"{item['title']}\n{item['message']}" for item in messages)
 
     command = (ENGINE_SCRIPT, "inside", sys.executable, "-c", RECEIVER)
     with (

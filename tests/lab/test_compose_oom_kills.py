@@ -1,6 +1,7 @@
 """Real kernel kills under the shipped Compose file, as each of its four reports shows them."""
 
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -83,11 +84,16 @@ def test_kills_are_explained_everywhere(stack: ComposeStack, tmp_path: Path) -> 
         (hog,) = kills("_/hog")
         assert hog.startswith(HOST)
 
-    expected = (APP, CHILD, hog)
+    expected = (
+        r"killed shop/app.*\s+It reached its own memory limit of 400Mi",
+        r"killed a process in _/parent.*\s+It reached its own memory limit of 100Mi",
+        r"killed .*_/hog.*\s+The host ran out of memory",
+    )
     stack.until("it is published", lambda: hog in str(host_observation(stack)["oomKills"]))
-    stack.until("it is notified", lambda: hog in docker("logs", "inbox"), seconds=120)
-    notified = [json.loads(line)["message"] for line in docker("logs", "inbox").splitlines()]
-    assert ["\n".join(notified).count(text) for text in expected] == [1, 1, 1]
+    stack.until("it is notified", lambda: "_/hog" in docker("logs", "inbox"), seconds=120)
+    messages = map(json.loads, docker("logs", "inbox").splitlines())
+    notified = "\n".join(f"{item['title']}\n{item['message']}" for item in messages)
+    assert [len(re.findall(pattern, notified)) for pattern in expected] == [1, 1, 1]
     url = f"http://127.0.0.1:18880/api/v1/nodes/{host_observation(stack)['node']}"
     read = f"import urllib.request as r; print(r.urlopen('{url}').read())"
     status, report = run_cli(stack, "status"), run_cli(stack, "report")

@@ -94,11 +94,12 @@ def watch_leak(reader: Reader, read_messages: Callable[[], str]) -> None:
     host = reader.operator.host
     reader.run("--name leaker")
     shown = re.escape(reader.take("console").strip()).replace(r"151\.6Mi", r"[\d.]+Mi")
+    shown = shown.replace("vps", r"\S+").replace(r"1\ s", r"\d+ s")
     host.until("the restart is notified", lambda: re.search(shown, read_messages()), seconds=120)
     state = ("{{.State.Running}} {{.State.OOMKilled}}", "leaker")
     host.until("it runs again", lambda: reader.operator.inspect(*state) == "true false")
     assert "restartAbove" in reader.run("evictd history")
-    assert "leaker reached its" not in read_messages()
+    assert "The kernel" not in read_messages()
 
 
 def test_guide_sets_up_upgrades_and_removes_a_host(reader: Reader, tmp_path: Path) -> None:

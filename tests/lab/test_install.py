@@ -75,8 +75,9 @@ def test_two_commands_protect_a_host_from_a_leak(operator: Operator, tmp_path: P
         settled = datetime.fromisoformat(app["startTime"]) + SETTLING_TIME
         host.until("the start-up is over", lambda: datetime.now(UTC) > settled)
         host.engine.docker("exec", "--detach", "shop-app-1", "sh", "-c", leak_script(host))
-        host.until("the restore is notified", lambda: "was restored" in read_messages(), 240)
-        assert "shop/app grew from " in read_messages()
+        restored = re.compile("shop/app (restarted|is running again)")
+        host.until("the restore is notified", lambda: restored.search(read_messages()), 240)
+        assert "It grew from " in read_messages()
     assert running_workloads(host) == SHOP
     assert "shop/app" in operator.run("evictd history")
 

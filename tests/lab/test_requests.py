@@ -226,7 +226,7 @@ def test_killed_workload_is_reported_everywhere(built, tmp_path):
     with run_shop(built, tmp_path, {"job": STUBBORN}) as shop:
         assert "it had to be killed" in shop.run("request", "job", "--wait")
         assert "Evicted (it had to be killed)" in shop.run("history")
-        shop.wait_for_notification("it had to be killed")
+        shop.wait_for_notification("It had to be killed")
 
         options = ("--rm", "--name=once", "--stop-timeout=1", "--label=evictd.protect=false")
         shop.docker("run", "--detach", *options, built.engine.image, "sleep", "300")
@@ -245,7 +245,7 @@ def test_failed_start_names_the_error(built, tmp_path):
         assert "without a health check" in output
         assert "permission denied" in output
         assert "permission denied" in shop.run("status")
-        shop.wait_for_notification("it failed to start")
+        shop.wait_for_notification("shop/job failed to start")
 
 
 def test_drain_sends_one_summary_and_outlasts_a_restart(built, tmp_path):
@@ -256,7 +256,7 @@ def test_drain_sends_one_summary_and_outlasts_a_restart(built, tmp_path):
         assert "evictd drain --node vps --reason 'new kernel'" in hint
         output = shop.run("drain", "--node=vps", "--reason=new kernel", "--strict", code=7)
         assert "work may have been lost in shop/job" in output
-        shop.wait_for_notification("A drain stopped shop/job, shop/web")
+        shop.wait_for_notification("shop/job and shop/web are stopped")
         assert shop.read_notifications().count("shop/web") == 1
         assert shop.state("proxy-1")["Running"]
 

@@ -7,7 +7,7 @@ import pytest
 
 from evictd.config import load_text, rules_of
 from evictd.core.effects import Emit
-from evictd.simulation.clock import START, VirtualTime
+from evictd.simulation.clock import VirtualTime
 from evictd.simulation.pods import build_pod
 from evictd_schemas import Layout, Observation, SignalReading
 from lab.incidents.notifications import deliver_events
@@ -114,7 +114,7 @@ async def test_only_the_first_two_nights_of_a_large_backup_are_mentioned():
     for day in range(30):
         host.run_day(day, 14_600)
     assert {event.data["reason"] for event in host.events} == {"DiskFilling"}
-    messages = await deliver_events(host.events, START)
+    messages = await deliver_events(host.events)
     assert [(item.seconds // DAY, item.severity) for item in messages] == [
         (0, "warning"),
         (1, "warning"),
@@ -122,5 +122,5 @@ async def test_only_the_first_two_nights_of_a_large_backup_are_mentioned():
 
     host.events.clear()
     host.back_up(24_000)
-    (message,) = await deliver_events(host.events, START)
-    assert message.title == "default/backup is filling the disk, and little time is left"
+    (message,) = await deliver_events(host.events)
+    assert (message.title, message.is_urgent) == ("default/backup is filling the disk (vps)", True)

@@ -1,10 +1,11 @@
 """Test the incident benchmark's ground truth, and hold the host profile to a subset of it."""
 
+import re
 from dataclasses import replace
 
 import pytest
 
-from lab.incidents.generator import CYCLE, Consumer, Growth, Incident, Resource, Restart, generate
+from lab.incidents.generator import Consumer, Growth, Incident, Resource, Restart, generate
 from lab.incidents.host import Host
 from lab.incidents.patterns import DAY, GIB, HOUR, MIB
 from lab.incidents.policies import run_policy
@@ -142,23 +143,32 @@ def test_reference_policies_stop_every_candidate_for_an_exempt_leak(policy: str)
     assert [stop.name for stop in host.stops] == ["large", "small"]
 
 
-@pytest.mark.parametrize("seed", [*range(2, 2 + len(CYCLE)), 25, 57])
+EXPECTED_MISSES = {
+    5: ["not relieved"],  # The cause may not be evicted, and no lower priority can yield.
+    20: ["not relieved"],
+    21: ["not relieved"],  # As in seed 5.
+    35: ["4 notifications"],  # A warning, and three evictions that are days apart.
+    37: ["service-2 stopped needlessly", "8 notifications"],  # Two workloads keep yielding.
+    53: ["6 notifications"],  # Yielding does not help.
+    54: ["not relieved"],
+}
+
+
+@pytest.mark.parametrize("seed", range(64))
 def test_host_profile_stops_the_right_workload_and_notifies_sparingly(seed: int) -> None:
     host = Host(generate(seed))
     outcome = run_policy("host", host)
-    score = GroundTruth(host.incident).score(host, outcome)
-    # In seed 5, no lower priority can yield.
-    expected = ["not relieved"] if seed == 5 else []
-    assert score.misses == expected
-    assert len(outcome.notifications) <= (0 if host.incident.cause == "quiet" else 3)
-    text = "\n".join(outcome.notifications)
-    assert all(f"default/{stop.name} was evicted" in text for stop in host.stops)
+    assert GroundTruth(host.incident).score(host, outcome).misses == EXPECTED_MISSES.get(seed, [])
+    assert not (outcome.notifications and host.incident.cause == "quiet")
+    text = "\n".join(map(str, outcome.notifications))
+    reported = re.findall(r"default/(\S+) (?:stopped|restarted|keeps being evicted)", text)
+    assert set(reported) == {stop.name for stop in host.stops}
 
 
 def test_workloads_that_keep_yielding_are_reported_twice_and_when_a_stop_lasts() -> None:
     host = Host(generate(37))
-    text = "\n".join(run_policy("host", host).notifications)
+    text = "\n".join(map(str, run_policy("host", host).notifications))
     names = [stop.name for stop in host.stops]
     assert names.count("service-0") > 2
-    assert {text.count(f"{name} was evicted") for name in names} == {2}
-    assert "service-0 was restored" in text.partition("service-0 is still stopped")[2]
+    assert {len(re.findall(rf"{name} (stopped|restarted)", text)) for name in names} == {2}
+    assert "service-0 is running again" in text.partition("service-0 is still stopped")[2]

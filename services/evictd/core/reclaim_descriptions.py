@@ -36,7 +36,7 @@ def unit_of(signal: str) -> Callable[[StepOutcome], int]:
 
 def describe_freed(signal: str, outcomes: Sequence[StepOutcome]) -> str:
     """Describe what a reclaim deleted or truncated, and how much that freed."""
-    taken = [_describe_taken(step) for step in outcomes if step.taken]
+    taken = [describe_taken(step) for step in outcomes if step.taken]
     return "; ".join((*taken, _describe_amounts(signal, outcomes)))
 
 
@@ -46,7 +46,8 @@ def list_names(names: Sequence[str], total: int) -> str:
     return ", ".join(shown) + (f" and {total - len(shown)} more" if total > len(shown) else "")
 
 
-def _describe_taken(step: StepOutcome) -> str:
+def describe_taken(step: StepOutcome) -> str:
+    """Describe what one step has removed, as in "deleted the image app:1"."""
     total = max(step.taken_total, len(step.taken))
     plural = "" if total == 1 else "s"
     if step.step == BUILD_CACHE:  # the IDs of its records mean nothing to an operator

@@ -103,6 +103,11 @@ class DeferredCache(Cache):
                     self._apply_oldest()
                 await asyncio.sleep(0)
 
+    def flush(self) -> None:
+        """Apply everything that has arrived, without waiting for a quiet moment."""
+        while self._pending:
+            self._apply_oldest()
+
     def _enqueue(self, item: Delivery | RetainedSnapshot) -> None:
         self._pending.append(item)
         self._has_arrivals.set()

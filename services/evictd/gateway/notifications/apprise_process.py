@@ -18,6 +18,9 @@ from evictd.infra.apprise_installation import NOT_INSTALLED, is_installed
 
 TIMEOUT_SECONDS = 60.0
 REASON_LENGTH_MAX = 300
+PRIORITY_SCHEMES = ("ntfy", "ntfys", "gotify", "gotifys")
+"""Apprise shows the notification type only as an icon, so these services also get a priority."""
+PRIORITY_PARAMETER = re.compile(r"(?:^|[&;])priority=", re.IGNORECASE)
 URL_PART = re.compile(r"[^/:@?&=#]{4,}")
 """Shorter parts are no secrets, and could match a status code."""
 
@@ -27,13 +30,16 @@ def describe_target(index: int, url: str) -> str:
     return f"notifications.urls[{index}] ({url.partition('://')[0]})"
 
 
-async def deliver(url: str, title: str, body: str, severity: str) -> str | None:
+async def deliver(
+    url: str, title: str, body: str, severity: str, *, is_urgent: bool = False
+) -> str | None:
     """Send a plain-text notification. Returns the reason for a failure, or None on success."""
+    target = _raise_priority(url) if is_urgent else url
     try:
         with anyio.fail_after(TIMEOUT_SECONDS):
             result = await anyio.run_process(
                 [sys.executable, "-P", __file__],
-                input=json.dumps([url, title, body, severity]).encode(),
+                input=json.dumps([target, title, body, severity]).encode(),
                 check=False,
             )
     except TimeoutError:
@@ -46,6 +52,14 @@ async def deliver(url: str, title: str, body: str, severity: str) -> str | None:
     if not lines:
         return f"exit status {result.returncode}"
     return _hide_url(lines[-1], url)[:REASON_LENGTH_MAX]
+
+
+def _raise_priority(url: str) -> str:
+    """Ask a push service to alert more strongly, unless the URL sets a priority of its own."""
+    scheme, query = url.partition("://")[0].lower(), url.partition("?")[2]
+    if scheme not in PRIORITY_SCHEMES or PRIORITY_PARAMETER.search(query):
+        return url
+    return f"{url}{'&' if '?' in url else '?'}priority=high"
 
 
 def _hide_url(reason: str, url: str) -> str:

@@ -1,85 +1,188 @@
-"""Combine the evictions of a drain into one notice."""
+"""Combine the evictions of a drain into one notice, and its restores into another."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
+from datetime import datetime
+from itertools import islice
 
 from evictd.core.bounded import store_recent
-from evictd.core.drains import REASON_LENGTH_MAX, format_names, format_restore_command
+from evictd.core.drains import REASON_LENGTH_MAX, format_restore_command
 from evictd.core.events.envelope import read_data
 from evictd.core.events.evictions import Evicted, EvictionCanceled
+from evictd.core.events.restores import Restored, StillDrained
 from evictd.core.restore_outlook import Outlook
-from evictd.gateway.notifications.notices import TEXT_LENGTH_MAX, Notice, format_warnings
-from evictd.gateway.notifications.titles import WORK_LOST
+from evictd.gateway.notifications.notices import (
+    NAME_LENGTH_MAX,
+    TEXT_LENGTH_MAX,
+    Notice,
+    Role,
+    Wording,
+)
+from evictd.gateway.notifications.wording.sentences import join_names, join_sentences
 from evictd_schemas import Event
 
+DRAIN_TOPIC = "drain"
 QUIET_SECONDS = 3.0
 """A drain has ended once none of its evictions has run for this long. A reboot may follow soon."""
+RESTORE_SECONDS = 45.0
+"""Restores are reported once none of the drained workloads is left, or none follows this soon."""
 NODES_MAX = 1_000
 WORKLOADS_MAX = 1_000
+WATCHED_MAX = 50
+"""So many of a drain's workloads are checked to see whether it has ended."""
+ENDED_TITLE = "Host is back from a drain"
+ENDED_STATE = "Its workloads are running again."
 
 
-@dataclass
+@dataclass(kw_only=True)
 class _Drain:
-    key: str
+    """The results of one node's drain, or of the restores that end it."""
+
+    id: str
     reason: str
+    time: datetime
     active_seconds: float = 0.0
     is_restorable: bool = False
-    stopped: dict[str, str] = field(default_factory=dict)
-    """The warnings of each workload."""
+    stopped: dict[str, Evicted] = field(default_factory=dict)
     canceled: dict[str, None] = field(default_factory=dict)
+    restored: dict[str, None] = field(default_factory=dict)
 
 
 class DrainSummaries:
     """Collects the results of each node's drain until it ends."""
 
     def __init__(self) -> None:
-        self._drains: dict[str, _Drain] = {}
+        self._drains: dict[tuple[str, bool], _Drain] = {}
+        """By node, and whether it has restores."""
 
     def __bool__(self) -> bool:
         return bool(self._drains)
 
-    def collect(self, node: str, event: Event, now_seconds: float) -> bool:
+    def collect(self, node: str, event: Event, now: datetime, now_seconds: float) -> bool:
         """Return whether the event is a result of a drain, and so needs no notice of its own."""
         data = read_data(event)
-        if not isinstance(data, Evicted | EvictionCanceled) or data.drain is None:
+        if not isinstance(data, Evicted | EvictionCanceled | Restored) or data.drain is None:
             return False
-        drain = self._drains.get(node) or _Drain(event.id, data.drain[:REASON_LENGTH_MAX])
-        store_recent(self._drains, node, drain, NODES_MAX)
-        drain.active_seconds, name = now_seconds, (event.subject or "")[:TEXT_LENGTH_MAX]
+        key, name = (node, isinstance(data, Restored)), (event.subject or "")[:NAME_LENGTH_MAX]
+        drain = self._drains.get(key) or _Drain(
+            id=event.id[:NAME_LENGTH_MAX], reason=data.drain[:REASON_LENGTH_MAX], time=now
+        )
+        store_recent(self._drains, key, drain, NODES_MAX)
+        drain.active_seconds = now_seconds
         if isinstance(data, Evicted):
             drain.is_restorable |= data.restore is Outlook.MANUAL
-            store_recent(drain.stopped, name, format_warnings(data), WORKLOADS_MAX)
+            warnings = ("; ".join(data.warnings)[:NAME_LENGTH_MAX],) if data.warnings else ()
+            result = Evicted(pod=data.pod, restore=data.restore, warnings=warnings)
+            store_recent(drain.stopped, name, result, WORKLOADS_MAX)
         else:
-            store_recent(drain.canceled, name, None, WORKLOADS_MAX)
+            names = drain.restored if isinstance(data, Restored) else drain.canceled
+            store_recent(names, name, None, WORKLOADS_MAX)
         return True
 
-    def pop_ended(self, is_draining: Callable[[str], bool], now_seconds: float) -> Iterator[Notice]:
-        """Yield the summary of each drain that has ended, unless it stopped nothing."""
-        for node, drain in tuple(self._drains.items()):
-            if is_draining(node):
+    def list_pending(self) -> list[Notice]:
+        """Return the summaries as they are now, for a gateway that has to stop."""
+        summaries = (_summarize(node, drain) for (node, _), drain in self._drains.items())
+        return [notice for notice in summaries if notice is not None]
+
+    def pop_ended(
+        self,
+        is_draining: Callable[[str], bool],
+        list_drained: Callable[[str], list[str]],
+        now_seconds: float,
+    ) -> Iterator[Notice]:
+        """Yield each summary that is complete. `list_drained` names what is still stopped."""
+        for (node, has_restores), drain in tuple(self._drains.items()):
+            if not has_restores and is_draining(node):
                 drain.active_seconds = now_seconds
-            elif now_seconds - drain.active_seconds >= QUIET_SECONDS:
-                del self._drains[node]
-                if drain.stopped:
-                    yield _summarize(node, drain)
+            remaining = list_drained(node) if has_restores else []
+            if now_seconds - drain.active_seconds >= (
+                RESTORE_SECONDS if remaining else QUIET_SECONDS
+            ):
+                del self._drains[node, has_restores]
+                if (notice := _summarize(node, drain, remaining)) is not None:
+                    yield notice
 
 
-def _summarize(node: str, drain: _Drain) -> Notice:
-    running = drain.canceled.keys() - drain.stopped.keys()
-    title = f"the host was {'partly ' if running else ''}drained"
-    sentences = [f'A drain stopped {format_names(drain.stopped)} for "{drain.reason}".']
-    if warned := [f"{name} ({text})" for name, text in drain.stopped.items() if text]:
-        title += WORK_LOST
-        sentences.append(f"Check {format_names(warned)}.")
-    if running:
-        sentences.append(f"It could not stop {format_names(running)}.")
-    if drain.is_restorable:
-        sentences.append(f"To end the drain, run `{format_restore_command(node)}`.")
-    return Notice(
-        node=node,
-        kind="evicted",
-        key=drain.key,
-        title=title,
-        text=" ".join(sentences),
-        may_have_lost_work=bool(warned),
+def describe_reminder(node: str, data: StillDrained) -> Wording:
+    """Word the reminder that a drain has outlasted a reboot."""
+    names = [name[:NAME_LENGTH_MAX] for name in data.workloads]
+    state = f"after the reboot, {_list_stopped(names)}" if names else data.message[:TEXT_LENGTH_MAX]
+    return Wording(
+        title="Host is still drained",
+        state=join_sentences(state, _advise(node)),
+        past_title=ENDED_TITLE,
+        past_state=ENDED_STATE,
+        role=Role.REMINDER,
+        is_urgent=True,
+        stopped=dict.fromkeys(names[:WATCHED_MAX], ""),
     )
+
+
+def _summarize(node: str, drain: _Drain, remaining: list[str] | None = None) -> Notice | None:
+    if not (drain.stopped or drain.restored):
+        return None
+    return Notice(
+        id=f"{DRAIN_TOPIC} {drain.id}",
+        node=node,
+        kind="evicted" if drain.stopped else "restored",
+        time=drain.time,
+        topic=DRAIN_TOPIC,
+        wording=_describe_stops(node, drain)
+        if drain.stopped
+        else _describe_restores(node, drain, remaining or []),
+    )
+
+
+def _describe_stops(node: str, drain: _Drain) -> Wording:
+    running = drain.canceled.keys() - drain.stopped.keys()
+    warned = [
+        f"{name} ({item.warnings[0]})" for name, item in drain.stopped.items() if item.warnings
+    ]
+    restorable = (pair for pair in drain.stopped.items() if pair[1].restore is Outlook.MANUAL)
+    count = f"{len(drain.stopped)} workload{'s' * (len(drain.stopped) > 1)}"
+    return Wording(
+        title=f"Host {'partly ' * bool(running)}drained",
+        cause=join_sentences(
+            f'{count} stopped for "{drain.reason}"',
+            f"evictd could not stop {join_names(running)}" * bool(running),
+        ),
+        loss=join_sentences(f"Check {join_names(warned)}" * bool(warned)),
+        state=join_sentences(_advise(node) * drain.is_restorable, _list_stopped(drain.stopped)),
+        past_title=ENDED_TITLE,
+        past_state=ENDED_STATE,
+        role=Role.STOP,
+        stopped={
+            name: item.pod.uid[:NAME_LENGTH_MAX] if item.pod else ""
+            for name, item in islice(restorable, WATCHED_MAX)
+        },
+    )
+
+
+def _describe_restores(node: str, drain: _Drain, remaining: list[str]) -> Wording:
+    running = f"{join_names(drain.restored)} {_conjugate(drain.restored)} running again"
+    if not remaining:
+        stopped = dict.fromkeys(islice(drain.restored, WATCHED_MAX), "")
+        state = join_sentences(running)
+        return Wording(
+            title=ENDED_TITLE, state=state, past_state=state, role=Role.END, stopped=stopped
+        )
+    return Wording(
+        title="Host is partly back from a drain",
+        state=join_sentences(_list_stopped(remaining), _advise(node), running),
+        past_title=ENDED_TITLE,
+        past_state=ENDED_STATE,
+        role=Role.REMINDER,
+        stopped=dict.fromkeys(remaining[:WATCHED_MAX], ""),
+    )
+
+
+def _list_stopped(names: Collection[str]) -> str:
+    return f"{join_names(names)} {_conjugate(names)} stopped"
+
+
+def _conjugate(names: Collection[str]) -> str:
+    return "is" if len(names) == 1 else "are"
+
+
+def _advise(node: str) -> str:
+    return f"To end the drain, run `{format_restore_command(node)}`"

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from evictd.gateway.notifications.notices import Notice
+from evictd.gateway.notifications.notices import TEXT_LENGTH_MAX, Notice
 from evictd.infra.concurrency import in_thread
 from evictd.infra.state_file import StateFile
 
@@ -22,16 +22,18 @@ class Limitations:
     def __init__(self, directory: Path, send: Callable[[Notice], None]) -> None:
         self._file = StateFile(directory / LIMITATIONS_FILE, in_thread)
         self._send = send
-        self._queue: asyncio.Queue[Notice] = asyncio.Queue(LIMITATIONS_MAX)
+        self._queue: asyncio.Queue[tuple[str, Notice]] = asyncio.Queue(LIMITATIONS_MAX)
 
-    def add(self, notice: Notice) -> None:
+    def add(self, text: str, notice: Notice) -> None:
+        """Send the notice unless a limitation with this text has been reported for its node."""
         with suppress(asyncio.QueueFull):
-            self._queue.put_nowait(notice)
+            self._queue.put_nowait((text[:TEXT_LENGTH_MAX], notice))
 
     async def run(self) -> None:
         known = await self._file.read(msgspec.json.Decoder(list[str]).decode) or []
-        while notice := await self._queue.get():
-            if (entry := f"{notice.node}: {notice.text}") not in known:
+        while True:
+            text, notice = await self._queue.get()
+            if (entry := f"{notice.node}: {text}") not in known:
                 self._send(notice)
                 known = [*known, entry][-LIMITATIONS_MAX:]
                 await self._file.write(partial(msgspec.json.encode, known))

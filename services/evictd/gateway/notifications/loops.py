@@ -4,15 +4,13 @@ from dataclasses import dataclass, field
 
 from evictd.core.bounded import store_recent
 from evictd.core.events.definition import EventData
-from evictd.core.events.envelope import read_data
 from evictd.core.events.evictions import Evicted, EvictionLoop, ProcessEvicted
 from evictd.core.events.restores import Restored, StillStopped
 from evictd.core.restore_outlook import Outlook
 from evictd.core.usage_history import DAY_SECONDS
-from evictd.gateway.notifications.notices import format_warnings
-from evictd_schemas import Event
+from evictd.gateway.notifications.wording.stops import has_left_files
 
-LOOP_NOTE = "For a day, further such evictions appear only in `evictd history`"
+LOOP_NOTE = "For a day, further such evictions appear only in `evictd history`."
 WORKLOADS_MAX = 1_000
 FACTS_MAX = 20
 
@@ -38,17 +36,14 @@ class LoopFilter:
         self._workloads: dict[int, _Reported] = {}
 
     def accept(
-        self, node: str, event: Event, now_seconds: float, *, is_repeat: bool = False
+        self, node: str, data: EventData, name: str, now_seconds: float, *, is_repeat: bool = False
     ) -> bool:
         """`is_repeat` means that the event's cause has had the same effect before."""
-        data = read_data(event)
         if not isinstance(data, Evicted | ProcessEvicted | EvictionLoop | StillStopped | Restored):
             return True
-        # Only events about single processes have a service. Their loop hides no workload's stop.
+        # Only events about single processes have a loop of their own, which hides no stop.
         service = data.service if isinstance(data, ProcessEvicted | EvictionLoop) else None
-        key = hash((node, str(service or event.subject), service is None))
-        reported = self._workloads.get(key) or _Reported()
-        store_recent(self._workloads, key, reported, WORKLOADS_MAX)
+        reported = self._find(node, service or name, is_process=service is not None)
         is_quiet = now_seconds < reported.quiet_until_seconds
         if not is_quiet and shows_loop(data, is_repeat=is_repeat):
             reported.quiet_until_seconds = now_seconds + DAY_SECONDS
@@ -65,6 +60,16 @@ class LoopFilter:
             reported.is_stop_known = bool(news) or not _is_routine_stop(data)
         return reported.is_stop_known
 
+    def record_stop(self, node: str, name: str, *, is_reported: bool) -> None:
+        """Note that a stop is reported or not for another reason, so that its restore is too."""
+        self._find(node, name, is_process=False).is_stop_known = is_reported
+
+    def _find(self, node: str, name: str, *, is_process: bool) -> _Reported:
+        key = hash((node, name, is_process))
+        reported = self._workloads.get(key) or _Reported()
+        store_recent(self._workloads, key, reported, WORKLOADS_MAX)
+        return reported
+
 
 def shows_loop(data: EventData, *, is_repeat: bool) -> bool:
     """Return whether an event tells the operator that a workload's evictions recur."""
@@ -74,12 +79,16 @@ def shows_loop(data: EventData, *, is_repeat: bool) -> bool:
 def _is_routine_stop(data: EventData) -> bool:
     """Return whether an event reports a stop for pressure that needs no operator."""
     if isinstance(data, Evicted):
-        return data.signal is not None and data.restore is not Outlook.MANUAL
+        needs_operator = data.restore is Outlook.MANUAL or has_left_files(data)
+        return data.signal is not None and not needs_operator
     return isinstance(data, ProcessEvicted) and data.signal is not None
 
 
 def _list_facts(data: Evicted | ProcessEvicted) -> set[int]:
-    causes = [f"{item.image or item.workload} {item.excess}" for item in data.offenders]
-    backs_off = isinstance(data, Evicted) and data.restore is Outlook.BACK_OFF
-    facts = ("evicted", *causes, format_warnings(data), Outlook.BACK_OFF if backs_off else "")
+    facts = [
+        "evicted",
+        *(f"{item.image or item.workload} {item.excess}" for item in data.offenders),
+    ]
+    if isinstance(data, Evicted):
+        facts += ("; ".join(data.warnings), Outlook.BACK_OFF * (data.restore is Outlook.BACK_OFF))
     return {hash(fact) for fact in facts if fact}

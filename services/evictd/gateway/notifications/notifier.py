@@ -1,34 +1,32 @@
 """Follow the gateway's events and node health, and pass notices to one outbox per URL."""
 
 import asyncio
-import time
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from uuid import uuid4
 
 import anyio
 import structlog
 
 from evictd.client import Change
+from evictd.core import structs
 from evictd.core.drains import record_drain
 from evictd.core.events.envelope import read_data
 from evictd.core.events.workers import ProtectionDegraded
 from evictd.gateway.notifications import apprise_process
 from evictd.gateway.notifications.drains import DrainSummaries
 from evictd.gateway.notifications.limitations import Limitations
-from evictd.gateway.notifications.notices import (
-    TEXT_LENGTH_MAX,
-    Notice,
-    degraded_notice,
-)
-from evictd.gateway.notifications.outbox import Outbox
-from evictd.gateway.notifications.selection import NoticeSelector
+from evictd.gateway.notifications.live_situation import LiveSituation
+from evictd.gateway.notifications.messages import Message
+from evictd.gateway.notifications.notices import Notice
+from evictd.gateway.notifications.outbox import Backlog, Outbox
+from evictd.gateway.notifications.saved_notices import SavedNotices
+from evictd.gateway.notifications.selection import DEMO_KEYS, NoticeSelector
+from evictd.gateway.notifications.wording.pressure import describe_health_problem
 from evictd.gateway.state import GatewayState
 from evictd.infra import apprise_installation
 from evictd.infra.concurrency import in_thread
 from evictd.views.evictions import end_time
-from evictd.views.gateway_health import explain_gateway_failure
-from evictd.views.running_configuration import list_file_errors
 from evictd_schemas import topics
 
 DRAIN_CHECK_SECONDS = 0.5
@@ -46,11 +44,14 @@ class Notifier:
 
     def __init__(self, state: GatewayState, directory: Path) -> None:
         self._state = state
-        self._selector = NoticeSelector(state.configuration.notifications)
+        self._situation = LiveSituation(state)
+        self._selector = NoticeSelector(state.configuration.notifications, self._situation)
+        self._saved = SavedNotices(directory, self._list_backlogs)
         self._limitations = Limitations(directory, self._add)
         self._drains = DrainSummaries()
         self._drain_began = asyncio.Event()
-        self._sending = anyio.Lock()  # one child process at a time, since memory may be scarce
+        self._sending = {True: anyio.Lock(), False: anyio.Lock()}
+        """One urgent and one routine child process at a time, since memory may be scarce."""
         self._outboxes: dict[str, Outbox] = {}
         self._reconfigured = asyncio.Event()
         self.problem = ""
@@ -65,16 +66,23 @@ class Notifier:
         previous, self._outboxes = self._outboxes, {}
         for index, url in enumerate(settings.urls):
             name = apprise_process.describe_target(index, url)
-            self._outboxes[url] = previous.get(url) or Outbox(name, partial(self._deliver, url))
+            self._outboxes[url] = previous.get(url) or Outbox(
+                name, partial(self._deliver, url), self._situation, self._saved.mark_changed
+            )
             self._outboxes[url].name = name
         self._reconfigured.set()
 
     async def run(self) -> None:
-        async with anyio.create_task_group() as tasks:
-            tasks.start_soon(self._limitations.run)
-            tasks.start_soon(self._run_outboxes)
-            tasks.start_soon(self._summarize_drains)
-            await self._watch_health()
+        try:
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(self._saved.run, self._resume, self._situation.now)
+                tasks.start_soon(self._limitations.run)
+                tasks.start_soon(self._run_outboxes)
+                tasks.start_soon(self._summarize_drains)
+                await self._watch_health()
+        finally:
+            self._state.cache.flush()  # The last result of a drain may have only just arrived.
+            await self._saved.close()
 
     async def _run_outboxes(self) -> None:
         """Run each outbox for as long as its URL is configured."""
@@ -98,9 +106,23 @@ class Notifier:
             self.problem = f"cannot send notifications: {apprise_installation.NOT_INSTALLED}"
             log.error("cannot send notifications", problem=apprise_installation.NOT_INSTALLED)
 
-    async def _deliver(self, url: str, title: str, body: str, severity: str) -> str | None:
-        async with self._sending:
-            return await apprise_process.deliver(url, title, body, severity)
+    async def _deliver(self, url: str, message: Message) -> str | None:
+        async with self._sending[message.is_urgent]:
+            return await apprise_process.deliver(
+                url, message.title, message.body, message.severity, is_urgent=message.is_urgent
+            )
+
+    def _list_backlogs(self) -> dict[str, Backlog]:
+        """Return what each URL has yet to get, including the results of an unfinished drain."""
+        drains = [item for item in self._drains.list_pending() if item.kind in self._selector.kinds]
+        backlogs = {url: outbox.backlog for url, outbox in self._outboxes.items()}
+        return {
+            url: structs.replace(backlog, notices=(*backlog.notices, *drains))
+            for url, backlog in backlogs.items()
+        }
+
+    def _resume(self, url: str, backlog: Backlog) -> None:
+        self._outboxes[url].resume(backlog)
 
     def _handle_change(self, change: Change) -> None:
         if not self._outboxes:
@@ -109,24 +131,32 @@ class Notifier:
             self._selector.observe(change.place.node, change.found.message.pods or ())
         if change.place.kind is not topics.EVENT or change.found is None or change.listed:
             return
-        node, event = change.place.node, change.found.message
-        if self._drains.collect(node, event, anyio.current_time()):
+        node, event, now_seconds = change.place.node, change.found.message, anyio.current_time()
+        if self._drains.collect(node, event, self._situation.now, now_seconds):
             self._drain_began.set()
+            self._saved.mark_changed()
             return
-        if (notice := self._selector.build(node, event, time.monotonic())) is None:
+        notice = self._selector.select(node, event, now_seconds, is_demo=self._state.is_demo(node))
+        if notice is None:
             return
         if isinstance(data := read_data(event), ProtectionDegraded) and data.permanent:
-            self._limitations.add(notice)
+            self._limitations.add(data.message, notice)
         else:
             self._add(notice)
 
     async def _summarize_drains(self) -> None:
         while await self._drain_began.wait():
             await anyio.sleep(DRAIN_CHECK_SECONDS)
-            for notice in self._drains.pop_ended(self._is_draining, anyio.current_time()):
-                self._add(notice)
+            now_seconds = anyio.current_time()
+            for notice in self._drains.pop_ended(
+                self._is_draining, self._list_drained, now_seconds
+            ):
+                keys = DEMO_KEYS if self._state.is_demo(notice.node) else (notice.id,)
+                if self._selector.accept(notice, keys, now_seconds):
+                    self._add(notice)
             if not self._drains:
                 self._drain_began.clear()
+                self._saved.mark_changed()
 
     def _is_draining(self, node: str) -> bool:
         statuses = (
@@ -134,39 +164,30 @@ class Notifier:
         )
         return any(record_drain(item.reason) and end_time(item) is None for item in statuses)
 
+    def _list_drained(self, node: str) -> list[str]:
+        entries = self._state.cache.objects(topics.STOPPED, node)
+        return [entry.place.namespaced_name for entry in entries if entry.message.drain]
+
     async def _watch_health(self) -> None:
         """Report a lasting problem once. A worker that has crashed cannot publish an event."""
         failed_checks: dict[tuple[str, str], int] = {}
         while True:
             await anyio.sleep(HEALTH_CHECK_SECONDS)
-            problems = self._find_problems() if self._outboxes else ()
+            problems = self._situation.list_problems() if self._outboxes else ()
             failed_checks = {key: failed_checks.get(key, 0) + 1 for key in problems}
             for (node, problem), count in failed_checks.items():
                 if count == 2:
-                    self._add(degraded_notice(node, problem, problem[:TEXT_LENGTH_MAX]))
+                    self._report_problem(node, problem)
 
-    def _find_problems(self) -> list[tuple[str, str]]:
-        if not self._state.is_ready:
-            return [(self._state.local_node, "the gateway is not connected to the broker")]
-        nodes, local = self._state.list_nodes().items, self._state.local_node
-        problems = [(item.node, item.message) for item in nodes if item.message and not item.demo]
-        workers = [entry.message for entry in self._state.cache.objects(topics.WORKER, local)]
-        # A node's health leaves out its gateway, which alone reads some of the files.
-        for problem in (
-            explain_gateway_failure(workers),
-            *list_file_errors(self._state.cache, local),
-        ):
-            if problem and not any(problem in known for _, known in problems):
-                problems.append((local, problem))
-        return problems
+    def _report_problem(self, node: str, problem: str) -> None:
+        wording, now = describe_health_problem(problem), self._situation.now
+        notice = Notice(id=uuid4().hex, node=node, kind="degraded", time=now, wording=wording)
+        if self._selector.accept(notice, (problem,), anyio.current_time()):
+            self._add(notice)
 
     def _add(self, notice: Notice) -> None:
-        if self._state.is_demo(notice.node):
-            # A demo shows that notifications work, but it can repeat its evictions forever.
-            notice = replace(notice, key="demo")
-        if self._selector.accept(notice, time.monotonic()):
-            for outbox in self._outboxes.values():
-                outbox.add(notice)
+        for outbox in self._outboxes.values():
+            outbox.add(notice)
 
 
 async def _run_in_scope(outbox: Outbox, scope: anyio.CancelScope) -> None:

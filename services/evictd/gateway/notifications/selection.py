@@ -1,15 +1,29 @@
 """Decide which events become notices, given those before them. Does no I/O."""
 
 from collections.abc import Iterable
-from dataclasses import replace
 
+from evictd.core import structs
 from evictd.core.advice import Excess, Offender, advise
 from evictd.core.bounded import store_recent
 from evictd.core.causes import format_period
 from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import read_data
-from evictd.core.events.evictions import Evicted, EvictionLoop, ProcessEvicted
-from evictd.core.events.kernel import OOMKillLoop
+from evictd.core.events.evictions import (
+    Evicted,
+    EvictionLoop,
+    ProcessEvicted,
+    ProcessEvictionFailed,
+)
+from evictd.core.events.kernel import SystemOOM
+from evictd.core.events.restores import (
+    AddressChanged,
+    Forgotten,
+    ProxyReloaded,
+    ProxyReloadFailed,
+    Restored,
+    StillDrained,
+    StillStopped,
+)
 from evictd.core.events.warnings import DiskFilling, LeakSuspected
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import is_unnamed_job
@@ -17,35 +31,55 @@ from evictd.core.restore_outlook import Outlook
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.signals.quantities import parse_duration
 from evictd.core.usage_history import DAY_SECONDS
+from evictd.gateway.notifications.drains import DRAIN_TOPIC, describe_reminder
 from evictd.gateway.notifications.loops import LOOP_NOTE, LoopFilter, shows_loop
-from evictd.gateway.notifications.notices import (
-    TEXT_LENGTH_MAX,
-    Notice,
-    RepeatFilter,
-    notice_for_event,
-)
+from evictd.gateway.notifications.notices import NAME_LENGTH_MAX, Notice, Role
+from evictd.gateway.notifications.repeats import Keys, RepeatFilter, build_keys
+from evictd.gateway.notifications.restarts import RESTART_NOTE, RestartRounds, is_replica_restart
+from evictd.gateway.notifications.situation import Hold, Situation
+from evictd.gateway.notifications.wording import describe_event
+from evictd.gateway.notifications.wording.sentences import Subject, join_sentences
+from evictd.gateway.notifications.wording.stops import add_hold, is_requested
 from evictd_schemas import Event, Pod
 from evictd_schemas.integrations import Notifications
 
 RECURRENCE_SECONDS = 7 * DAY_SECONDS
 """A problem that returns within this time is a repeated one, which gets advice."""
 ENTRIES_MAX = 1_000
-RECLAIM_NOTE = "For {}, further such cleanups appear only in evictd's log"
+RECLAIM_NOTE = "For {}, further such cleanups appear only in evictd's log."
+INCIDENT_EVENTS = (
+    LeakSuspected,
+    DiskFilling,
+    SystemOOM,
+    ProcessEvicted,
+    ProcessEvictionFailed,
+    Evicted,
+    EvictionLoop,
+    StillStopped,
+    Restored,
+    Forgotten,
+    AddressChanged,
+)
+"""The events around a workload's stop. Any other event is an incident of its own."""
+DEMO_KEYS = ("demo",)
+"""A demo shows that notifications work, but it can repeat its evictions forever."""
 
 
 class NoticeSelector:
-    """Turns events into notices (`build`), and drops the unwanted and repeated ones (`accept`)."""
+    """Turns events into notices, and drops the unwanted and repeated ones."""
 
-    def __init__(self, settings: Notifications) -> None:
+    def __init__(self, settings: Notifications, situation: Situation) -> None:
+        self._situation = situation
         self._repeats = RepeatFilter(0.0)
         self._loops = LoopFilter()
+        self._restarts = RestartRounds()
         self._images: dict[tuple[str, str], str] = {}
         self._incidents: dict[int, tuple[float, Offender]] = {}
         self.configure(settings)
 
     def configure(self, settings: Notifications) -> None:
         """Apply the settings, and keep the record of what has been reported."""
-        self._kinds = settings.events
+        self.kinds = settings.events
         self._repeat_seconds = parse_duration(settings.repeat_interval)
         self._repeats.interval_seconds = self._repeat_seconds
 
@@ -54,57 +88,88 @@ class NoticeSelector:
         for pod in pods:
             if is_unnamed_job(pod):
                 key = node, qualified_name(pod)
-                store_recent(self._images, key, pod.image[:TEXT_LENGTH_MAX], ENTRIES_MAX)
+                store_recent(self._images, key, pod.image[:NAME_LENGTH_MAX], ENTRIES_MAX)
 
-    def build(self, node: str, event: Event, now_seconds: float) -> Notice | None:
-        """Return the notice for an event, or None if it is routine or tells nothing new."""
-        if (notice := notice_for_event(node, event)) is None:
-            return None
+    def select(
+        self, node: str, event: Event, now_seconds: float, *, is_demo: bool = False
+    ) -> Notice | None:
+        """Return the notice for an event, or None if it tells nothing new.
+
+        The end of a stop always has one, if only a silent one, since that stop may still wait.
+        """
         data = read_data(event)
-        workload = _name_workload(data, event.subject)
+        kind = "restored" if isinstance(data, Forgotten) else data.notification_kind
+        if kind is None:
+            return None
+        name = (event.subject or "")[:NAME_LENGTH_MAX]
+        subject = Subject(name=name, label=self._identify(node, name), time=event.time)
+        wording = describe_event(data, subject)
+        if isinstance(data, StillDrained):
+            wording = describe_reminder(node, data)
+        notice = Notice(
+            id=event.id[:NAME_LENGTH_MAX],
+            node=node,
+            kind=kind,
+            time=self._situation.now,
+            topic=_choose_topic(data, name),
+            wording=structs.replace(wording, is_urgent=False) if is_demo else wording,
+        )
+        if news := self._find_news(notice, data, subject, now_seconds):
+            keys = build_keys(data, name, event.id)
+            if subject.label != name:  # The first repeat of a job passes, for its advice.
+                keys = (f"{news.wording.title} {news.wording.advice != wording.advice}",)
+            if self.accept(news, DEMO_KEYS if is_demo else keys, now_seconds):
+                return _add_names(news, subject)
+        return structs.replace(notice, is_silent=True) if wording.role is Role.END else None
+
+    def accept(self, notice: Notice, keys: Keys, now_seconds: float) -> bool:
+        """Return whether the operator wants a notice of this kind, and it is no repeat."""
+        return notice.kind in self.kinds and self._repeats.accept(notice, keys, now_seconds)
+
+    def _find_news(
+        self, notice: Notice, data: EventData, subject: Subject, now_seconds: float
+    ) -> Notice | None:
+        """Add what earlier events and holds mean for this one. None if it is to be expected."""
+        node, name, workload = notice.node, subject.name, _name_workload(data, subject.name)
         offender = self._find_repeat_offender(node, data, workload, now_seconds)
-        if not self._loops.accept(node, event, now_seconds, is_repeat=bool(offender)):
+        is_news = self._loops.accept(node, data, name, now_seconds, is_repeat=bool(offender))
+        wording = notice.wording
+        if hold := self._find_hold(node, data, name):
+            is_urgent = not (isinstance(data, Evicted) and is_requested(data))
+            wording, is_news = add_hold(wording, name, hold, is_urgent=is_urgent), True
+            self._loops.record_stop(node, name, is_reported=True)
+        if self._restarts.is_expected(node, data, name, now_seconds):
+            self._loops.record_stop(node, name, is_reported=False)
             return None
-        if isinstance(data, LeakSuspected) and self._is_known_leak(
-            node, data, workload, now_seconds
-        ):
+        if not is_news or isinstance(data, Forgotten):
             return None
-        is_stopped = (
-            isinstance(data, Evicted) and data.restore is Outlook.AUTOMATIC and not data.restarting
-        )
-        notice = replace(
-            notice,
-            workload=workload,
-            is_loop=isinstance(data, EvictionLoop | OOMKillLoop),
-            may_return=is_stopped and "restored" in self._kinds,
-        )
+        if isinstance(data, LeakSuspected) and self._is_known_leak(node, data, name, now_seconds):
+            return None
+        if offender and not data.has_advice:
+            fix = f"To fix {self._identify(node, offender.workload)}: {advise(offender)}"
+            wording = structs.replace(wording, advice=join_sentences(wording.advice, fix))
+        note = self._choose_note(data, is_repeat=bool(offender))
+        return structs.replace(notice, wording=wording, note=note)
+
+    def _find_hold(self, node: str, data: EventData, name: str) -> Hold | None:
+        if isinstance(data, StillStopped):
+            is_startable = not (data.start_error or data.unstartable)
+            return self._situation.find_hold(node, name, "") if is_startable else None
+        if isinstance(data, Evicted) and data.restore not in (Outlook.EXTERNAL, None):
+            return None if data.restarting else self._situation.find_hold(node, name, data.service)
+        return None
+
+    def _choose_note(self, data: EventData, *, is_repeat: bool) -> str:
         # The pods of a Kubernetes owner have changing names, so each of them is reported.
         has_owner = isinstance(data, EvictionLoop) and data.owner
-        if shows_loop(data, is_repeat=bool(offender)) and not has_owner:
-            notice = replace(notice, note=LOOP_NOTE)
-        if notice.kind == "reclaimed" and self._repeat_seconds:
-            notice = replace(notice, note=RECLAIM_NOTE.format(format_period(self._repeat_seconds)))
-        if offender and not data.has_advice:
-            name = self._identify(node, offender.workload)
-            notice = replace(notice, advice=f"To fix {name}: {advise(offender)}")
-        return self._group_by_image(notice, data)
-
-    def accept(self, notice: Notice, now_seconds: float) -> bool:
-        return notice.kind in self._kinds and self._repeats.accept(notice, now_seconds)
+        if shows_loop(data, is_repeat=is_repeat) and not has_owner:
+            return LOOP_NOTE
+        if data.notification_kind == "reclaimed" and self._repeat_seconds:
+            return RECLAIM_NOTE.format(format_period(self._repeat_seconds))
+        return RESTART_NOTE if is_replica_restart(data) else ""
 
     def _identify(self, node: str, name: str) -> str:
         return f"a container of {image}" if (image := self._images.get((node, name))) else name
-
-    def _group_by_image(self, notice: Notice, data: EventData) -> Notice:
-        """Treat the runs of a job as one workload. The first repeat passes, for its advice."""
-        for name in (notice.workload, *(item.workload for item in data.offenders)):
-            if (job := self._identify(notice.node, name)) == name:
-                continue
-            notice = replace(notice, text=notice.text.replace(name, f"{name} ({job})", 1))
-            if name == notice.workload:
-                title = notice.title.replace(name, job)
-                return replace(notice, title=title, key=f"{title} {bool(notice.advice)}")
-        return notice
 
     def _find_repeat_offender(
         self, node: str, data: EventData, workload: str, now_seconds: float
@@ -131,7 +196,7 @@ class NoticeSelector:
         offender = self._recall(self._key(node, Evicted, workload), now_seconds)
         excess = Excess.PIDS if leak.signal == PID_AVAILABLE else Excess.MEMORY
         is_known = offender and (offender.workload, offender.excess) == (workload, excess)
-        return bool(is_known) and "evicted" in self._kinds
+        return bool(is_known) and "evicted" in self.kinds
 
     def _key(self, node: str, definition: type[EventData], workload: str) -> int:
         return hash((node, definition.reason, self._identify(node, workload)))
@@ -141,6 +206,22 @@ class NoticeSelector:
         return known[1] if known and now_seconds - known[0] < RECURRENCE_SECONDS else None
 
 
-def _name_workload(data: EventData, subject: str | None) -> str:
+def _name_workload(data: EventData, name: str) -> str:
     service = data.service if isinstance(data, ProcessEvicted | EvictionLoop | DiskFilling) else ""
-    return (service or subject or "")[:TEXT_LENGTH_MAX]
+    return (service or name)[:NAME_LENGTH_MAX]
+
+
+def _choose_topic(data: EventData, name: str) -> str:
+    """Return what an event shares with the others of its incident; empty if it stands alone."""
+    if isinstance(data, ProxyReloaded | ProxyReloadFailed):
+        return f"reload of {name}"
+    if isinstance(data, StillDrained):
+        return DRAIN_TOPIC
+    return _name_workload(data, name) if isinstance(data, INCIDENT_EVENTS) else ""
+
+
+def _add_names(notice: Notice, subject: Subject) -> Notice:
+    """Give the name of a job, whose title has only its image."""
+    if subject.label == subject.name or notice.wording.role is Role.END:
+        return notice
+    return structs.replace(notice, note=join_sentences(f"Its name is {subject.name}", notice.note))

@@ -1,0 +1,209 @@
+"""Combine notices into incidents, and incidents into one message. Does no I/O."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from evictd.core.causes import format_period
+from evictd.gateway.notifications.notices import Notice, Role, Wording
+from evictd.gateway.notifications.situation import Situation, format_time
+from evictd_schemas.integrations import NotificationKind
+
+LATE_SECONDS = 120.0
+"""An incident that is older than this when its message is sent gives its own time."""
+WORK_LOST = "; work may be lost"
+SEVERITIES: dict[NotificationKind, str] = {
+    "unrelieved": "failure",
+    "degraded": "failure",
+    "oomKill": "failure",
+    "evicted": "warning",
+    "address": "warning",
+    "wouldEvict": "warning",
+    "disk": "warning",
+    "leak": "warning",
+    "reclaimed": "info",
+    "restored": "success",
+}
+"""Apprise's type for each kind, the most important first. A routine message is no `failure`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Message:
+    """A notification as it is sent. `severity` is Apprise's notification type."""
+
+    title: str
+    body: str
+    severity: str = "info"
+    is_urgent: bool = False
+
+
+@dataclass(frozen=True)
+class Incident:
+    """The notices about one stop of a workload, from its forecast to its end, or a single one."""
+
+    notices: list[Notice]
+
+    @property
+    def is_urgent(self) -> bool:
+        return any(notice.wording.is_urgent for notice in self.notices)
+
+    @property
+    def current(self) -> list[Notice]:
+        """The notices that still have something to say."""
+        is_stopped = bool(self.find(Role.STOP))
+        return [n for n in self.notices if not (is_stopped and n.wording.role is Role.FORECAST)]
+
+    @property
+    def leader(self) -> Notice:
+        """The notice that gives the title."""
+        audible = (notice for notice in reversed(self.current) if not notice.is_silent)
+        return max(audible, key=lambda notice: (notice.wording.is_urgent, notice.wording.role))
+
+    @property
+    def status(self) -> Wording:
+        """The wording that has the best knowledge of the present state."""
+        wordings = (notice.wording for notice in reversed(self.current))
+        return max(wordings, key=lambda wording: (bool(wording.state), wording.role))
+
+    @property
+    def has_loss(self) -> bool:
+        return any(notice.wording.loss for notice in self.notices)
+
+    def find(self, role: Role) -> Wording | None:
+        return next((n.wording for n in self.notices if n.wording.role is role), None)
+
+    def has_ended(self, situation: Situation) -> bool:
+        """Whether what the `state` of its wordings says no longer holds."""
+        node, status = self.leader.node, self.status
+        return bool(
+            self.find(Role.END)
+            or (status.stopped and situation.is_running_again(node, status.stopped))
+            or (status.signal and situation.has_pressure_ended(node, status.signal))
+            or (status.is_unhealthy and situation.is_healthy(node))
+        )
+
+    def is_unsettled(self, situation: Situation) -> bool:
+        """Whether a short wait would probably show how it ends."""
+        if self.leader.was_saved and not situation.is_known(self.leader.node):
+            return True
+        return self.status.may_return and not self.has_ended(situation)
+
+
+def is_worth_waiting(incidents: Sequence[Incident], situation: Situation) -> bool:
+    """Whether the incidents of one message would probably be more complete after a short wait.
+
+    Urgent ones wait only for workloads that stop with them, and only if all of them do.
+    """
+    stops = [incident for incident in incidents if incident.find(Role.STOP)]
+    stopped = {(incident.leader.node, incident.leader.topic) for incident in stops}
+
+    def has_followers(incident: Incident) -> bool:
+        stop = incident.find(Role.STOP)
+        names = stop.followers if stop else ()
+        return any((incident.leader.node, name) not in stopped for name in names)
+
+    if any(incident.is_urgent for incident in incidents):
+        followers = {name for item in stops for name in item.status.followers}
+        others = (item for item in incidents if item.leader.topic not in followers)
+        return all(map(has_followers, others)) and any(map(has_followers, incidents))
+    return any(has_followers(item) or item.is_unsettled(situation) for item in incidents)
+
+
+def group_notices(notices: Iterable[Notice]) -> list[Incident]:
+    """Return the incidents in the order of their first notices, without silent ones alone."""
+    incidents: list[Incident] = []
+    latest: dict[tuple[str, str], Incident] = {}
+    for notice in notices:
+        incident = latest.get((notice.node, notice.topic)) if notice.topic else None
+        if incident is None or not _continues(incident, notice.wording):
+            incident = latest[notice.node, notice.topic] = Incident([])
+            incidents.append(incident)
+        incident.notices.append(notice)
+    return [item for item in incidents if not all(notice.is_silent for notice in item.notices)]
+
+
+def _continues(incident: Incident, wording: Wording) -> bool:
+    """A forecast or a second stop begins a new incident, as does a state after the end."""
+    if wording.role is Role.FORECAST or (wording.role is Role.STOP and incident.find(Role.STOP)):
+        return False
+    if wording.role is not Role.STOP and incident.status.role is Role.FORECAST:
+        return False
+    return not (wording.state and incident.find(Role.END))
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Entry:
+    """An incident in words."""
+
+    incident: Incident
+    title: str
+    text: str
+    has_ended: bool
+
+
+def compose(incidents: Sequence[Incident], situation: Situation, omitted: int = 0) -> Message:
+    """Return one message. Its incidents keep their order, and the title names the main one."""
+    entries = [_describe(incident, situation) for incident in incidents]
+    main = min(entries, key=_rank)
+    node, others = main.incident.leader.node, len(entries) - 1 + omitted
+    lines: list[str] = []
+    for entry in entries:
+        is_titled = entry is main and not lines
+        lines.append(entry.text if is_titled else f"{_label(entry, node)}: {entry.text}")
+        notices = entry.incident.current
+        for line in (*(item.wording.advice for item in notices), *(item.note for item in notices)):
+            lines += [line] * (line not in lines)
+    if omitted:
+        lines.append(f"For {omitted} more, see `evictd get events`.")
+    more = f", and {others} more event{'s' * (others > 1)}" if others else ""
+    title = f"{main.title}{more} ({node})"
+    severity, is_urgent = SEVERITIES[main.incident.leader.kind], main.incident.is_urgent
+    return Message(
+        title=title,
+        body="\n".join(filter(None, lines)) or title,
+        severity="warning" if severity == "failure" and not is_urgent else severity,
+        is_urgent=is_urgent,
+    )
+
+
+def _rank(entry: _Entry) -> tuple[int, ...]:
+    """An urgent message leads with the first incident that lasts, to put it on the lock screen."""
+    incident = entry.incident
+    if incident.is_urgent:
+        return (entry.has_ended,)
+    kind, is_loop = list(SEVERITIES).index(incident.leader.kind), bool(incident.find(Role.LOOP))
+    return not incident.has_loss, kind, not is_loop and entry.has_ended, not is_loop
+
+
+def _label(entry: _Entry, main_node: str) -> str:
+    node = entry.incident.leader.node
+    return entry.title if node == main_node else f"{entry.title} ({node})"
+
+
+def _describe(incident: Incident, situation: Situation) -> _Entry:
+    leader, status, end = incident.leader.wording, incident.status, incident.find(Role.END)
+    title, state = leader.title, status.state
+    if has_ended := incident.has_ended(situation):
+        state = leader.state if leader is end else (end or status).past_state
+        if end is None or end.stopped or not status.stopped:  # A removed workload stays stopped.
+            title = leader.past_title or title
+    # What makes it urgent must be on the lock screen. Otherwise the stop's cause comes first.
+    wordings = sorted(
+        (notice.wording for notice in incident.current),
+        key=lambda item: (not item.is_urgent, item.role is not Role.STOP),
+    )
+    causes, losses = (item.cause for item in wordings), (item.loss for item in wordings)
+    text = " ".join(filter(None, dict.fromkeys((*causes, *losses, state))))
+    return _Entry(
+        incident=incident,
+        title=title + WORK_LOST * incident.has_loss,
+        text=_describe_delay(incident.current[0], situation.now) + text,
+        has_ended=has_ended,
+    )
+
+
+def _describe_delay(notice: Notice, now: datetime) -> str:
+    seconds = (now - notice.time).total_seconds()
+    if seconds < LATE_SECONDS and not notice.was_saved:
+        return ""
+    return f"At {format_time(notice.time, now)}, {format_period(seconds)} ago: "

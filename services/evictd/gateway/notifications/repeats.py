@@ -1,0 +1,69 @@
+"""Report the same problem at most once per `repeatInterval`."""
+
+from math import inf
+from typing import TypeAlias
+
+from evictd.core.bounded import store_recent
+from evictd.core.events.cleanups import CleanupEvent
+from evictd.core.events.definition import EventData
+from evictd.core.events.evictions import EvictionLoop, EvictionRequested
+from evictd.core.events.kernel import SystemOOM
+from evictd.core.events.pressure import NothingLeftToEvict, WouldEvict
+from evictd.core.events.restores import AddressChanged
+from evictd.core.events.warnings import DiskFilling, StuckAtLimit
+from evictd.core.events.workers import ProtectionDegraded
+from evictd.core.orders import TRUNCATE_LOGS
+from evictd.gateway.notifications.notices import Notice
+
+KEYS_MAX = 10_000
+
+Keys: TypeAlias = tuple[str, ...]
+"""What a notice shares with its repeats. It is a repeat only if each of its keys is."""
+
+
+def build_keys(data: EventData, subject: str, event_id: str) -> Keys:
+    """Return an event's keys. The cases are exceptions to its definition."""
+    match data:
+        case CleanupEvent():  # News is another kind of data, or another workload's log.
+            return tuple(
+                f"{step.step} {name}" if step.step == TRUNCATE_LOGS else step.step
+                for step in data.steps
+                for name in step.taken
+            )
+        case NothingLeftToEvict():  # A confirmed writer is worse news.
+            key = f"{data.signal} {data.writer}"
+        case SystemOOM():
+            key = f"{subject} {data.limit}"
+        case EvictionLoop(service=None):
+            key = f"loop {data.owner or subject}"
+        case ProtectionDegraded():
+            key = data.message
+        case WouldEvict(offender=cause) | EvictionRequested(offender=cause):
+            # The subject of a single process has its PID.
+            key = f"process of {cause.workload}" if cause and cause.program else subject
+        case StuckAtLimit():
+            key = f"{subject} {data.signal}"
+        case DiskFilling(urgent=True) if data.victims:  # A further writer will be stopped too.
+            key = str(data.signal)
+        case AddressChanged() if data.proxies:  # It needs no operator.
+            key = subject
+        case _:
+            key = event_id if data.is_always_news else f"{data.reason} {subject}"
+    return (key,)
+
+
+class RepeatFilter:
+    """Accepts the notices of one node and kind at most once per interval for the same keys."""
+
+    def __init__(self, interval_seconds: float) -> None:
+        self.interval_seconds = interval_seconds
+        self._accepted: dict[int, float] = {}
+
+    def accept(self, notice: Notice, keys: Keys, now_seconds: float) -> bool:
+        hashes = [hash((notice.node, notice.kind, key)) for key in keys]
+        ages = (now_seconds - self._accepted.get(key, -inf) for key in hashes)
+        if all(age < self.interval_seconds for age in ages):
+            return False
+        for key in hashes:
+            store_recent(self._accepted, key, now_seconds, KEYS_MAX)
+        return True

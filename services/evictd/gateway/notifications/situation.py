@@ -1,0 +1,41 @@
+"""What holds on the nodes now, so that a message does not say what is no longer true."""
+
+from datetime import datetime
+from typing import NamedTuple, Protocol
+
+
+class Hold(NamedTuple):
+    """A hold in words: "until 14:00 UTC", and "end the hold on the dashboard"."""
+
+    expiry: str
+    release: str
+
+
+class Situation(Protocol):
+    """The present state of the nodes. What is unknown counts as unchanged."""
+
+    @property
+    def now(self) -> datetime:
+        """The time, in the zone in which messages give it."""
+
+    def is_known(self, node: str) -> bool:
+        """Whether the node has been sampled since the gateway's start."""
+
+    def is_running_again(self, node: str, stopped: dict[str, str]) -> bool:
+        """Whether each of the workloads runs, with another UID than the given one."""
+
+    def has_pressure_ended(self, node: str, signal: str) -> bool:
+        """Whether the signal has a threshold, and none for its resource is met."""
+
+    def is_healthy(self, node: str) -> bool:
+        """Whether the node reports, and none of its workers or sources has a problem."""
+
+    def find_hold(self, node: str, name: str, service: str) -> Hold | None:
+        """Return the hold that keeps a stopped workload from being restored, if any."""
+
+
+def format_time(time: datetime, now: datetime) -> str:
+    """Give a time in the zone of `now`, with its date if that is not obvious."""
+    local = time.astimezone(now.tzinfo)
+    is_near = abs((time - now).total_seconds()) < 12 * 3_600
+    return f"{local:%H:%M %Z}" if is_near else f"{local:%Y-%m-%d %H:%M %Z}"

@@ -1,0 +1,99 @@
+"""Word the events about disks that fill, and about the data that evictd deletes from them."""
+
+from evictd.core.causes import format_period
+from evictd.core.events.cleanups import CleanupEvent
+from evictd.core.events.definition import EventData
+from evictd.core.events.warnings import DiskFilling, DiskFull
+from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
+from evictd.core.orders import TRUNCATE_LOGS
+from evictd.core.reclaim_descriptions import describe_taken, list_names, unit_of
+from evictd.core.signals.data_disks import describe_place
+from evictd.core.signals.names import NODEFS_AVAILABLE, Resource, resource_of
+from evictd.core.signals.quantities import format_with_unit
+from evictd.evictor.state.forecasts import Boundary
+from evictd.gateway.notifications.notices import TEXT_LENGTH_MAX, Role, Wording
+from evictd.gateway.notifications.wording.sentences import (
+    Subject,
+    describe_growth,
+    describe_shortage,
+    join_sentences,
+    quote_message,
+)
+
+
+def describe(data: EventData, subject: Subject) -> Wording | None:
+    match data:
+        case DiskFilling():
+            return _describe_forecast(data, subject)
+        case DiskFull():
+            return _describe_full(data, subject)
+        case CleanupEvent():
+            return _describe_cleanup(data)
+    return None
+
+
+def _describe_forecast(data: DiskFilling, subject: Subject) -> Wording:
+    signal = data.signal or ""
+    place, is_inodes = describe_place(signal), resource_of(signal) is Resource.INODES
+    title = f"inodes are running out{place}" if is_inodes else f"the disk{place} is filling up"
+    cause = f"something other than a measured workload adds {data.rate}"
+    if subject.name:
+        title = f"{subject} is {'using up the inodes' if is_inodes else 'filling the disk'}{place}"
+        cause = f"it adds {data.rate}{' to its log' * data.logging}"
+    end = ""
+    if data.full_time is not None and data.boundary == Boundary.THRESHOLD:
+        seconds = (data.full_time - subject.time).total_seconds()
+        result = "no inode is left" if is_inodes else "the disk is full"
+        end = f"If nothing is done, {result} in about {format_period(seconds)}"
+    return Wording(
+        title=title,
+        cause=quote_message(data, cause if data.rate else ""),
+        state=join_sentences(data.outlook, end),
+        advice=data.remedy,
+        role=Role.FORECAST,
+        is_urgent=data.urgent,
+    )
+
+
+def _describe_full(data: DiskFull, subject: Subject) -> Wording:
+    signal = data.signal or ""
+    place, is_inodes = describe_place(signal), resource_of(signal) is Resource.INODES
+    node = Subject(name="", label="", time=subject.time)
+    growth = describe_growth(signal, data.growth, node) if data.growth else ""
+    return Wording(
+        title=f"no inode is left{place}" if is_inodes else f"the disk{place} is full",
+        cause=quote_message(data, growth if data.remedy else ""),
+        state="Writes fail until you free some space.",
+        advice=data.remedy,
+        past_title=f"no inode was left{place}" if is_inodes else f"the disk{place} was full",
+        past_state="Writes may have failed, but space has been freed since.",
+        is_urgent=True,
+        signal=signal,
+    )
+
+
+def _describe_cleanup(data: CleanupEvent) -> Wording:
+    signal = data.signal or NODEFS_AVAILABLE
+    steps = [step for step in data.steps if step.taken]
+    logs = [name for step in steps if step.step == TRUNCATE_LOGS for name in step.taken]
+    others = [describe_taken(step) for step in steps if step.step != TRUNCATE_LOGS]
+    result = f"evictd freed {format_with_unit(signal, sum(map(unit_of(signal), data.steps)))}"
+    if data.enough is not None:
+        result += f", which is {'' if data.enough else 'not '}enough"
+    cause = join_sentences(
+        ", and ".join(filter(None, (describe_shortage(signal), result))),
+        "The logged lines are lost" * bool(logs),
+        *(f"It {text}" for text in others),
+        *(f"A step failed: {error}" for error in data.errors or ()),
+    )
+    if not logs:
+        return Wording(title="unused data deleted", cause=cause[:TEXT_LENGTH_MAX])
+    return Wording(
+        title=f"log of {list_names(logs[:1], len(logs))} truncated",
+        cause=cause[:TEXT_LENGTH_MAX],
+        advice=join_sentences(
+            f"The logs are those of {list_names(logs, len(logs))}" * (len(logs) > 1),
+            f"To rotate a log instead, {ROTATION_ADVICE}",
+            f"Truncation {TRUNCATION_EFFECTS}",
+        ),
+    )

@@ -1,0 +1,113 @@
+"""Word the events about a workload that approaches or reaches a limit, its own or the host's."""
+
+from evictd.core.advice import suggest_setting
+from evictd.core.cause_growth import CauseGrowth
+from evictd.core.causes import format_amount, format_period
+from evictd.core.events.definition import EventData
+from evictd.core.events.kernel import OOMKillLoop, SystemOOM
+from evictd.core.events.warnings import LeakSuspected, RestartAboveIgnored, StuckAtLimit
+from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
+from evictd.gateway.notifications.notices import Role, Wording
+from evictd.gateway.notifications.wording.sentences import (
+    RUNNING_AGAIN,
+    Subject,
+    describe_growth,
+    join_sentences,
+    quote_message,
+)
+from evictd.gateway.notifications.wording.stops import identify_instance
+
+HOST_LIMIT = "host"
+HOST_EXHAUSTED = "the host ran out of memory"
+
+
+def describe(data: EventData, subject: Subject) -> Wording | None:
+    match data:
+        case LeakSuspected():
+            return _describe_leak(data, subject)
+        case StuckAtLimit():
+            return _describe_hang(data, subject)
+        case RestartAboveIgnored():
+            cause = f"evictd does not restart it above {data.restart_above}, because {data.why}"
+            title = f"restartAbove is ignored for {subject}"
+            return Wording(title=title, cause=quote_message(data, cause if data.why else ""))
+        case SystemOOM():
+            return _describe_kill(data, subject)
+        case OOMKillLoop():
+            why = (
+                "the host runs out of memory"
+                if data.limit == HOST_LIMIT
+                else "it reaches its own memory limit"
+            )
+            count = f"{why}, and {data.processes} were killed in {format_period(data.seconds)}"
+            return Wording(
+                title=f"the kernel keeps killing processes in {subject}",
+                cause=quote_message(data, count if data.remedy else ""),
+                advice=join_sentences(f"To fix it: {data.remedy}" * bool(data.remedy)),
+                is_urgent=True,
+            )
+    return None
+
+
+def _describe_leak(data: LeakSuspected, subject: Subject) -> Wording:
+    signal, cause, state = data.signal or "", "", ""
+    if data.expected_time is not None:
+        growth = CauseGrowth(
+            workload=subject.name, before=data.before, amount=data.usage, seconds=data.seconds
+        )
+        end = f"exhausts the host's {'PIDs' if signal == PID_AVAILABLE else 'memory'}"
+        if data.limit is not None:
+            end = f"reaches its limit of {format_amount(signal, data.limit)}"
+        seconds = (data.expected_time - subject.time).total_seconds()
+        when = f"in about {format_period(seconds)}" if seconds >= 60 else "at any time"
+        cause, state = describe_growth(signal, growth, subject), f"at that rate, it {end} {when}"
+    return Wording(
+        title=f"{subject} may be leaking",
+        cause=quote_message(data, cause),
+        state=join_sentences(state),
+        advice=join_sentences(data.remedy),
+        role=Role.FORECAST,
+    )
+
+
+def _describe_hang(data: StuckAtLimit, subject: Subject) -> Wording:
+    is_pids = data.signal == PID_AVAILABLE
+    title = f"{subject} is stuck at its {'PID' if is_pids else 'memory'} limit"
+    if data.offender is None:
+        return Wording(title=title, cause=quote_message(data), is_urgent=True)
+    effect = "cannot start processes or threads" if is_pids else "mostly waits for its pages"
+    return Wording(
+        title=title,
+        cause=f"At {format_amount(data.signal or '', data.limit)}, it {effect}.",
+        state="evictd does not stop it, so restart it if it hangs.",
+        advice=join_sentences(
+            "Look for zombie processes in it" * is_pids,
+            f"If it needs more, {suggest_setting(data.offender)}",
+        ),
+        is_urgent=True,
+    )
+
+
+def _describe_kill(data: SystemOOM, subject: Subject) -> Wording:
+    processes = "a process" if data.killed <= 1 else f"{data.killed} processes"
+    victim = subject if data.ended else f"{processes} in {subject}"
+    title = f"the kernel {'probably ' * data.likely}killed {victim}"
+    cause = HOST_EXHAUSTED if data.limit == HOST_LIMIT else "it is unknown which limit was reached"
+    if data.is_at_own_limit:
+        limit = format_amount(MEMORY_AVAILABLE, data.limit_bytes)
+        cause = f"it reached its own memory limit of {limit}"
+    state = (
+        "It is down; start it, unless its restart policy does."
+        if data.ended
+        else "The rest of it keeps running."
+    )
+    if not subject.name:
+        title, state = f"the kernel killed {processes}", "`dmesg` shows the victim."
+    return Wording(
+        title=title,
+        cause=quote_message(data, cause if data.killed else ""),
+        state=state,
+        past_state=RUNNING_AGAIN,
+        is_urgent=True,
+        stopped=identify_instance(subject, data.pod) if data.ended and subject.name else {},
+    )

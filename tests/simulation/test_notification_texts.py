@@ -1,0 +1,268 @@
+"""Compare the full text of notifications with `notifications.txt`.
+
+The file has each kind of notification, and those of each cause in the incident benchmark.
+Regenerate it with `pytest tests/simulation/test_notification_texts.py --update-golden`. Then read
+each changed title with the first 160 characters: they must say what happened, and whether to act.
+"""
+
+import re
+from contextlib import closing
+from datetime import timedelta
+from itertools import chain
+from pathlib import Path
+
+import looptime
+import pytest
+from tests.gateway.notifications.events import (
+    API,
+    DISK,
+    HOUR,
+    KILLED,
+    MEMORY,
+    MIB,
+    event,
+    growth,
+    kill,
+    manual,
+    offender,
+    outage,
+    receive,
+    reference,
+    requested_restart,
+    requested_stop,
+    restore,
+    stop,
+)
+from tests.simulation.scenario_events import list_events
+
+from evictd.core import structs
+from evictd.core.advice import advise
+from evictd.core.events import cleanups, evictions, kernel, pressure, restores, warnings, workers
+from evictd.core.events.definition import DEFINITIONS
+from evictd.core.host_features import NO_MEMORY_ACCOUNTING
+from evictd.core.restore_outlook import Outlook
+from evictd.core.signals.names import PSI_STARVED
+from evictd.gateway.notifications.drains import DrainSummaries
+from evictd.gateway.notifications.messages import compose, group_notices
+from evictd.gateway.notifications.situation import Hold
+from evictd.simulation.clock import START
+from evictd_schemas import AddressChange, Shortfall, StepOutcome
+from lab.incidents.generator import CAUSES, generate
+from lab.incidents.host import Host
+from lab.incidents.notifications import FixedSituation
+from lab.incidents.policies import run_policy
+
+SNAPSHOT = Path(__file__).with_name("notifications.txt")
+SECTION = re.compile(r"^== (.*)\n\n((?:(?!== ).*\n)*)", re.MULTILINE)
+GIB = 1 << 30
+MOVE = (AddressChange(network="shop_default", former="172.18.0.8", new="172.18.0.9"),)
+TAKEN = (AddressChange(network="shop_default", former="", new="172.18.0.8", taken_from=API),)
+AT_LIMIT = structs.replace(offender(), normal=None, peak=400 * MIB, at_limit=True)
+PROCESS = {"signal": MEMORY, "program": "gunicorn"}
+PROCESS_ENDED = evictions.ProcessEvicted(
+    service=API, growth=growth(program="gunicorn", seconds=0), **PROCESS
+)
+STARVATION = Shortfall(
+    deficit=0,
+    evictable=0,
+    starved_pod=reference("shop/db"),
+    restriction="shop/import grew from 100Mi to 1.2Gi in 40 s",
+    consumer="shop/import uses 1.2Gi and cannot be evicted: limit or restart it",
+)
+
+
+def clean(*steps, **fields):
+    outcomes = tuple(StepOutcome(step=step, taken=(name,), freed_bytes=GIB) for step, name in steps)
+    return [event(0, cleanups.ReclaimFinished(signal=DISK, steps=outcomes, **fields), None)]
+
+
+EVENTS = {
+    "leak": outage(0),
+    "leak, killed": outage(0, 11, warnings=KILLED),
+    "leak in a replica": outage(
+        0, name="shop/web-2", growth=growth("shop/web-2", replicas=3, service_growth=2 * GIB)
+    ),
+    "leak that starves a neighbor": outage(0, signal=PSI_STARVED, growth=growth(starved="shop/db")),
+    "leak, twice": [*outage(0), *outage(HOUR)],
+    "leak with a back-off": outage(
+        0,
+        120,
+        restore=Outlook.BACK_OFF,
+        outlook="it starts again in 2 min, because shop/db was starved",
+    ),
+    "leak under a hold": [stop(0, "shop/held")],
+    "leak without an automatic restore": [stop(0, **manual())],
+    "leak on Kubernetes": [stop(0, restore=Outlook.EXTERNAL, outlook="")],
+    "leak on a demo node": [stop(0, restore=None, outlook="", simulated=True)],
+    "eviction loop": [*outage(0), event(0, evictions.EvictionLoop(evictions=3, seconds=720))],
+    "lasting stop": [event(0, restores.StillStopped(seconds=HOUR, why="MemoryPressure is active"))],
+    "runaway process": [event(0, PROCESS_ENDED)],
+    "runaway process that is not replaced": [
+        event(0, PROCESS_ENDED),
+        event(5, evictions.ProcessEvictionFailed(needs_operator=True, **PROCESS)),
+    ],
+    "failed eviction": [
+        event(0, evictions.EvictionFailed(signal=MEMORY, message="no responder stopped it"))
+    ],
+    "observe mode": [event(0, pressure.WouldEvict(signal=MEMORY, growth=growth()))],
+    "dry run": [
+        event(0, evictions.EvictionRequested(signal=MEMORY, dry_run=True, growth=growth("shop/db")))
+    ],
+    "starvation without a victim": [
+        event(
+            0,
+            pressure.NothingLeftToEvict(signal=PSI_STARVED, why="x", shortfall=STARVATION),
+            None,
+        )
+    ],
+    "stops that did not help": [
+        event(
+            0,
+            pressure.EvictionDidNotHelp(signal=MEMORY, victims=(reference(),), outcome="Ended"),
+            "shop/db",
+        )
+    ],
+    "requested stop": [requested_stop(0, request_reason="maintenance")],
+    "requested restart": requested_restart(0),
+    "requested restart of replicas": requested_restart(0, "shop/web-1", service="shop/web"),
+    "requested restart that fails": [
+        requested_restart(0)[0],
+        event(1, restores.StillStopped(why="x", start_error="port 8080 is already allocated")),
+    ],
+    "drain after a reboot": [event(0, restores.StillDrained(workloads=(API, "shop/db")), None)],
+    "new address": [*outage(0), event(1, restores.AddressChanged(address_changes=MOVE))],
+    "new address with a reloadCommand": [
+        *outage(0),
+        event(1, restores.AddressChanged(address_changes=MOVE, proxies=("shop/nginx",))),
+    ],
+    "address of a stopped workload": [
+        event(0, restores.AddressChanged(address_changes=TAKEN), "shop/web")
+    ],
+    "failed reload": [
+        event(0, restores.ProxyReloadFailed(problem="exit status 1"), "shop/nginx"),
+        event(600, restores.ProxyReloaded(recovered=True), "shop/nginx"),
+    ],
+    "kernel kill": [kill(0)],
+    "kernel kill at a limit": [kill(0, ended=False, limit="workload", limit_bytes=400 * MIB)],
+    "kernel kill of an unknown process": [kill(0, "", pod=None)],
+    "repeated kernel kills": [
+        event(
+            0,
+            kernel.OOMKillLoop(processes=3, seconds=300, limit="workload", remedy=advise(AT_LIMIT)),
+        )
+    ],
+    "stuck at a limit": [
+        event(0, warnings.StuckAtLimit(signal=MEMORY, limit=400 * MIB, offender=AT_LIMIT))
+    ],
+    "leak toward a limit": [
+        event(
+            0,
+            warnings.LeakSuspected(
+                signal=MEMORY,
+                before=100 * MIB,
+                usage=300 * MIB,
+                seconds=6 * HOUR,
+                limit=400 * MIB,
+                expected_time=START + timedelta(hours=3),
+            ),
+        )
+    ],
+    "ignored restartAbove": [
+        event(0, warnings.RestartAboveIgnored(restart_above="80%", why="it has no memory limit"))
+    ],
+    "cleanup": clean(("unusedImages", "shop/api:41"), ("buildCache", "x"), enough=True),
+    "log truncation": clean(("truncateLogs", API), enough=False),
+    "image cleanup": [
+        event(
+            0,
+            cleanups.ImageGCFinished(
+                steps=(StepOutcome(step="unusedImages", taken=("redis:6",), freed_bytes=GIB),)
+            ),
+            None,
+        )
+    ],
+    "limitation": [
+        event(0, workers.ProtectionDegraded(message=NO_MEMORY_ACCOUNTING, permanent=True), None)
+    ],
+    "several at once": [
+        *outage(0, 20),
+        *outage(1, 10, "shop/web", cause=API),
+        kill(30),
+        kill(31, "shop/cache"),
+    ],
+}
+SCENARIOS = (
+    "restore-after-yielding",
+    "restart-above",
+    "group-eviction",
+    "relief-host-process-leak",
+    "relief-unlabelled-leak",
+    "disk-separate-data-root",
+    "disk-stale-readings-after-reclaim",
+)
+SEEDS = {generate(seed).cause: seed for seed in reversed(range(4, 20))}
+HOLDS = {"shop/held": Hold("until 14:00 UTC", "end the hold on the dashboard")}
+
+
+async def send_events(events):
+    return await receive(*events, situation=FixedSituation(holds=HOLDS))
+
+
+async def send_drain(*events):
+    drains = DrainSummaries()
+    for item in events:
+        drains.collect("vps", item, START, 0)
+    return [compose(group_notices(drains.list_pending()), FixedSituation())]
+
+
+def run(work):
+    with closing(looptime.new_event_loop()) as loop:
+        return loop.run_until_complete(work)
+
+
+@pytest.fixture
+def compare(request):
+    def compare_section(name, messages):
+        texts = [
+            f"[{item.severity}{', urgent' * item.is_urgent}] {item.title}\n{item.body}\n\n"
+            for item in messages
+        ]
+        text, sections = "".join(texts) or "(none)\n\n", dict(SECTION.findall(SNAPSHOT.read_text()))
+        if request.config.getoption("--update-golden", default=False):
+            sections[name] = text
+            SNAPSHOT.write_text("".join(f"== {k}\n\n{v}" for k, v in sorted(sections.items())))
+        assert text == sections.get(name)
+
+    return compare_section
+
+
+@pytest.mark.parametrize("name", EVENTS)
+def test_text_of_each_kind(compare, name):
+    compare(name, run(send_events(EVENTS[name])))
+
+
+def test_text_of_a_drain(compare):
+    stops = [
+        requested_stop(0, drain="new kernel"),
+        requested_stop(0, "shop/worker", drain="new kernel", warnings=KILLED),
+    ]
+    restored = [restore(0, item.subject, drain="new kernel") for item in stops]
+    compare("drain", run(send_drain(*stops)) + run(send_drain(*restored)))
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_text_of_a_scenario(compare, name):
+    compare(f"scenario {name}", run(send_events(list_events(name))))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("cause", CAUSES)
+def test_text_of_each_benchmark_incident(compare, cause):
+    outcome = run_policy("host", Host(generate(SEEDS[cause])))
+    compare(f"benchmark {cause}, seed {SEEDS[cause]}", outcome.notifications)
+
+
+def test_every_event_that_notifies_has_a_text():
+    events = [*chain(*EVENTS.values()), *list_events("disk-separate-data-root")]
+    notified = {reason for reason, item in DEFINITIONS.items() if item.notification}
+    assert notified <= {item.data["reason"] for item in events}
