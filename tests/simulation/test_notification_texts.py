@@ -57,7 +57,7 @@ SECTION = re.compile(r"^== (.*)\n\n((?:(?!== ).*\n)*)", re.MULTILINE)
 GIB = 1 << 30
 MOVE = (AddressChange(network="shop_default", former="172.18.0.8", new="172.18.0.9"),)
 TAKEN = (AddressChange(network="shop_default", former="", new="172.18.0.8", taken_from=API),)
-AT_LIMIT = structs.replace(offender(), normal=None, peak=400 * MIB, at_limit=True)
+AT_LIMIT = structs.replace(offender(), normal=None, peak=400 * MIB, at_limit=True, ceiling=2 * GIB)
 PROCESS = {"signal": MEMORY, "program": "gunicorn"}
 PROCESS_ENDED = evictions.ProcessEvicted(
     service=API, growth=growth(program="gunicorn", seconds=0), **PROCESS
