@@ -136,7 +136,7 @@ def test_stop_under_a_hold_says_how_to_end_the_hold(tmp_path, options):
         )
         until("the notification arrives", lambda: messages, seconds=40)
 
-    assert "A hold keeps it stopped until " in messages[0]["message"]
+    assert "A hold pauses its restore until " in messages[0]["message"]
     assert "To start it, run `evictd hold --end pods/job`." in messages[0]["message"]
 
 

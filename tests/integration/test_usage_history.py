@@ -62,7 +62,7 @@ def test_saved_history_reveals_a_leak_in_every_place(tmp_path):
             metrics = response.read().decode()
         assert node.workload.is_running
 
-    assert [item["title"] for item in messages] == ["pods/job may be leaking (edge-7)"]
+    assert [item["title"] for item in messages] == ["pods/job may be leaking memory (edge-7)"]
     assert (
         "leak:        pods/job grew from 116.7Mi to 600Mi in 5 h, and at that rate will" in status
     )

@@ -161,7 +161,9 @@ def test_host_profile_stops_the_right_workload_and_notifies_sparingly(seed: int)
     assert GroundTruth(host.incident).score(host, outcome).misses == EXPECTED_MISSES.get(seed, [])
     assert not (outcome.notifications and host.incident.cause == "quiet")
     text = "\n".join(map(str, outcome.notifications))
-    reported = re.findall(r"default/(\S+) (?:stopped|restarted|keeps being evicted)", text)
+    reported = re.findall(
+        r"default/(\S+) (?:stopped|stays stopped|restarted|keeps being evicted)", text
+    )
     assert set(reported) == {stop.name for stop in host.stops}
 
 

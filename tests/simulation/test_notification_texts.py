@@ -36,7 +36,7 @@ from tests.gateway.notifications.events import (
 from tests.simulation.scenario_events import list_events
 
 from evictd.core import structs
-from evictd.core.advice import advise
+from evictd.core.advice import suggest_setting
 from evictd.core.events import cleanups, evictions, kernel, pressure, restores, warnings, workers
 from evictd.core.events.definition import DEFINITIONS
 from evictd.core.host_features import NO_MEMORY_ACCOUNTING
@@ -92,7 +92,9 @@ EVENTS = {
     ),
     "leak under a hold": [stop(0, "shop/held")],
     "leak without an automatic restore": [stop(0, **manual())],
-    "leak on Kubernetes": [stop(0, restore=Outlook.EXTERNAL, outlook="")],
+    "leak on Kubernetes": [
+        stop(0, restore=Outlook.EXTERNAL, outlook="", service="shop/Deployment/api")
+    ],
     "leak on a demo node": [stop(0, restore=None, outlook="", simulated=True)],
     "eviction loop": [*outage(0), event(0, evictions.EvictionLoop(evictions=3, seconds=720))],
     "lasting stop": [event(0, restores.StillStopped(seconds=HOUR, why="MemoryPressure is active"))],
@@ -148,7 +150,9 @@ EVENTS = {
     "repeated kernel kills": [
         event(
             0,
-            kernel.OOMKillLoop(processes=3, seconds=300, limit="workload", remedy=advise(AT_LIMIT)),
+            kernel.OOMKillLoop(
+                processes=3, seconds=300, limit="workload", remedy=suggest_setting(AT_LIMIT)
+            ),
         )
     ],
     "stuck at a limit": [

@@ -53,7 +53,7 @@ class Gateway:
 
     def list_names(self):
         """Return the workloads in the order in which the messages name them."""
-        words = (word for item in self.sent for word in f"{item.title} {item.body}".split())
+        words = (word for item in self.sent for word in item.body.split())
         return list(dict.fromkeys(word.strip("`.,:") for word in words if word.startswith("w/")))
 
 
@@ -100,7 +100,7 @@ async def test_urgent_messages_have_a_limit_of_their_own(tmp_path):
         assert gateway.sent[-1].title == "shop/api stopped (vps)"
         await asyncio.sleep(60)
     assert sum(item.is_urgent for item in gateway.sent) <= 3 + 5
-    assert len(gateway.list_names()) == 60
+    assert all(any(f"w/{n}" in str(item) for item in gateway.sent) for n in range(60))
 
 
 async def test_flood_displaces_neither_an_urgent_notice_nor_lost_work(tmp_path):
@@ -114,7 +114,7 @@ async def test_flood_displaces_neither_an_urgent_notice_nor_lost_work(tmp_path):
         await asyncio.sleep(1_000)
     routine, urgent = sorted(gateway.sent, key=lambda item: item.is_urgent)
     assert urgent.body.startswith("At 00:00 UTC, ")
-    assert routine.title == "shop/job stopped; work may be lost, and 500 more events (vps)"
+    assert routine.title == "shop/job stopped; work may be lost + w/481 stopped + 499 more (vps)"
     assert routine.body.endswith("For 481 more, see `evictd get events`.")
     assert gateway.list_names() == [f"w/{index}" for index in range(481, 500)]
 

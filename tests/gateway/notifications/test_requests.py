@@ -54,7 +54,7 @@ async def test_rolling_restart_is_one_message_each_time():
     messages = await receive(*restart_replicas(), *restart_replicas(300))
     assert summarize(messages) == [(3, "shop/web-1 restarted"), (303, "shop/web-1 restarted")]
     assert messages[0].body == (
-        "Requested by the command line. Stopped for 1 s.\n"
+        "Requested from the command line. Stopped for 1 s.\n"
         "Restarts of its other replicas are reported only if they fail."
     )
 

@@ -164,7 +164,7 @@ async def test_only_the_warnings_of_a_stop_say_that_work_may_be_lost(select):
     message = send(
         select("Restored", 1, "shop/db"), select("Evicted", 2, warnings=["it was killed"])
     )
-    assert message.title == "shop/api stopped; work may be lost, and 1 more event (vps)"
+    assert message.title == "shop/api stopped; work may be lost + shop/db is running again (vps)"
 
 
 async def test_definition_alone_gives_an_event_its_notice(select, monkeypatch):

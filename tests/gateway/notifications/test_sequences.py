@@ -34,6 +34,7 @@ from lab.incidents.notifications import FixedSituation
 
 pytestmark = pytest.mark.looptime
 BACK = "shop/api restarted"
+LASTING = "shop/api stays stopped"
 HOLD = Hold("until 14:00 UTC", "end the hold on the dashboard")
 
 
@@ -51,18 +52,18 @@ async def test_plain_leak_is_one_short_message():
     [
         (outage(0, 10), [(12, BACK)]),
         (outage(0, 90), [(45, "shop/api stopped"), (92, "shop/api is running again")]),
-        ([stop(0, **manual())], [(2, "shop/api stopped")]),
+        ([stop(0, **manual())], [(2, LASTING)]),
         (
             [*outage(0, 10), event(3, DiskFull(), None)],
             [(5, "The disk is full"), (12, BACK)],
         ),
         (
             [*outage(0, 10), stop(1, "shop/web", **manual())],
-            [(3, "shop/web stopped"), (12, BACK)],
+            [(3, "shop/web stays stopped"), (12, BACK)],
         ),
         (
             [*outage(0, 10), stop(11, restore=Outlook.BACK_OFF)],
-            [(12, "shop/api stopped, and 1 more event")],
+            [(12, f"shop/api stopped + {BACK}")],
         ),
         ([event(0, LeakSuspected()), *outage(1)], [(4, BACK)]),
         (outage(0, warnings=KILLED), [(3, f"{BACK}; work may be lost")]),
@@ -83,8 +84,8 @@ async def test_start_without_an_event_also_ends_the_wait():
 async def test_workloads_that_stop_together_share_an_urgent_message():
     leader = stop(0, signal=DISK, followers=("shop/web",))
     together = [leader, stop(9, "shop/web", API, signal=DISK)]
-    assert summarize(await receive(*together)) == [(11, "shop/api stopped, and 1 more event")]
-    assert summarize(await receive(leader)) == [(12, "shop/api stopped")]
+    assert summarize(await receive(*together)) == [(11, f"{LASTING} + shop/web stays stopped")]
+    assert summarize(await receive(leader)) == [(12, LASTING)]
     assert [seconds for seconds, _ in summarize(await receive(*together, kill(3)))] == [5, 11]
 
 
@@ -108,11 +109,11 @@ async def test_held_stop_is_reported_at_once_even_in_a_loop():
     stops = [item for hour in range(3) for item in outage(hour * HOUR)]
     messages = await receive(*stops, *outage(3 * HOUR, 600), situation=situation)
     assert summarize(messages[2:]) == [
-        (3 * HOUR + 2, "shop/api stopped"),
+        (3 * HOUR + 2, LASTING),
         (3 * HOUR + 602, "shop/api is running again"),
     ]
     assert messages[2].is_urgent
-    assert "A hold keeps it stopped until 14:00 UTC." in str(messages[2])[:160]
+    assert "A hold pauses its restore until 14:00 UTC." in str(messages[2])[:160]
     assert "`evictd restore shop/api`" in messages[2].body
 
 
@@ -120,7 +121,7 @@ async def test_held_stop_is_reported_at_once_even_in_a_loop():
     ("end", "title", "state"),
     [
         (restore(1), BACK, "Stopped for 1 s."),
-        (event(1, Forgotten()), "shop/api stopped", "evictd does not start it again."),
+        (event(1, Forgotten()), LASTING, "evictd does not start it again."),
     ],
 )
 async def test_command_to_restore_is_left_out_once_it_is_useless(end, title, state):
@@ -176,7 +177,11 @@ async def test_slow_loop_is_reported_again_when_its_stops_become_unclean():
 async def test_leak_is_not_announced_again_after_its_eviction():
     leaks = [event(hours * HOUR, LeakSuspected()) for hours in (0, 20)]
     messages = await receive(*leaks, *outage(10 * HOUR), *outage(30 * HOUR))
-    assert [title for _, title in summarize(messages)] == ["shop/api may be leaking", BACK, BACK]
+    assert [title for _, title in summarize(messages)] == [
+        "shop/api may be leaking memory",
+        BACK,
+        BACK,
+    ]
 
 
 @pytest.mark.parametrize("is_job", [True, False])

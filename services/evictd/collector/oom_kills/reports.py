@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 
 from evictd.collector.oom_kills.limits import Limit
 from evictd.core import structs
-from evictd.core.advice import Excess, advise, build_offender
+from evictd.core.advice import Excess, advise, build_offender, suggest_setting
 from evictd.core.bounded import store_recent
 from evictd.core.causes import format_amount, format_period
 from evictd.core.effects import Emit
@@ -106,11 +106,11 @@ class KillReporter:
         events = [self._build_event(data, kill)]
         if pod is not None and series is not None and series.reports == LOOP_REPORTS:
             seconds = (series.end - series.start).total_seconds()
-            state = "" if offender else "and the host keeps running out of memory; "
-            remedy = _suggest_remedy(pod) if offender is None else advise(offender)
+            remedy = suggest_setting(offender) if offender else _suggest_remedy(pod)
+            exhausted = f"and the host keeps running out of memory; {remedy}"
             message = (
                 f"the kernel has killed {series.killed} processes in {qualified_name(pod)} in "
-                f"{format_period(seconds)}, {state}{remedy}"
+                f"{format_period(seconds)}, {advise(offender) if offender else exhausted}"
             )
             loop = OOMKillLoop(
                 message=message,

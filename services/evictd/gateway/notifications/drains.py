@@ -108,7 +108,7 @@ def describe_reminder(node: str, data: StillDrained) -> Wording:
     names = [name[:NAME_LENGTH_MAX] for name in data.workloads]
     state = f"after the reboot, {_list_stopped(names)}" if names else data.message[:TEXT_LENGTH_MAX]
     return Wording(
-        title="Host is still drained",
+        title="Drained workloads are still stopped",
         state=join_sentences(state, _advise(node)),
         past_title=ENDED_TITLE,
         past_state=ENDED_STATE,

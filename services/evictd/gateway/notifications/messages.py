@@ -7,6 +7,7 @@ from datetime import datetime
 from evictd.core.causes import format_period
 from evictd.gateway.notifications.notices import Notice, Role, Wording
 from evictd.gateway.notifications.situation import Situation, format_time
+from evictd.gateway.notifications.wording.sentences import RUNNING_AGAIN
 from evictd_schemas.integrations import NotificationKind
 
 LATE_SECONDS = 120.0
@@ -142,10 +143,11 @@ class _Entry:
 
 
 def compose(incidents: Sequence[Incident], situation: Situation, omitted: int = 0) -> Message:
-    """Return one message. Its incidents keep their order, and the title names the main one."""
+    """Return one message. Its incidents keep their order, and the title names the main two."""
     entries = [_describe(incident, situation) for incident in incidents]
-    main = min(entries, key=_rank)
-    node, others = main.incident.leader.node, len(entries) - 1 + omitted
+    ranked = sorted(entries, key=_rank)
+    main = ranked[0]
+    node = main.incident.leader.node
     lines: list[str] = []
     for entry in entries:
         is_titled = entry is main and not lines
@@ -155,8 +157,8 @@ def compose(incidents: Sequence[Incident], situation: Situation, omitted: int = 
             lines += [line] * (line not in lines)
     if omitted:
         lines.append(f"For {omitted} more, see `evictd get events`.")
-    more = f", and {others} more event{'s' * (others > 1)}" if others else ""
-    title = f"{main.title}{more} ({node})"
+    titles = dict.fromkeys(_label(entry, node) for entry in ranked)
+    title = f"{_join_titles(list(titles), omitted)} ({node})"
     severity, is_urgent = SEVERITIES[main.incident.leader.kind], main.incident.is_urgent
     return Message(
         title=title,
@@ -175,6 +177,11 @@ def _rank(entry: _Entry) -> tuple[int, ...]:
     return not incident.has_loss, kind, not is_loop and entry.has_ended, not is_loop
 
 
+def _join_titles(titles: Sequence[str], omitted: int) -> str:
+    others = max(0, len(titles) - 2) + omitted
+    return " + ".join((*titles[:2], *[f"{others} more"] * bool(others)))
+
+
 def _label(entry: _Entry, main_node: str) -> str:
     node = entry.incident.leader.node
     return entry.title if node == main_node else f"{entry.title} ({node})"
@@ -187,6 +194,8 @@ def _describe(incident: Incident, situation: Situation) -> _Entry:
         state = leader.state if leader is end else (end or status).past_state
         if end is None or end.stopped or not status.stopped:  # A removed workload stays stopped.
             title = leader.past_title or title
+            if end and not leader.past_title and leader is not end:  # The title does not say so.
+                state = RUNNING_AGAIN
     # What makes it urgent must be on the lock screen. Otherwise the stop's cause comes first.
     wordings = sorted(
         (notice.wording for notice in incident.current),

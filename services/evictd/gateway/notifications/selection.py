@@ -136,7 +136,7 @@ class NoticeSelector:
         wording = notice.wording
         if hold := self._find_hold(node, data, name):
             is_urgent = not (isinstance(data, Evicted) and is_requested(data))
-            wording, is_news = add_hold(wording, name, hold, is_urgent=is_urgent), True
+            wording, is_news = add_hold(wording, subject, hold, is_urgent=is_urgent), True
             self._loops.record_stop(node, name, is_reported=True)
         if self._restarts.is_expected(node, data, name, now_seconds):
             self._loops.record_stop(node, name, is_reported=False)

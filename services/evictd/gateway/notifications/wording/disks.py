@@ -44,7 +44,7 @@ def _describe_forecast(data: DiskFilling, subject: Subject) -> Wording:
     if data.full_time is not None and data.boundary == Boundary.THRESHOLD:
         seconds = (data.full_time - subject.time).total_seconds()
         result = "no inode is left" if is_inodes else "the disk is full"
-        end = f"If nothing is done, {result} in about {format_period(seconds)}"
+        end = f"At this rate, {result} in about {format_period(seconds)}"
     return Wording(
         title=title,
         cause=quote_message(data, cause if data.rate else ""),
@@ -86,10 +86,11 @@ def _describe_cleanup(data: CleanupEvent) -> Wording:
         *(f"It {text}" for text in others),
         *(f"A step failed: {error}" for error in data.errors or ()),
     )
+    outcome = ", but space is still low" * (data.enough is False)
     if not logs:
-        return Wording(title="unused data deleted", cause=cause[:TEXT_LENGTH_MAX])
+        return Wording(title=f"disk cleaned up{outcome}", cause=cause[:TEXT_LENGTH_MAX])
     return Wording(
-        title=f"log of {list_names(logs[:1], len(logs))} truncated",
+        title=f"log of {list_names(logs[:1], len(logs))} truncated{outcome}",
         cause=cause[:TEXT_LENGTH_MAX],
         advice=join_sentences(
             f"The logs are those of {list_names(logs, len(logs))}" * (len(logs) > 1),

@@ -62,7 +62,7 @@ def _describe_leak(data: LeakSuspected, subject: Subject) -> Wording:
         when = f"in about {format_period(seconds)}" if seconds >= 60 else "at any time"
         cause, state = describe_growth(signal, growth, subject), f"at that rate, it {end} {when}"
     return Wording(
-        title=f"{subject} may be leaking",
+        title=f"{subject} may be leaking {'PIDs' if signal == PID_AVAILABLE else 'memory'}",
         cause=quote_message(data, cause),
         state=join_sentences(state),
         advice=join_sentences(data.remedy),
@@ -75,11 +75,11 @@ def _describe_hang(data: StuckAtLimit, subject: Subject) -> Wording:
     title = f"{subject} is stuck at its {'PID' if is_pids else 'memory'} limit"
     if data.offender is None:
         return Wording(title=title, cause=quote_message(data), is_urgent=True)
-    effect = "cannot start processes or threads" if is_pids else "mostly waits for its pages"
+    effect = "cannot start processes or threads" if is_pids else "runs very slowly"
     return Wording(
         title=title,
         cause=f"At {format_amount(data.signal or '', data.limit)}, it {effect}.",
-        state="evictd does not stop it, so restart it if it hangs.",
+        state="evictd does not restart it.",
         advice=join_sentences(
             "Look for zombie processes in it" * is_pids,
             f"If it needs more, {suggest_setting(data.offender)}",
@@ -97,9 +97,9 @@ def _describe_kill(data: SystemOOM, subject: Subject) -> Wording:
         limit = format_amount(MEMORY_AVAILABLE, data.limit_bytes)
         cause = f"it reached its own memory limit of {limit}"
     state = (
-        "It is down; start it, unless its restart policy does."
+        "It is not running. Start it if it does not come back by itself."
         if data.ended
-        else "The rest of it keeps running."
+        else "Its other processes keep running."
     )
     if not subject.name:
         title, state = f"the kernel killed {processes}", "`dmesg` shows the victim."

@@ -55,8 +55,9 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
         case EvictionFailed():
             return Wording(
                 title=f"{subject} could not be evicted",
-                cause=join_sentences(describe_shortage(data.signal or ""), data.message),
-                state="The pressure goes on, so stop it by hand or see `evictd status`.",
+                cause=join_sentences(describe_shortage(data.signal or "")),
+                advice=join_sentences(f"The reason: {data.message}" * bool(data.message)),
+                state="It still runs, so stop it by hand, or see `evictd status`.",
                 past_state=PRESSURE_ENDED,
                 is_urgent=True,
                 signal=data.signal or "",
@@ -95,8 +96,15 @@ def _describe_preview(data: WouldEvict | EvictionRequested, subject: Subject) ->
         subject = Subject(name=name, label=name, time=subject.time)
     is_known = growth is not None or data.offender is None
     cause = describe_cause(data.signal or "", growth, subject, "chosen") if is_known else ""
-    state = "evictd did nothing, because its mode is not `act`."
-    return Wording(title=title, cause=quote_message(data, cause), state=state)
+    state = "Nothing was stopped, since evictd is not in act mode."
+    is_pressure = resource_of(data.signal or "") is not None
+    return Wording(
+        title=title,
+        cause=quote_message(data, cause),
+        state=state + " Check the host." * is_pressure,
+        past_state=f"{state} {PRESSURE_ENDED}",
+        signal=(data.signal or "") * is_pressure,
+    )
 
 
 def _describe_unrelieved(data: NothingLeftToEvict, subject: Subject) -> Wording | None:
@@ -117,15 +125,19 @@ def _describe_unrelieved(data: NothingLeftToEvict, subject: Subject) -> Wording 
         return structs.replace(wording, cause=quote_message(data))
     if shortfall and shortfall.starved_pod:
         return _describe_starvation(wording, shortfall, qualified_name(shortfall.starved_pod))
-    why, growth = data.why, ""
+    why, growth, verdict = data.why, "", "evictd cannot free enough"
+    if shortfall and shortfall.rule not in (Rule.HELD, Rule.SETTLED):
+        why = shortfall.consumer or why
     if shortfall and cause and shortfall.rule == Rule.EXEMPT:
         named = Subject(name=culprit, label=culprit, time=subject.time)
-        why, growth = shortfall.consumer, describe_growth(signal, summarize_cause(cause), named)
+        growth = describe_growth(signal, summarize_cause(cause), named)
+        verdict = "evictd cannot stop it" if culprit else verdict
+    is_disk = resource in DISK_RESOURCES
     state = join_sentences(
-        f"{_describe_rest(data)}, and evictd cannot relieve that",
+        f"{_describe_rest(data)}, and {verdict}, so {'free some space' if is_disk else 'act now'}",
         f"a hold covers {join_names(data.held)}" if data.held else "",
         why,
-        INSPECT_ADVICE if resource in DISK_RESOURCES else "",
+        INSPECT_ADVICE if is_disk else "`evictd status` has the details",
     )
     return structs.replace(wording, cause=join_sentences(growth), state=state)
 
@@ -145,23 +157,24 @@ def _describe_starvation(wording: Wording, shortfall: Shortfall, name: str) -> W
         wording,
         title=f"{name} is starved of memory",
         past_title=f"{name} was starved of memory",
-        cause="It keeps waiting for pages that were pushed out of memory.",
+        cause="It runs, but very slowly.",
         state=join_sentences(
-            "evictd cannot relieve that", shortfall.restriction, shortfall.consumer
+            "evictd can stop nothing for it, so act now", shortfall.restriction, shortfall.consumer
         ),
     )
 
 
 def _describe_futile_stops(data: EvictionDidNotHelp, subject: Subject) -> Wording:
     victims = join_names(map(qualified_name, data.victims))
+    period = format_period(EXPIRY_SECONDS)
     limit = "PID" if data.signal == PID_AVAILABLE else "memory"
     remedy = f"Find what makes it grow, or give it a {limit} limit."
     if data.outcome == Fate.STARVED:
         remedy = "It probably needs more memory than the host has."
     return Wording(
         title=f"{subject} {FATES[data.outcome]} despite evictions",
-        cause=f"Stopping {victims} for it did not help.",
-        state=f"Nothing is stopped for it in the next {format_period(EXPIRY_SECONDS)}.",
+        cause=f"Stopping {victims} did not help.",
+        state=f"Check {subject}: evictd stops no other workload for it in the next {period}.",
         advice=remedy,
         is_urgent=True,
     )

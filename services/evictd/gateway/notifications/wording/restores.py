@@ -52,7 +52,7 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
                 is_urgent=True,
             )
         case ProxyReloaded():
-            state = "Its reloadCommand has now succeeded."
+            state = "Its reloadCommand has now succeeded, so it has the new addresses."
             return Wording(
                 title=f"{subject} was reloaded", state=state, past_state=state, role=Role.END
             )
@@ -64,7 +64,7 @@ def _describe_lasting_stop(data: StillStopped, subject: Subject) -> Wording:
     title, cause = f"{subject} is still stopped", ""
     state = f"it has been down for {format_period(data.seconds)}: {data.why}"
     if data.start_error:
-        title, state = f"{subject} failed to start", "It stays stopped"
+        title, state = f"{subject} failed to start", "It stays stopped until that is fixed"
         cause = f"the runtime reported: {data.start_error}"
     return Wording(
         title=title,
@@ -82,9 +82,9 @@ def _describe_address(data: AddressChanged, subject: Subject) -> Wording:
     moved = ("it" for change in data.address_changes if change.former)
     owners = (change.taken_from for change in data.address_changes)
     targets = " or ".join(dict.fromkeys(filter(None, (*moved, *owners))))
-    remedy = f"Reload any proxy that forwards to {targets}"
+    remedy = f"Reload any proxy that forwards to {targets}, or requests may go astray"
     if data.proxies:
-        remedy = f"evictd reloads {join_names(data.proxies)}"
+        remedy = f"evictd is reloading {join_names(data.proxies)}"
     moves = " and ".join(map(_describe_move, data.address_changes))
     return Wording(
         title=f"{subject} has a new address",

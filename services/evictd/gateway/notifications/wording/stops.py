@@ -60,14 +60,15 @@ def is_requested(data: Evicted) -> bool:
     return data.signal is None
 
 
-def add_hold(wording: Wording, name: str, hold: Hold, *, is_urgent: bool) -> Wording:
+def add_hold(wording: Wording, subject: Subject, hold: Hold, *, is_urgent: bool) -> Wording:
     """Say that a hold keeps a stopped workload from returning, and how to end it."""
     state = join_sentences(
-        f"A hold keeps it stopped {hold.expiry}",
+        f"A hold pauses its restore {hold.expiry}",
         f"To start it, {hold.release}",
-        f"If it then stays stopped, run `evictd restore {shlex.quote(name)}`",
+        f"If that does not start it, run `evictd restore {shlex.quote(subject.name)}`",
     )
-    return structs.replace(wording, state=state, is_urgent=is_urgent, may_return=False)
+    title = f"{subject} stays stopped" if is_urgent and wording.role is Role.STOP else wording.title
+    return structs.replace(wording, title=title, state=state, is_urgent=is_urgent, may_return=False)
 
 
 def identify_instance(subject: Subject, pod: PodReference | None) -> dict[str, str]:
@@ -76,14 +77,16 @@ def identify_instance(subject: Subject, pod: PodReference | None) -> dict[str, s
 
 
 def _describe_stop(data: Evicted, subject: Subject) -> Wording:
-    needs_operator = data.restore is Outlook.MANUAL or has_left_files(data)
+    is_lasting = data.restore is Outlook.MANUAL or has_left_files(data)
+    is_urgent = is_lasting and not is_requested(data)
+    verb = "is restarting" if data.restarting else "stays stopped" if is_urgent else "stopped"
     wording = Wording(
-        title=f"{subject} {'is restarting' if data.restarting else 'stopped'}",
+        title=f"{'Demo: ' * data.simulated}{subject} {verb}",
         loss=join_sentences(*data.warnings),
         past_title=f"{subject} restarted",
         past_state=RUNNING_AGAIN,
         role=Role.STOP,
-        is_urgent=needs_operator and not is_requested(data),
+        is_urgent=is_urgent,
         may_return=data.restore is Outlook.AUTOMATIC and not has_left_files(data),
         followers=tuple(name[:NAME_LENGTH_MAX] for name in data.followers[:NAMES_MAX]),
         stopped=identify_instance(subject, data.pod),
@@ -100,8 +103,8 @@ def _describe_stop(data: Evicted, subject: Subject) -> Wording:
 
 def _explain_stop(data: Evicted, subject: Subject) -> str:
     if is_requested(data):
-        names = " and ".join(map(_name_requester, data.requesters)) or "a client"
-        return f"requested by {names}" + (f': "{data.request_reason}"' * bool(data.request_reason))
+        names = " and ".join(map(_name_requester, data.requesters)) or "by a client"
+        return f"requested {names}" + (f': "{data.request_reason}"' * bool(data.request_reason))
     if LOCAL_STORAGE in data.requesters:
         return "it exceeded its storage limit"
     if data.growth is None and data.note:  # It has only followed the workload that was chosen.
@@ -110,7 +113,7 @@ def _explain_stop(data: Evicted, subject: Subject) -> str:
 
 
 def _name_requester(name: str) -> str:
-    return name if (plain := name_participant(name)) == name else f"the {plain}"
+    return f"by {name}" if (plain := name_participant(name)) == name else f"from the {plain}"
 
 
 def _list_consequences(data: Evicted) -> tuple[str, ...]:
@@ -119,7 +122,9 @@ def _list_consequences(data: Evicted) -> tuple[str, ...]:
     if data.restarting:
         return ("evictd is starting it again",)
     if data.restore is Outlook.EXTERNAL and not data.outlook:
-        return ("Kubernetes replaces it if it has a controller",)
+        return (
+            "Kubernetes replaces it" if data.service else "It has no controller that replaces it",
+        )
     return "Its files remain, so free some space" * has_left_files(data), data.outlook or ""
 
 
@@ -129,7 +134,7 @@ def _describe_process_failure(data: ProcessEvictionFailed, subject: Subject) -> 
         return Wording(
             title=f"{subject} may need a restart",
             cause=quote_message(data, f"{ended}, which was not replaced" if data.program else ""),
-            state="evictd may not restart it, so do that if it no longer works.",
+            state="Restart it if it no longer works, since evictd is not allowed to.",
             is_urgent=True,
         )
     return Wording(
