@@ -88,7 +88,11 @@ def test_hangs_and_loops_are_reported_and_stop_nothing(docker_engine: Any, tmp_p
         node.wait_for_observations()
         memory, pids = list_messages("StuckAtLimit")
         assert memory.startswith("own/hung is stuck at its own limit of 64Mi, and waits ")
-        assert "`mem_limit: 128m` in its Compose file, or `restartAbove: 80%`" in memory
+        # Its steady usage leaves no room for a `restartAbove` below the limit.
+        assert memory.endswith("set `mem_limit: 128m` in its Compose file")
+        offenders = (event["data"]["offender"] for event in node.subscriber.events("StuckAtLimit"))
+        (normal,) = (item["normal"] for item in offenders if item["workload"] == "own/hung")
+        assert normal > 0.8 * (64 << 20)
         assert pids.startswith("own/zombies is stuck at its own limit of 30 PIDs")
         (loop,) = list_messages("OOMKillLoop")
         assert "in own/looping" in loop
