@@ -202,6 +202,11 @@ async def test_process_is_not_said_to_be_stopped_in_observe_mode():
     assert message.title == "A runaway process in shop/api would have been ended (vps)"
 
 
+async def test_pool_that_adds_workers_is_no_runaway_process():
+    (message,) = await receive(event(0, WouldEvict(offender=offender(program="php", is_pool=True))))
+    assert message.title == "shop/api would have been stopped (vps)"
+
+
 async def test_cleanups_after_each_deployment_are_reported_once_an_hour():
     cleanups = [
         event(600 * i, {"reason": reason, "steps": [{"step": "x", "taken": [f"app:{i}"]}]}, None)

@@ -39,8 +39,9 @@ def build_keys(data: EventData, subject: str, event_id: str) -> Keys:
         case ProtectionDegraded():
             key = data.message
         case WouldEvict(offender=cause) | EvictionRequested(offender=cause):
-            # The subject of a single process has its PID.
-            key = f"process of {cause.workload}" if cause and cause.program else subject
+            key = subject
+            if cause and cause.program and not cause.is_pool:  # The subject has a PID.
+                key = f"process of {cause.workload}"
         case StuckAtLimit():
             key = f"{subject} {data.signal}"
         case DiskFilling(urgent=True) if data.victims:  # A further writer will be stopped too.

@@ -90,7 +90,7 @@ def _describe_preview(data: WouldEvict | EvictionRequested, subject: Subject) ->
     growth, title = data.growth, f"{subject} would have been stopped"
     if growth and growth.restart_above is not None:
         title = f"{subject} would have been restarted"
-    if (offender := data.offender) and offender.program:
+    if (offender := data.offender) and offender.program and not offender.is_pool:
         title = f"a runaway process in {offender.workload} would have been ended"
         name = growth.workload if growth else offender.workload
         subject = Subject(name=name, label=name, time=subject.time)
