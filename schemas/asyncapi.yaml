@@ -1035,6 +1035,9 @@ components:
           items:
             type: string
           default: []
+        unhealthy:
+          type: boolean
+          default: false
       required:
       - namespace
       - name
@@ -4129,7 +4132,9 @@ components:
         `configuration` is null if the process cannot reload it, and `gateway` if
         it runs none.
 
-        `features` lists what older releases would silently ignore, such as `restart`.'
+        `features` lists what older releases would silently ignore, such as `restart`.
+
+        `unreadyRestarts` is empty unless the process runs the responder.'
       type: object
       properties:
         worker:
@@ -4193,6 +4198,11 @@ components:
           type: array
           items:
             type: string
+          default: []
+        unreadyRestarts:
+          type: array
+          items:
+            $ref: '#/components/schemas/UnreadyRestart'
           default: []
       required:
       - worker
@@ -4274,6 +4284,35 @@ components:
           type: string
           default: ''
       required: []
+    UnreadyRestart:
+      title: UnreadyRestart
+      description: 'A workload that evictd restarted at `time`, and that has not become
+        and stayed ready.
+
+
+        `pod` is the instance that was stopped. `failure` is `Crashing`, `Exited`
+        or `Unhealthy`, or
+
+        empty while the workload may still be starting. `recovering` means that it
+        is ready after a
+
+        failure, but has not been so for long enough.'
+      type: object
+      properties:
+        pod:
+          $ref: '#/components/schemas/PodReference'
+        time:
+          type: string
+          format: date-time
+        failure:
+          type: string
+          default: ''
+        recovering:
+          type: boolean
+          default: false
+      required:
+      - pod
+      - time
     ReloadRequest:
       title: ReloadRequest
       description: 'Asks every worker of a node to read its configuration file again.

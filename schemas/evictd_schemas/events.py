@@ -4,7 +4,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from evictd_schemas.common import Presence, Timestamp
+from evictd_schemas.common import PodReference, Presence, Timestamp
 from evictd_schemas.orders import Wish
 from evictd_schemas.reload import ConfigurationStatus
 
@@ -36,6 +36,20 @@ class GatewayStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     error: str = ""
 
 
+class UnreadyRestart(Struct, frozen=True, kw_only=True, rename="camel"):
+    """A workload that evictd restarted at `time`, and that has not become and stayed ready.
+
+    `pod` is the instance that was stopped. `failure` is `Crashing`, `Exited` or `Unhealthy`, or
+    empty while the workload may still be starting. `recovering` means that it is ready after a
+    failure, but has not been so for long enough.
+    """
+
+    pod: PodReference
+    time: Timestamp
+    failure: str = ""
+    recovering: bool = False
+
+
 class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     """The status of a worker process. Its MQTT last will sets `status` to `lost`.
 
@@ -43,6 +57,7 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     node's hold file, and is null unless the process runs the responder and has read that file.
     `configuration` is null if the process cannot reload it, and `gateway` if it runs none.
     `features` lists what older releases would silently ignore, such as `restart`.
+    `unreadyRestarts` is empty unless the process runs the responder.
     """
 
     worker: str
@@ -59,3 +74,4 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     configuration: ConfigurationStatus | None = None
     gateway: GatewayStatus | None = None
     features: tuple[str, ...] = ()
+    unready_restarts: tuple[UnreadyRestart, ...] = ()

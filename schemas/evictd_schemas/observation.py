@@ -251,6 +251,8 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """True if `ready` reflects a container's health check."""
     static_networks: tuple[str, ...] = ()
     """The networks on which it has a static address, and which `addresses` therefore omits."""
+    unhealthy: bool = False
+    """True if its health check has failed for good, as opposed to not having passed yet."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -88,6 +88,7 @@ class FakeNode:
         self.rules = Rules(node=NODE, mode=mode)
         self.hold_file: Path | None = None
         self.addresses_file: Path | None = None
+        self.restarts_file: Path | None = None
         self.disks: Disks | None = None
         self.received: list[Delivery] = []
         self.runs = 0
@@ -146,6 +147,7 @@ class FakeNode:
             self.hold_file,
             self.disks,
             addresses_file=self.addresses_file,
+            restarts_file=self.restarts_file,
         )
         running = asyncio.create_task(responder.run())
         await asyncio.sleep(0.1)

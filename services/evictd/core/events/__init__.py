@@ -4,6 +4,24 @@
 it back. The other modules hold the definitions by subject. Importing them here registers them all.
 """
 
-from evictd.core.events import cleanups, evictions, kernel, pressure, restores, warnings, workers
+from evictd.core.events import (
+    cleanups,
+    evictions,
+    kernel,
+    pressure,
+    restarts,
+    restores,
+    warnings,
+    workers,
+)
 
-__all__ = ["cleanups", "evictions", "kernel", "pressure", "restores", "warnings", "workers"]
+__all__ = [
+    "cleanups",
+    "evictions",
+    "kernel",
+    "pressure",
+    "restarts",
+    "restores",
+    "warnings",
+    "workers",
+]

@@ -17,6 +17,7 @@ from evictd.core.protocol.constants import ONLINE_STATUSES, RESTART_FEATURE, Pre
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.revision_counter import EPOCH_MAX, Epoch
 from evictd_schemas import ConfigurationStatus, GatewayStatus, OperatorCommand, WorkerStatus, topics
+from evictd_schemas.events import UnreadyRestart
 from evictd_schemas.topics import ALL, WORKER, Role
 
 ECHOES_MAX = 100
@@ -98,6 +99,7 @@ class Presence:
         """The holds in the hold file. The will omits them, since it cannot be updated."""
         self.configuration: ConfigurationStatus | None = None
         self.gateway: GatewayStatus | None = None
+        self.unready_restarts: tuple[UnreadyRestart, ...] = ()
         self._snapshot_count = 0
         self._echoes: deque[int] = deque(maxlen=ECHOES_MAX)
         """Hashes of the published statuses. A whole status takes several KiB."""
@@ -180,6 +182,7 @@ class Presence:
                 configuration=None if status == PresenceStatus.LOST else self.configuration,
                 gateway=None if status == PresenceStatus.LOST else self.gateway,
                 features=(RESTART_FEATURE,),
+                unready_restarts=() if status == PresenceStatus.LOST else self.unready_restarts,
             )
         )
 

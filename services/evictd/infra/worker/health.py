@@ -24,6 +24,7 @@ from evictd.infra.journal.sqlite import SqliteJournal
 from evictd.infra.reload_requests import Reloader, describe_file_error
 from evictd.infra.worker.inbox import Inbox
 from evictd_schemas import OperatorCommand
+from evictd_schemas.events import UnreadyRestart
 from evictd_schemas.topics import Role
 
 HEARTBEAT_SECONDS = 1.0
@@ -234,6 +235,13 @@ class ReadinessReporter(Protocol):
 
 
 @runtime_checkable
+class RestartReporter(Protocol):
+    """A worker that restarts workloads, and lists those that are not ready in its status."""
+
+    def list_unready_restarts(self) -> tuple[UnreadyRestart, ...]: ...
+
+
+@runtime_checkable
 class HoldFileReporter(Protocol):
     """A worker that obeys the hold file, and lists its holds in the worker status message."""
 
@@ -265,6 +273,11 @@ class Health:
     def _readiness_reporters(self) -> dict[str, ReadinessReporter]:
         workers = self.workers.items()
         return {role.value: item for role, item in workers if isinstance(item, ReadinessReporter)}
+
+    @cached_property
+    def _restart_reporter(self) -> RestartReporter | None:
+        responder = self.workers.get(Role.RESPONDER)
+        return responder if isinstance(responder, RestartReporter) else None
 
     @cached_property
     def _hold_file_reporter(self) -> HoldFileReporter | None:
@@ -314,6 +327,11 @@ class Health:
         """Return the holds in the hold file, or None if no worker of this process has read it."""
         responder = self._hold_file_reporter
         return None if responder is None else responder.list_file_holds()
+
+    def list_unready_restarts(self) -> tuple[UnreadyRestart, ...]:
+        """Return the workloads that this process has restarted, and that are not ready."""
+        responder = self._restart_reporter
+        return () if responder is None else responder.list_unready_restarts()
 
     def statistics(self) -> dict[str, float]:
         """Return delays in seconds, queue lengths and counts of dropped messages."""

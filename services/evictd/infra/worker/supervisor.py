@@ -363,15 +363,23 @@ class _Supervisor:
             self._health.list_file_holds(),
             reloader.status if reloader else None,
             self._get_gateway_status(),
+            self._health.list_unready_restarts(),
         )
         if status == (
             presence.message,
             presence.file_holds,
             presence.configuration,
             presence.gateway,
+            presence.unready_restarts,
         ):
             return
-        presence.message, presence.file_holds, presence.configuration, presence.gateway = status
+        (
+            presence.message,
+            presence.file_holds,
+            presence.configuration,
+            presence.gateway,
+            presence.unready_restarts,
+        ) = status
         self._notifier.notify(STATUS=message or "healthy")
         if self._link is not None:
             self._link.republish_status()

@@ -48,6 +48,7 @@ from evictd.responder.builtin.policy.state import (
 )
 from evictd.responder.builtin.policy.stop_state_machine import respond
 from evictd.responder.builtin.process_stops import ProcessStops
+from evictd.responder.builtin.restart_monitor import RestartMonitor
 from evictd.responder.builtin.runtime_executor import (
     NetworkReattacher,
     is_reattach_key,
@@ -55,6 +56,7 @@ from evictd.responder.builtin.runtime_executor import (
 from evictd.responder.builtin.steering import Steering
 from evictd.runtimes import Runtime
 from evictd_schemas import Eviction, Observation, OperatorCommand, Order, Pod, Stopped, topics
+from evictd_schemas.events import UnreadyRestart
 from evictd_schemas.topics import ParsedTopic, Role
 
 EVICTIONS_MAX = 10_000
@@ -197,6 +199,7 @@ class DefaultResponder:
         scores_file: Path | None = None,
         *,
         addresses_file: Path | None = None,
+        restarts_file: Path | None = None,
     ) -> None:
         self._context = context
         self.publisher = Publisher(
@@ -222,6 +225,7 @@ class DefaultResponder:
             context, self.publisher, self.reclaimer, disks, self._hold_file
         )
         self._addresses = AddressMonitor(context, self.publisher, runtimes, addresses_file)
+        self._restarts = RestartMonitor(context, self.publisher, self.executor, restarts_file)
         self.order_tasks = OrderTasks(
             context,
             self.publisher,
@@ -262,6 +266,10 @@ class DefaultResponder:
         """Return the holds in the hold file, for the worker status."""
         return self._hold_file.list_holds()
 
+    def list_unready_restarts(self) -> tuple[UnreadyRestart, ...]:
+        """Return the restarted workloads that are not ready, for the worker status."""
+        return self._restarts.list_unready()
+
     async def run(self) -> None:
         """Serve until the inbox is closed or the task is cancelled.
 
@@ -270,6 +278,7 @@ class DefaultResponder:
         rows = await self._context.journal.rows()
         records = await self._context.journal.records()
         await self._addresses.load()
+        await self._restarts.load()
         self._journalled = {row.key for row in rows}
         for row in rows:
             self.unavailable.track(row.key, row.state or StopState())
@@ -282,6 +291,7 @@ class DefaultResponder:
             tasks.start_soon(self._hold_file.watch)
             tasks.start_soon(self._steering.run)
             tasks.start_soon(self._addresses.run)
+            tasks.start_soon(self._restarts.run)
             self._context.bus.attach(self)
             self._republish_records(records)
             try:
@@ -389,6 +399,7 @@ class DefaultResponder:
                 self.runtime_tasks.observe(observation.pods, self._tasks)
             if not decoded.listed:
                 self.unavailable.observe(observation.pods)
+                self._restarts.observe(observation)
                 is_unwanted = self.executor.is_unwanted_restart
                 wanted = [pod for pod in observation.pods if not is_unwanted(pod)]
                 self._addresses.observe(wanted, is_complete=observation.pods_complete)
@@ -433,6 +444,7 @@ class DefaultResponder:
         after, effects = respond(rules, state, update, now)
         self.unavailable.track(key, after)
         self._process_stops.track(after)
+        self._restarts.track(state, update, after)
         if state.eviction is None and after.target and after.awaits_stop and not after.active:
             self._spawn(partial(self.runtime_tasks.note_running, key, after.target))
         if is_reattach_key(key):

@@ -133,6 +133,7 @@ def build_pod(
         labelled=label_settings.labelled,
         ready=container.state.is_ready,
         has_health_check=container.state.has_health_check,
+        unhealthy=container.state.is_unhealthy,
         start_time=_parse_start_time(container.state.started_at),
         termination_grace_period_seconds=grace_seconds(container, label_settings, product),
         labels=container.labels,

@@ -480,7 +480,7 @@ class ContainerDiscovery:
 
 def _summarize(summary: ContainerSummary) -> object:
     """Return what must stay the same for a container's last inspection to be reused."""
-    return summary.names, summary.state, summary.is_troubled
+    return summary.names, summary.state, summary.trouble
 
 
 def _may_be_running(summary: ContainerSummary) -> bool:

@@ -60,6 +60,12 @@ class ContainerState(Struct, frozen=True, kw_only=True, rename="pascal"):
         return settled and (self.health is None or self.health.is_good)
 
     @property
+    def is_unhealthy(self) -> bool:
+        """Whether its health check has failed. Docker also says so during a pause or a restart."""
+        settled = not (self.paused or self.restarting)
+        return settled and self.health is not None and self.health.status == "unhealthy"
+
+    @property
     def has_health_check(self) -> bool:
         return self.health is not None and self.health.status not in ("none", "")
 
@@ -298,7 +304,12 @@ class ContainerSummary(Struct, frozen=True, kw_only=True, rename="pascal"):
 
         Old engines report this nowhere else.
         """
-        return any(suffix in self.status for suffix in NOT_READY_SUFFIXES)
+        return bool(self.trouble)
+
+    @property
+    def trouble(self) -> str:
+        """The entry of `NOT_READY_SUFFIXES` in the status text, if any."""
+        return next((suffix for suffix in NOT_READY_SUFFIXES if suffix in self.status), "")
 
 
 class TaskContainerSpec(Struct, frozen=True, kw_only=True, rename="pascal"):
