@@ -59,7 +59,7 @@ async def test_handler_starts_on_activation_and_completes_on_return() -> None:
         assert harness.state("web") == "Active"
         await harness.until(lambda: harness.state("web") == "Completed")
         assert drain.events == ["begin", "end"]
-        first, last = harness.reports("web")
+        first, *_, last = harness.reports("web")
         assert (first.message, first.completion_time) == ("started", None)
         assert last.message == "everything is saved"
         assert last.completion_time is not None
@@ -150,9 +150,27 @@ async def test_handler_stays_active_while_reporting_progress() -> None:
         assert drain.events == ["begin", "end"]
 
 
-async def test_progress_is_reported_at_most_every_twenty_seconds() -> None:
-    drain = Drain(seconds=0.5, parts=200)
-    async with responder_harness(responder(drain)) as harness:
+async def test_new_message_is_reported_within_a_second_and_no_more_often() -> None:
+    async def respond(work: Work) -> None:
+        for part in range(1, 51):
+            work.progress(f"part {part}")
+            await anyio.sleep(0.1)
+        await anyio.sleep(600)
+
+    async with responder_harness(Responder(name=DRAIN, respond=respond)) as harness:
+        await harness.evict("web")
+        await harness.after(6.5)
+        assert harness.reports("web")[-1].message == "part 50"
+        assert len(harness.reports("web")) <= 7
+
+
+async def test_same_message_is_reported_at_most_every_twenty_seconds() -> None:
+    async def respond(work: Work) -> None:
+        for _ in range(200):
+            work.progress("copying")
+            await anyio.sleep(0.5)
+
+    async with responder_harness(Responder(name=DRAIN, respond=respond)) as harness:
         await harness.evict("web")
         await harness.until(lambda: harness.state("web") == "Completed")
         assert 6 <= len(harness.reports("web")) <= 8

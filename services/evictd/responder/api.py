@@ -29,7 +29,7 @@ TIMEOUT_SECONDS = 600.0
 deadline, so the responder reports the timeout before the controller interrupts it.
 """
 REPORT_INTERVAL_SECONDS = 20.0
-"""Minimum time between progress reports, so that a busy handler cannot flood the broker."""
+"""Minimum time between reports with the same message, so that a handler cannot flood the broker."""
 NAMED_ONLY: Mapping[str, str] = {"evictd.io/named-only": "true"}
 """A selector that matches no workload, so only workloads that name the responder use it."""
 
@@ -209,7 +209,7 @@ class Responder:
 
     @property
     def pause_seconds(self) -> float:
-        """The minimum time between two progress reports."""
+        """The minimum time between two progress reports with the same message."""
         return min(REPORT_INTERVAL_SECONDS, self.heartbeat_seconds)
 
     def registration(self, status: str, *, epoch: int = 0, connection: int = 0) -> Registration:

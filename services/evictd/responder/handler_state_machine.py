@@ -41,6 +41,9 @@ controller republishes the Eviction, and a completed handler must not run again.
 HEARTBEATS_PER_DEADLINE = 3
 """The report interval shrinks so that this many heartbeats fit within a short deadline."""
 
+NEW_MESSAGE_SECONDS = 1.0
+"""The minimum time before a report with a new message, which a crash would otherwise lose."""
+
 STARTED_MESSAGE = "started"
 
 DRY_RUN_UNSUPPORTED_MESSAGE = "skipped: this responder does not support dry runs"
@@ -75,7 +78,7 @@ class Phase(StrEnum):
 class ActivationRules(Struct, frozen=True, kw_only=True):
     """The responder's settings and broker connectivity, as seen by the state machine.
 
-    `pause_seconds` is the minimum time between progress reports.
+    `pause_seconds` is the minimum time between reports with the same message.
     """
 
     node: str
@@ -89,6 +92,7 @@ class ActivationState(Struct, frozen=True, kw_only=True):
     """A responder's state for one Eviction name. Boot times use the responder's own clock.
 
     - `report`: the latest report; `report_pending` is true until it is published.
+    - `published_message`: the message of the report that was published last.
     - `has_started`: the running Eviction showed a heartbeat, whose report a broker may have lost.
     - `undone`: the `restore` callback has run or is running.
     - `gone_boot_seconds`: when the Eviction was deleted or replaced; None while it exists.
@@ -99,6 +103,7 @@ class ActivationState(Struct, frozen=True, kw_only=True):
     phase: Phase = Phase.IDLE
     report: Report | None = None
     report_pending: bool = False
+    published_message: str = ""
     has_started: bool = False
     undone: bool = False
     reported_boot_seconds: float = 0.0
@@ -408,13 +413,20 @@ def _publish_report(rules: ActivationRules, state: ActivationState, now: Now) ->
     """
     if not state.report_pending or state.report is None or not is_active(rules, state):
         return state, ()
-    due_seconds = state.reported_boot_seconds + _report_interval_seconds(rules, state)
+    interval_seconds = _report_interval_seconds(rules, state)
+    if state.report.message != state.published_message:
+        interval_seconds = min(interval_seconds, NEW_MESSAGE_SECONDS)
+    due_seconds = state.reported_boot_seconds + interval_seconds
     if due_seconds > now.boot_seconds:
         return state, (WakeAt(boot_seconds=due_seconds),)
     publish = Publish(topic=_topic(rules, state), message=state.report)
-    return structs.replace(state, report_pending=False, reported_boot_seconds=now.boot_seconds), (
-        publish,
+    published = structs.replace(
+        state,
+        report_pending=False,
+        published_message=state.report.message,
+        reported_boot_seconds=now.boot_seconds,
     )
+    return published, (publish,)
 
 
 def _report_interval_seconds(rules: ActivationRules, state: ActivationState) -> float:
