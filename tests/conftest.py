@@ -64,6 +64,7 @@ LONG_MODULES = (
     "lab/test_install_safeguards.py",
     "lab/test_first_host.py",
     "lab/test_example_projects.py",
+    "lab/test_dashboard_restart.py",
     "lab/test_smoke.py",
     "lab/test_last_resort.py",
     "lab/test_compose_full_disk.py",

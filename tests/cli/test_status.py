@@ -81,6 +81,31 @@ def test_pressure_shows_condition_eviction_and_next_victim() -> None:
     ]
 
 
+def test_condition_in_its_transition_period_is_not_shown_as_pressure() -> None:
+    bus = FakeBus()
+    bus.observe(pod("web"), memory_available=(3000 * MIB, 4096 * MIB))
+    bus.publish_pressure(met=False)
+    assert screen(bus)[1] == "conditions:  no pressure"
+    assert screen(bus)[2].lstrip().startswith("MemoryPressure has ended: ")
+    (condition,) = node_status(bus).conditions
+    assert (condition.status, condition.clearing) == ("True", True)
+
+
+def test_what_is_down_comes_first() -> None:
+    bus = FakeBus()
+    bus.observe(pod("web"))
+    bus.publish_pressure("False")
+    restart = {"pod": pod("web"), "time": "2026-11-30T08:09:30Z", "failure": "Crashing"}
+    worker = {"worker": "all", "status": "ready", "unreadyRestarts": [restart]}
+    bus.publish(topics.WORKER, worker, worker="all")
+    bus.publish(topics.STOPPED, {"uid": "1", "time": restart["time"]}, namespace="shop", name="db")
+    assert screen(bus)[1:4] == [
+        "restarted:   30s ago: shop/web keeps crashing; see its log",
+        f"stopped:     shop/db for 30s; will be restored {MANUAL}",
+        "conditions:  no pressure",
+    ]
+
+
 def test_forecast_replaces_the_next_victim_until_its_eviction_begins() -> None:
     bus = FakeBus()
     bus.observe(pod("web"), memory_available=(400 * MIB, 4096 * MIB))
@@ -238,15 +263,18 @@ def test_offline_status_uses_journal_heartbeats_and_sample(host_root: Path) -> N
     used = {"memory": {"workingSetBytes": 512 * MIB}}
     lines = offline_screen(path, sample(pod("cache", stats=used)))
     assert lines[0] == f"{NODE}: mode observe, observed 0s ago"
+    assert lines[1] == (
+        f"stopped:     shop/web for 20s, low memory.available; will be restored {AUTOMATIC}"
+    )
     assert lines[-6:-1] == [
         f"evicting:    shop/web: {DRAIN} is active, deadline in 115s (from the journal)",
-        f"stopped:     shop/web for 20s, low memory.available; will be restored {AUTOMATIC}",
-        lines[-4],
+        lines[-5],
+        "last 24h:    1 automatic eviction",
         f"evicted:     shop/web on {NODE}, 20s ago: node maintenance",
         "workers:     controller (alive)",
     ]
     assert lines[-1].startswith("problem:     evictor has written no heartbeat for 1")
-    assert lines[-4].startswith("next:        shop/cache (nothing is stopped in mode observe): ")
+    assert lines[-5].startswith("next:        shop/cache (nothing is stopped in mode observe): ")
 
 
 def test_offline_restore_policy_comes_from_the_responder_journal(

@@ -322,7 +322,7 @@ def test_disconnected_node_is_marked_stale(page: Page, evictd: WorkerProcesses) 
     stopped = {"uid": str(uuid.uuid4()), "time": "2026-01-01T00:00:00Z", "restore": "manual"}
     evictd.send("evictd/v1/demo-lost/stopped/shop/batch", stopped, retain=True)
     visit(page, evictd, "node=demo-lost")
-    expect(panel(page, "Health")).to_contain_text("Healthy")
+    expect(panel(page, "Health")).to_contain_text("Workload stopped")
     expect(panel(page, "Stopped workloads")).to_contain_text("shop/batch")
 
     evictd.send("evictd/v1/demo-lost/workers/all", {"worker": "all", "status": "lost"}, retain=True)

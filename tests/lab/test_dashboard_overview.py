@@ -302,15 +302,17 @@ def test_ended_process_is_not_counted_as_an_eviction(page: Page, evictd: WorkerP
     for pid in (71, 72):
         finish(f"web.gunicorn-{pid}", {"cause": "shop/web", "process_workload": "shop/web"})
     last_day = panel(page, "Last 24 hours")
-    expect(last_day).to_contain_text("No evictions2 processes ended. Latest: in shop/web, ")
+    expect(last_day).to_contain_text(
+        "0 automatic evictions2 processes ended.Latest ended process: in shop/web, "
+    )
     expect(page.locator(".usage .marker").first).to_contain_text("shop/web process ended at")
     finish("batch", {})
-    expect(last_day).to_contain_text("1 evictionLatest: shop/batch")
+    expect(last_day).to_contain_text("0 automatic evictions2 processes ended, 1 stop on request.")
 
 
 def test_host_points_to_the_eviction_of_the_readme(page: Page, evictd: WorkerProcesses) -> None:
     visit(page, evictd, "")
-    expect(panel(page, "Last 24 hours")).to_contain_text("No evictions")
+    expect(panel(page, "Last 24 hours")).to_contain_text("0 automatic evictions")
     message = (EXAMPLES / "memory-pressure.json").read_bytes()
     evictd.send("evictd/v1/demo-7/observation", message, retain=False)
 
@@ -320,7 +322,9 @@ def test_host_points_to_the_eviction_of_the_readme(page: Page, evictd: WorkerPro
     expect(notice).to_be_in_viewport()
     check_layout(page, "demo-pointer")
     notice.get_by_role("link").click()
-    expect(panel(page, "Last 24 hours")).to_contain_text("1 evictionLatest: shop/web")
+    expect(panel(page, "Last 24 hours")).to_contain_text(
+        "1 automatic evictionLatest automatic eviction: shop/web"
+    )
     expect(notice).to_be_hidden()
 
 

@@ -148,7 +148,7 @@ def test_find_evict_and_restore_a_leaking_container(
         expect(usage).not_to_contain_text("home/database")
 
         usage.get_by_role("button", name="Evict home/indexer").click()
-        expect(dialog).to_contain_text("would have stopped home/indexer")
+        expect(dialog).to_contain_text("It stays stopped until you restore it")
         click(page, "Cancel")
         assert is_running()
         usage.get_by_role("button", name="Evict home/indexer").click()
@@ -160,6 +160,7 @@ def test_find_evict_and_restore_a_leaking_container(
         expect(page.locator(".summary + section")).to_have_accessible_name("Stopped workloads")
         assert page.evaluate("document.documentElement.scrollWidth") == 360
         click(page, "Restore home/indexer")
+        click(page, "Restore now")
         expect(panel(page, "Stopped workloads")).to_be_hidden()
         until("the container runs again", is_running)
 
@@ -194,6 +195,7 @@ def test_evict_and_restore_without_candidates(
         sign_in(page)
         click(page, "Evict now")
         click(page, "Restore plain/web")
+        click(page, "Restore now")
         expect(panel(page, "Stopped workloads")).to_be_hidden()
         until("it runs again", lambda: "web" in compose("ps", "--services", "--status=running"))
         page.goto("about:blank")  # or it would log that the gateway has gone
@@ -211,6 +213,7 @@ def test_one_login_serves_every_tab(page: Page, site: Site, expected_errors: lis
     click(other, "Hold for 15 min")
     expect(panel(other, "Next to be evicted")).to_contain_text("by evictd.io/gateway")
     click(other, "End holds")
+    click(other, "End now")
     expect(panel(other, "Next to be evicted")).not_to_contain_text("Hold:")
     assert TOKEN not in str(page.context.storage_state())
 

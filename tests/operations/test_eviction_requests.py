@@ -276,7 +276,8 @@ def test_progress_shows_responder_heartbeat_and_deadlines() -> None:
     assert format_progress(status, None, NOW) == "no Eviction yet"
     bus.evict()
     assert format_progress(status, handle().eviction(bus.cache), NOW) == (
-        f"{DRAIN} is active: copied 3 of 7 volumes; heartbeat 5s ago; responder deadline in 115s"
+        f"{DRAIN} is active: copied 3 of 7 volumes; heartbeat 5s ago; "
+        "interrupted in 115s unless it reports"
     )
     bus.evict(type="SoftWithDeadline", deadlineTime="2026-11-30T08:10:30Z")
     text = format_progress(status, handle().eviction(bus.cache), NOW)

@@ -10,9 +10,12 @@ from evictd.views.node_health import NodeHealth
 
 STATES = {
     "has_stuck_workload": "Workload stuck",
+    "has_failed_restart": "Restart failed",
     "is_drained": "Drained",
+    "has_stopped_workload": "Workload stopped",
     "has_low_data_disk": "Data disk low",
     "has_growth": "At risk",
+    "has_starting_workload": "Workload starting",
 }
 
 

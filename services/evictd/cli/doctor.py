@@ -23,11 +23,18 @@ from evictd.cli.output import output_option, print_notice
 from evictd.doctor.checks.findings import Finding, Severity
 from evictd.doctor.run import gather_facts, run_checks
 from evictd.infra import logs
-from evictd.views.formatting import STRUCTURED, Output, format_document, is_terminal
+from evictd.views.formatting import (
+    STRUCTURED,
+    Output,
+    fit_to_terminal,
+    format_document,
+    is_terminal,
+)
 
 STATE_WIDTH = max(map(len, Severity)) + 2
 CHECK_WIDTH = 28
 INDENT = " " * STATE_WIDTH
+DETAIL_WIDTH = STATE_WIDTH + len("impact: ")
 SEVERITY_NOUNS = {
     Severity.PROBLEM: ("problem", "problems"),
     Severity.NOTE: ("note", "notes"),
@@ -101,12 +108,11 @@ def format_check(check: str) -> str:
 
 def format_finding(finding: Finding) -> Iterator[str]:
     """Yield a finding's summary line, then its impact and fix if it has them."""
-    state = f"{finding.state:<{STATE_WIDTH}}"
-    yield f"{state}{format_check(finding.check):<{CHECK_WIDTH}}  {finding.text}"
-    if finding.means:
-        yield f"{INDENT}impact: {finding.means}"
-    if finding.remedy:
-        yield f"{INDENT}fix:    {finding.remedy}"
+    head = f"{finding.state:<{STATE_WIDTH}}{format_check(finding.check):<{CHECK_WIDTH}}  "
+    yield fit_to_terminal(head + finding.text, DETAIL_WIDTH)
+    for label, text in (("impact:", finding.means), ("fix:", finding.remedy)):
+        if text:
+            yield fit_to_terminal(f"{INDENT + label:<{DETAIL_WIDTH}}{text}", DETAIL_WIDTH)
 
 
 def summarize(findings: Sequence[Finding]) -> str:

@@ -69,8 +69,12 @@ def history_command(
         and _has_target(eviction, workload)
         and (not evicted or history.format_outcome(eviction) == "Evicted")
     ]
+    failures = history.read_restart_failures(journal, evictions)
     for line in format_items(
-        [build_history_item(eviction) for eviction in matches[-limit:]],
+        [
+            build_history_item(item, failures.get(item.metadata.uid, ""))
+            for item in matches[-limit:]
+        ],
         HISTORY_COLUMNS,
         HISTORY_WIDE_COLUMNS,
         output,

@@ -49,7 +49,7 @@ from evictd.operations.operator_commands import (
 )
 from evictd.operations.reply_watcher import TimedOutError
 from evictd.views.formatting import STRUCTURED, Output
-from evictd.views.holds import get_file_holds, list_holds
+from evictd.views.holds import explain_how_to_end, get_file_holds, list_holds
 from evictd.views.node_health import explain_unresponsive
 from evictd_schemas import OperatorCommand
 from evictd_schemas.topics import Role
@@ -263,7 +263,10 @@ async def _end_on_bus(
             pod is None or other.message.target in ended
         )
         if not is_ended and is_related(cache, node, other.message, pod):
-            print_notice(f"still held by {other.sender}: {sanitize_text(other.description)}")
+            remedy = explain_how_to_end(other, node)
+            print_notice(
+                sanitize_text(f"still held by {other.sender}: {other.description}; {remedy}")
+            )
     removal.removed.extend(hold.message for hold in holds)
     removal.result = "removed from the broker, but not confirmed."
     removal.warnings = {hold.node: "the command was interrupted" for hold in holds}

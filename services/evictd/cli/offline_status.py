@@ -26,8 +26,10 @@ from evictd.evictor.selection.explanation import explain_ranking
 from evictd.infra.runtime_directory import runtime_directory
 from evictd.views import history, workloads
 from evictd.views.eligibility import collect_label_problems, list_ignored_restarts
+from evictd.views.eviction_counts import LAST_DAY, classify_eviction, count_evictions
 from evictd.views.evictions import end_time, target_name
 from evictd.views.holds import HoldSummary
+from evictd.views.outages import read_failed_restarts
 from evictd.views.status import (
     NodeStatus,
     RecentEviction,
@@ -44,8 +46,6 @@ from evictd.views.status import (
 from evictd_schemas import Eviction, Observation
 from evictd_schemas.configuration import Configuration
 
-RECENT_EVICTION_WINDOW = timedelta(days=1)
-"""Evictions that finished within this time are listed as recent."""
 STOPPED_WINDOW = timedelta(days=7)
 """Workloads evicted longer ago than this are no longer listed as stopped."""
 EVICTIONS_SHOWN_MAX = 10
@@ -122,6 +122,8 @@ def build_offline_status(
         conditions=tuple(list_notable_conditions(snapshot.update.pressure)),
         leaving=running,
         down=tuple(_infer_stopped(ended, manual, observation, now)),
+        unready_restarts=read_failed_restarts(directory),
+        last_day=None if problem else count_evictions(ended, observation.node, now - LAST_DAY),
         holds=tuple(map(str, holds)),
         hold_details=holds,
         next=find_next_victim(filter_eligible(order.ranking, spared=order.spared), running),
@@ -131,9 +133,9 @@ def build_offline_status(
         resources=list_resources(snapshot.rules, observation),
         workers=tuple(list_live_workers()),
         late=(*describe_stalled_workers(), *failing, *sample.silent),
-        evicted=tuple(
-            _summarize_evictions(history.filter_ended_since(ended, now - RECENT_EVICTION_WINDOW))
-        )[-EVICTIONS_SHOWN_MAX:],
+        evicted=tuple(_summarize_evictions(history.filter_ended_since(ended, now - LAST_DAY)))[
+            -EVICTIONS_SHOWN_MAX:
+        ],
         journal=problem,
         ignored_restarts=tuple(list_ignored_restarts(observation)),
         label_problems=collect_label_problems(observation),
@@ -181,6 +183,7 @@ def _summarize_evictions(ended: Iterable[Eviction]) -> Iterator[RecentEviction]:
             node=item.status.node or "",
             time=end_time(item.status),
             why=history.format_reason(item),
+            kind=classify_eviction(item),
         )
 
 

@@ -12,8 +12,9 @@ from evictd.cli.options import config_option
 from evictd.cli.output import output_option, print_result
 from evictd.cli.parameter_types import Duration
 from evictd.core.errors import NotFoundError
+from evictd.views.eviction_counts import count_evictions
 from evictd.views.formatting import STRUCTURED, Output
-from evictd.views.history import find_node_journal
+from evictd.views.history import find_node_journal, try_read_evictions
 from evictd.views.pressure_report import build_report, format_report
 from evictd.views.spelling_suggestions import suggest
 
@@ -34,13 +35,15 @@ def report_command(file: Path | None, since: float, node: str | None, output: st
 
     Works in every mode, including observe, and needs neither a broker nor running workers.
     """
-    directory = find_node_journal(load_running_config(file, None), node).parent
+    journal = find_node_journal(load_running_config(file, None), node)
+    directory = journal.parent
     records, recorded_since = read_pressure_log(directory, node)
     if recorded_since is None:
         raise NotFoundError(_describe_missing_records(directory, node))
     now = utc_now()
     start = now - timedelta(seconds=min(since, now.timestamp()))
-    report = build_report(records, start, recorded_since)
+    counts = count_evictions(try_read_evictions(journal), node, start)
+    report = build_report(records, start, recorded_since, counts)
     print_result(output, report, *format_report(report))
 
 

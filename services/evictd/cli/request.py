@@ -36,7 +36,7 @@ from evictd.operations.withdrawals import (
     list_finished_requests,
     withdraw_request,
 )
-from evictd.views.formatting import STRUCTURED, Output
+from evictd.views.formatting import STRUCTURED, Output, is_terminal
 from evictd.views.node_health import rule_out_clock_skew
 
 strict_option = click.option(
@@ -107,8 +107,9 @@ def request_command(
 ) -> None:
     """Request the eviction of NAMESPACE/POD, as requester evictd.io/cli.
 
-    Prints the request's topic. With --wait, exits with code 0 if the workload was evicted, 1 if the
-    request was refused or expired, or 6 on timeout, which leaves the request pending.
+    With --wait, exits with code 0 if the workload was evicted, 1 if the request was refused or
+    expired, or 6 on timeout, which leaves the request pending. Without it, writes the request's
+    topic to standard output, unless that is a terminal.
 
     With --restart, POD can be a service. Its replicas restart one at a time, and the command exits
     with code 1 at the first that does not become ready.
@@ -191,7 +192,8 @@ async def _withdraw(bus: BusOptions, name: str, output: str) -> None:
                 f"warning: the bridge of {node} is disconnected; a request that has already "
                 "reached the node applies until it reconnects"
             )
-    print_result(output, {"removed": [request.topic], **msgspec.to_builtins(result)}, request.topic)
+    lines = () if is_terminal() else (request.topic,)
+    print_result(output, {"removed": [request.topic], **msgspec.to_builtins(result)}, *lines)
     print_notice(sanitize_text(result.message))
 
 

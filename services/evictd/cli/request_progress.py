@@ -10,6 +10,7 @@ import click
 from evictd.cli.connection import utc_now
 from evictd.cli.output import print_notice
 from evictd.client import Cache
+from evictd.core.formatting import sanitize_text
 from evictd.operations.eviction_requests import (
     RequestHandle,
     RequestOutcome,
@@ -23,7 +24,7 @@ from evictd.operations.eviction_requests import (
     wait_for_first_status,
     wait_for_outcome,
 )
-from evictd.views.formatting import STRUCTURED, format_stream_document
+from evictd.views.formatting import STRUCTURED, format_stream_document, is_terminal
 from evictd_schemas import EvictionRequest
 
 LIVE_OBSERVATION_SECONDS = 2.0
@@ -52,7 +53,9 @@ async def follow_request(
     try:
         await publish_request(cache, request, watcher, message)
         if output not in STRUCTURED:
-            click.echo(request.topic)
+            print_notice(_describe_request(request, message))
+            if not (wait or is_terminal()):
+                click.echo(request.topic)
         if delay := describe_delay(cache, request, utc_now()):
             hint = "" if request.expiration_time else "; --expires-in sets a limit"
             print_notice(f"warning: {delay}{hint}")
@@ -80,6 +83,14 @@ async def follow_request(
     finally:
         await watcher.close()
     return outcome
+
+
+def _describe_request(request: RequestHandle, message: EvictionRequest) -> str:
+    kind = "restart" if message.spec.restart else "eviction"
+    subject = f"a dry run of the {kind}" if request.dry_run else f"the {kind}"
+    return sanitize_text(
+        f"requested {subject} of {request.namespace}/{request.pod} on {request.node}"
+    )
 
 
 def print_progress(cache: Cache, request: RequestHandle, output: str) -> None:

@@ -84,7 +84,7 @@ class RollingRestart:
 
     async def _request(self, replica: Replacement) -> int:
         cache, target = replica.cache, pod_reference(replica.old)
-        request = build_handle(replica.node, target, self.options, "restart-")
+        request = build_handle(replica.node, target, self.options)
         outcome = await follow_request(
             cache, request, self.options.build_request(target), self.output
         )

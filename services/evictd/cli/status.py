@@ -1,7 +1,7 @@
 """`evictd status`, the default command: summarize a node on one screen."""
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime
 from typing import Any
@@ -25,7 +25,7 @@ from evictd.core.errors import NotFoundError, PeerError
 from evictd.core.formatting import sanitize_text
 from evictd.core.identity import identify_stopped
 from evictd.core.plain_words import name_participant
-from evictd.core.protocol.constants import CENTRAL_NODE, ConditionStatus
+from evictd.core.protocol.constants import CENTRAL_NODE, DEFAULT_RESPONDER, ConditionStatus
 from evictd.core.restart_level import describe_stop_signal
 from evictd.core.signals.data_disks import describe_file_system
 from evictd.core.signals.names import IMAGEFS_AVAILABLE, MEMORY_AVAILABLE, NODEFS_AVAILABLE
@@ -34,9 +34,17 @@ from evictd.infra.concurrency import in_thread
 from evictd.infra.runtime_directory import runtime_directory
 from evictd.views import workloads
 from evictd.views.disk_inventory import format_excerpt, list_low_disks
+from evictd.views.eviction_counts import (
+    LAST_DAY,
+    EvictionCounts,
+    EvictionKind,
+    count_evictions,
+    describe_counts,
+)
 from evictd.views.formatting import (
     STRUCTURED,
     Output,
+    fit_to_terminal,
     format_age,
     format_amount,
     format_deadline,
@@ -44,7 +52,7 @@ from evictd.views.formatting import (
 )
 from evictd.views.freed_resources import format_relief
 from evictd.views.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
-from evictd.views.history import find_controller_journal
+from evictd.views.history import find_controller_journal, try_read_evictions
 from evictd.views.holds import merge_holds
 from evictd.views.node_health import BridgeState, rule_out_clock_skew
 from evictd.views.responders import responder_warnings
@@ -63,6 +71,10 @@ from evictd_schemas.topics import ALL
 OTHER_NODES_MAX = 20
 LABEL_WIDTH = 13
 DISK_NAMES = {NODEFS_AVAILABLE: "disk", IMAGEFS_AVAILABLE: "image disk"}
+REQUEST_NOTES: dict[EvictionKind | None, str] = {
+    EvictionKind.REQUESTED_STOP: " (stop on request)",
+    EvictionKind.REQUESTED_RESTART: " (restart on request)",
+}
 
 CONNECT_SECONDS = 3.0
 """A short broker timeout, because the user is waiting and there is an offline fallback."""
@@ -75,9 +87,7 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
     observed = "never" if status.observed is None else f"{format_age(status.observed, now)} ago"
     mode = format_mode(status.mode, status.configured_mode)
     yield f"{status.node}: mode {mode}, observed {observed}"
-    if status.drained:
-        yield f"drained:     {sanitize_text(status.drained.message)}"
-        yield f"             to end the drain, run `{status.drained.command}`"
+    yield from _format_outages(status, now)
     for item in status.forecasts:
         yield f"forecast:    {sanitize_text(item.summary)}"
         yield f"             {sanitize_text(item.detail)}"
@@ -98,7 +108,8 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
         yield f"killed:      {format_age(kill.time, now)} ago: {sanitize_text(kill.message)}{times}"
     source = "" if status.source == "bus" else " (from the journal)"
     yield from (_format_running_eviction(entry, now) + source for entry in status.leaving)
-    yield from _format_stopped(status, now)
+    if not status.down:
+        yield "stopped:     none"
     yield from (f"held:        {text}" for text in status.holds)
     if not status.forecasts:
         yield _format_next_victim(status)
@@ -120,14 +131,16 @@ def _format_conditions(status: NodeStatus, now: datetime) -> Iterator[str]:
     if status.unreachable:
         yield f"conditions:  {ConditionStatus.UNKNOWN}: {status.unreachable}"
         return
-    active = [entry.type for entry in status.conditions if entry.status == ConditionStatus.TRUE]
+    current = [entry for entry in status.conditions if not entry.clearing]
+    active = [entry.type for entry in current if entry.status == ConditionStatus.TRUE]
     fallback = "no pressure" if status.known else ConditionStatus.UNKNOWN
     if status.known and (low := list_low_disks(status.disk)):
         fallback = f"none, but a data disk is low: {', '.join(low)}"
     yield f"conditions:  {', '.join(active) or fallback}"
     for entry in status.conditions:
         since = "" if entry.since is None else f" for {format_age(entry.since, now)}"
-        yield f"             {entry.type} {entry.status}{since}: {entry.message}"
+        state = "has ended" if entry.clearing else f"{entry.status}{since}"
+        yield f"             {entry.type} {state}: {entry.message}"
 
 
 def _format_resources(status: NodeStatus) -> Iterator[str]:
@@ -146,13 +159,17 @@ def _format_running_eviction(entry: RunningEviction, now: datetime) -> str:
     activity = f"{responder} is active" if responder else "no active responder"
     dry = " (dry run)" if entry.dry_run else ""
     text = f"evicting:    {entry.namespace}/{entry.name}{dry}: {activity}"
-    until = entry.deadline_time
+    until = None if entry.responder == DEFAULT_RESPONDER else entry.deadline_time
     return text if until is None else f"{text}, deadline {format_deadline(until, now)}"
 
 
-def _format_stopped(status: NodeStatus, now: datetime) -> Iterator[str]:
-    if not status.down:
-        yield "stopped:     none"
+def _format_outages(status: NodeStatus, now: datetime) -> Iterator[str]:
+    if status.drained:
+        yield f"drained:     {sanitize_text(status.drained.message)}"
+        yield f"             to end the drain, run `{status.drained.command}`"
+    for restart in status.unready_restarts:
+        age = format_age(restart.time, now)
+        yield f"restarted:   {age} ago: {sanitize_text(restart.message)}"
     for entry in status.down:
         cause = f", {describe_stop_signal(entry.signal)}" if entry.signal else ""
         yield (
@@ -174,6 +191,8 @@ def _format_next_victim(status: NodeStatus) -> str:
 
 
 def _format_recent_evictions(status: NodeStatus, now: datetime) -> Iterator[str]:
+    if status.last_day is not None and status.last_day != EvictionCounts():
+        yield f"last 24h:    {', '.join(describe_counts(status.last_day))}"
     if status.journal:
         yield f"journal:     {status.journal}"
     elif status.source == "machine" and not status.evicted:
@@ -185,6 +204,7 @@ def _format_recent_evictions(status: NodeStatus, now: datetime) -> Iterator[str]
 def _format_recent_eviction(entry: RecentEviction, now: datetime) -> str:
     age = format_age(entry.time, now)
     text = f"evicted:     {entry.namespace}/{entry.name} on {entry.node}, {age} ago"
+    text += REQUEST_NOTES.get(entry.kind, "")
     return f"{text}: {entry.why}" if entry.why else text
 
 
@@ -216,7 +236,7 @@ def _summarize_workers(status: NodeStatus) -> str:
 def format_other_nodes(others: tuple[OtherNode, ...]) -> Iterator[str]:
     """Yield one line for each other node on the bus, with its pressure conditions."""
     for entry in others[:OTHER_NODES_MAX]:
-        yield f"also:        {entry.node}: {', '.join(entry.conditions) or 'no pressure'}"
+        yield f"also:        {_describe_other_node(entry)}"
     if len(others) > OTHER_NODES_MAX:
         yield f"also:        {len(others) - OTHER_NODES_MAX} more; see `evictd get nodes`"
 
@@ -225,7 +245,12 @@ def format_fleet(nodes: tuple[OtherNode, ...]) -> Iterator[str]:
     """Yield the status at a central broker: its nodes, starting with those that need attention."""
     yield f"nodes:       {len(nodes)}; see `evictd get nodes` or `evictd status --node NAME`"
     for entry in sorted(nodes, key=lambda entry: not entry.conditions)[:OTHER_NODES_MAX]:
-        yield f"             {entry.node}: {', '.join(entry.conditions) or 'no pressure'}"
+        yield f"             {_describe_other_node(entry)}"
+
+
+def _describe_other_node(entry: OtherNode) -> str:
+    states = (f"{kind} has ended" if kind in entry.clearing else kind for kind in entry.conditions)
+    return f"{entry.node}: {', '.join(states) or 'no pressure'}"
 
 
 @click.command("status")
@@ -256,10 +281,14 @@ def status_command(bus: BusOptions, output: str) -> None:
         _print(_with_file_holds(offline, configuration), output)
         sys.exit(error.exit_code)
     if node == CENTRAL_NODE:
-        print_result(output, status, *format_fleet(status.others))
+        print_result(output, status, *_fit(format_fleet(status.others)))
         return
     if bus.node is None:  # A worker that is ready on the bus may have stalled since.
         status = structs.replace(status, late=(*status.late, *describe_stalled_workers()))
+    evictions = try_read_evictions(find_controller_journal(configuration))
+    if any(item.status.node == node for item in evictions):
+        counts = count_evictions(evictions, node, utc_now() - LAST_DAY)
+        status = structs.replace(status, last_day=counts)
     _print(status, output)
     if status.unreachable:
         sys.exit(PeerError.exit_code)
@@ -321,4 +350,8 @@ def _diagnose_gateway(
 
 
 def _print(status: NodeStatus, output: str) -> None:
-    print_result(output, status, *format_status(status, utc_now()))
+    print_result(output, status, *_fit(format_status(status, utc_now())))
+
+
+def _fit(lines: Iterable[str]) -> Iterator[str]:
+    return (fit_to_terminal(line, LABEL_WIDTH) for line in lines)

@@ -199,6 +199,13 @@ def _check_restart(pod: Pod | None, spec: EvictionRequestSpec) -> str | None:
     return f"{qualified_name(pod)} cannot be restarted, because {why}."
 
 
+def check_request_terms(
+    policy: Policy, pod: Pod | None, spec: EvictionRequestSpec, hard_requesters: tuple[str, ...]
+) -> str | None:
+    """Return why a running pod may not be stopped or restarted as requested, or None if it may."""
+    return _check_protection(policy, pod, spec, hard_requesters) or _check_restart(pod, spec)
+
+
 class AcceptanceOutcome(StrEnum):
     """Whether an EvictionRequest is accepted, refused or waiting for the node's next pod list."""
 
@@ -235,9 +242,9 @@ def check_acceptance(
         listed = describe_listed_pods(rules, tracked.request.metadata.namespace)
         problem = f"{problem} {listed}".rstrip()
     elif problem is None and not targets.is_gone(target, pod):
-        spec = tracked.request.spec
-        problem = _check_protection(rules.policy, pod, spec, rules.hard_requesters)
-        problem = problem or _check_restart(pod, spec)
+        problem = check_request_terms(
+            rules.policy, pod, tracked.request.spec, rules.hard_requesters
+        )
     if problem is not None:
         return Acceptance(outcome=AcceptanceOutcome.REFUSED, message=problem)
     return Acceptance(outcome=AcceptanceOutcome.ACCEPTED)

@@ -6,8 +6,10 @@ from msgspec import Meta, Struct
 
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, Unit
 from evictd.operations.operator_commands import HOLD_SECONDS_MAX
+from evictd.views.actions import ForecastActions
 from evictd.views.disk_incident import DiskIncident
 from evictd.views.displayed_health import DisplayedHealth
+from evictd.views.eviction_counts import EvictionKind
 from evictd.views.next_eviction import NextEviction, NextEvictionBasis
 from evictd.views.node_health import NodeHealth
 from evictd.views.status import NodeStatus
@@ -76,7 +78,9 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     `drained` is true while a workload that a drain stopped has not been restored.
     `recovering` is true while the conditions only await the end of their transition period.
     `dataDiskLow` is true while a data disk without a threshold is low.
-    `displayedHealth` refines the health of a healthy or recovering node with these five.
+    `displayedHealth` refines the health of a healthy or recovering node with these five, with
+    `stopped`, and with the restarted workloads that are not ready.
+    `outage` names the workloads that are down in either way, and is empty if none is.
     """
 
     node: str
@@ -98,6 +102,7 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     recovering: bool = False
     data_disk_low: bool = False
     displayed_health: DisplayedHealth = DisplayedHealth.UNKNOWN
+    outage: str = ""
 
 
 class NodeList(Output, frozen=True, kw_only=True):
@@ -184,6 +189,8 @@ class NodeDetail(Output, frozen=True, kw_only=True):
       one is first.
     - `lowDataDisks`: the signals of the data disks that are low, but have no threshold.
     - `leadingSignal`: the signal by which the dashboard lists the workloads at first.
+    - `forecastActions`: the actions to offer beside each forecast that is about a workload.
+    - `lastDayCounts`: each count of `status.lastDay` in words, starting with automatic evictions.
     """
 
     summary: NodeSummary
@@ -201,6 +208,8 @@ class NodeDetail(Output, frozen=True, kw_only=True):
     disk_aliases: dict[str, tuple[str, ...]] = {}
     low_data_disks: tuple[str, ...] = ()
     leading_signal: str = MEMORY_AVAILABLE
+    forecast_actions: tuple[ForecastActions, ...] = ()
+    last_day_counts: tuple[str, ...] = ()
 
 
 class EvictionList(Output, frozen=True, kw_only=True):
@@ -271,6 +280,8 @@ class FinishedEviction(Output, frozen=True, kw_only=True):
     - `warnings`: each responder that did not finish, and a stop that needed SIGKILL.
     - `relief`: what the stop freed. It is measured only under memory or PID pressure.
     - `is_process`: the target was one process of the `cause`, which kept running.
+    - `kind`: what it counts as, or null unless it has succeeded.
+    - `restartFailure`: in words, how the workload failed after its restart; else empty.
     """
 
     uid: str
@@ -293,6 +304,8 @@ class FinishedEviction(Output, frozen=True, kw_only=True):
     warnings: tuple[str, ...] = ()
     relief: Relief | None = None
     is_process: bool = False
+    kind: EvictionKind | None = None
+    restart_failure: str = ""
 
 
 class History(Output, frozen=True, kw_only=True):
@@ -368,11 +381,16 @@ class HoldQuery(Input, frozen=True, kw_only=True):
     workload: WorkloadName | None = None
 
 
+class PreviewQuery(Input, frozen=True, kw_only=True):
+    action: Literal["Restart", "Evict", "Hold", "Restore", "EndHolds"]
+    workload: WorkloadName | None = None
+
+
 class NewRequest(Input, frozen=True, kw_only=True):
     """The options of `evictd request`.
 
     `type` defaults to Soft or, with a deadline, SoftWithDeadline. No stop begins after
-    `expirationTime`.
+    `expirationTime`. With `restart`, the node starts this one instance again after the stop.
     """
 
     workload: WorkloadName
@@ -383,6 +401,7 @@ class NewRequest(Input, frozen=True, kw_only=True):
     expiration_time: Timestamp | None = None
     reason: Annotated[str, Meta(max_length=1000)] | None = None
     dry_run: bool = False
+    restart: bool = False
 
 
 class AcceptedRequest(Output, frozen=True, kw_only=True):

@@ -1,6 +1,7 @@
 """Remember what the broker does not retain: past signals, evictions, reliefs and events."""
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -26,7 +27,15 @@ from evictd.infra.concurrency import in_thread
 from evictd.infra.journal.store import read_history
 from evictd.infra.snapshot_file import SnapshotFile
 from evictd.views import history
+from evictd.views.eviction_counts import (
+    LAST_DAY,
+    EvictionCounts,
+    classify_eviction,
+    count_kinds,
+    describe_counts,
+)
 from evictd.views.evictions import describe_outcome, end_time
+from evictd.views.restart_failures import FailureReport, PastStop, attribute_failures, read_failure
 from evictd_schemas import Event, Eviction, Relief, topics
 
 T = TypeVar("T")
@@ -53,6 +62,7 @@ class NodeHistory:
         self._evictions: dict[str, FinishedEviction] = {}
         self._events: dict[str, bytes] = {}
         self._reliefs: dict[str, Relief] = {}
+        self._failures: dict[str, FailureReport] = {}
         self.signals = SignalHistory()
         self.last_eviction: LastEviction | None = None
         self.evicted_uids: set[str] = set()
@@ -88,6 +98,7 @@ class NodeHistory:
             requested_by=name_participants(history.list_requesters(eviction)),
             growth_seconds=growth_seconds(reason),
             is_process=find_process_workload(eviction) is not None,
+            kind=classify_eviction(eviction),
         )
         # Later revisions lose their requesters as the finished requests are cleared.
         if row.uid not in self._evictions or self._evictions[row.uid].outcome != row.outcome:
@@ -117,18 +128,41 @@ class NodeHistory:
         """Record an event, and return False if it repeats a recent one."""
         if event.id in self._events:
             return False
+        if failure := read_failure(event):
+            self._store(self._failures, event.id, failure)
         encoded = msgspec.json.encode(build_node_event(self._node, topic, event))
         if len(encoded) <= EVENT_BYTES_MAX:
             self._store(self._events, event.id, encoded)
         return True
 
     def list_evictions(self, limit: int) -> tuple[FinishedEviction, ...]:
+        rows = self._evictions.values()
+        stops = [
+            PastStop(row.uid, row.workload, row.time, row.restarted) for row in rows if row.kind
+        ]
+        failures = attribute_failures(stops, self._failures.values())
         return tuple(
-            structs.replace(row, relief=self._reliefs.get(row.workload_uid or ""))
+            structs.replace(
+                row,
+                relief=self._reliefs.get(row.workload_uid or ""),
+                restart_failure=failures.get(row.uid, ""),
+            )
             if row.outcome == "Evicted"
             else row
-            for row in sorted(self._evictions.values(), key=lambda row: row.time)[-limit:]
+            for row in sorted(rows, key=lambda row: row.time)[-limit:]
         )
+
+    def count_last_day(self, now: datetime) -> EvictionCounts:
+        return count_kinds(row.kind for row in self._list_last_day(now))
+
+    def describe_last_day(self, now: datetime) -> tuple[str, ...]:
+        """Put the counts into words, as a lower bound if older evictions have been dropped."""
+        is_partial = len(self._list_last_day(now)) >= self._items_max
+        first, *others = describe_counts(self.count_last_day(now))
+        return (f"At least {first}" if is_partial else first, *others)
+
+    def _list_last_day(self, now: datetime) -> list[FinishedEviction]:
+        return [row for row in self._evictions.values() if row.time >= now - LAST_DAY]
 
     def list_events(self, limit: int) -> tuple[NodeEvent, ...]:
         newest = list(self._events.values())[-limit:]

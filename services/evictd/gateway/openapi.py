@@ -69,8 +69,11 @@ def _describe(route: Route, contents: Mapping[Any, object]) -> dict[str, Any]:
         for name in re.findall(r"{(\w+)}", route.path)
     ]
     if route.query is not None:
-        fields = msgspec.json.schema(route.query)["$defs"][route.query.__name__]["properties"]
-        parameters += ({"name": name, "in": "query", "schema": fields[name]} for name in fields)
+        query = msgspec.json.schema(route.query)["$defs"][route.query.__name__]
+        parameters += (
+            {"name": name, "in": "query", "required": name in query["required"], "schema": schema}
+            for name, schema in query["properties"].items()
+        )
     content = contents.get(route.response, {route.response: {}})
     operation = {
         "operationId": route.handler.__name__,

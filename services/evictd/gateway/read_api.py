@@ -30,6 +30,7 @@ from evictd.gateway.models import (
 from evictd.gateway.routing import NODE_PATH, Access, ApiError, Call, Route, field_errors
 from evictd.gateway.state import GatewayState
 from evictd.infra.clock import SystemClock
+from evictd.views.actions import list_forecast_actions
 from evictd.views.disk_incident import (
     NodeDisks,
     choose_leading_signal,
@@ -137,6 +138,8 @@ async def get_node(call: Call) -> NodeDetail:
         },
         low_data_disks=disks.list_low_data_disks(),
         leading_signal=choose_leading_signal(disks, incident, ranking.signal),
+        forecast_actions=tuple(list_forecast_actions(view, node, datetime.now(UTC))),
+        last_day_counts=state.nodes[node].describe_last_day(datetime.now(UTC)),
     )
 
 
@@ -178,6 +181,7 @@ async def list_events(call: Call) -> EventList:
 def _build_status(state: GatewayState, view: Cache, node: str) -> NodeStatus:
     rules, now = state.get_rules(node), datetime.now(UTC)
     status, evicted = build_status(view, rules, node, now), state.nodes[node].evicted_uids
+    status = structs.replace(status, last_day=state.nodes[node].count_last_day(now))
     if not evicted:
         return status
     order = (

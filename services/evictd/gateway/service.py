@@ -19,7 +19,7 @@ from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core.backoff import CONNECTION_SECONDS_MAX, BackOff
 from evictd.core.errors import EvictdError
 from evictd.core.redaction import redact
-from evictd.gateway import demo, read_api, write_api
+from evictd.gateway import demo, preview_api, read_api, write_api
 from evictd.gateway.access import load_policy
 from evictd.gateway.commands import clear_finished
 from evictd.gateway.home_assistant.publisher import Publisher
@@ -75,6 +75,7 @@ class Gateway:
         self._stream = Stream(self.state)
         self._routes: list[Route] = [
             *read_api.ROUTES,
+            *preview_api.ROUTES,
             UsageApi(self._directory).route,
             *write_api.ROUTES,
             *demo.ROUTES,

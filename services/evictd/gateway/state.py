@@ -25,6 +25,7 @@ from evictd.views.displayed_health import refine_health
 from evictd.views.forecasts import list_current_forecasts
 from evictd.views.node_health import SILENCE_SECONDS_MIN, NodeHealth, observation_age_seconds
 from evictd.views.nodes import assess_node, list_node_names
+from evictd.views.outages import describe_outage, list_unready_restarts
 from evictd.views.workloads import find_evicting_uids
 from evictd_schemas import GrowthForecast, Observation, SuspectedLeak, topics
 from evictd_schemas.configuration import Configuration
@@ -119,7 +120,8 @@ class GatewayState:
         inventory = cache.get(topics.DISK, node)
         has_low_data_disk = bool(pressure and list_unenforced_low_signals(inventory, thresholds))
         stuck = () if decision is None else decision.stuck
-        is_drained = any(entry.message.drain for entry in cache.objects(topics.STOPPED, node))
+        stopped, restarts = cache.objects(topics.STOPPED, node), list_unready_restarts(cache, node)
+        is_drained = any(entry.message.drain for entry in stopped)
         is_recovering = health is NodeHealth.PRESSURE and not any(item.met for item in thresholds)
         return NodeSummary(
             node=node,
@@ -134,7 +136,7 @@ class GatewayState:
             observed=None if observation is None else observation.time,
             age_seconds=observation_age_seconds(cache, node, now),
             workloads=cache.workload_counts.get(node, 0),
-            stopped=len(cache.objects(topics.STOPPED, node)),
+            stopped=len(stopped),
             evictions=len(find_evicting_uids(cache, node)),
             growing=tuple(dict.fromkeys(qualified_name(item.pod) for item in growing)),
             last_eviction=self.nodes[node].last_eviction if node in self.nodes else None,
@@ -146,10 +148,14 @@ class GatewayState:
                 health,
                 is_recovering=is_recovering,
                 has_stuck_workload=bool(stuck),
+                has_failed_restart=any(item.failure for item in restarts),
                 is_drained=is_drained,
+                has_stopped_workload=bool(stopped),
                 has_low_data_disk=has_low_data_disk,
                 has_growth=bool(growing),
+                has_starting_workload=bool(restarts),
             ),
+            outage=describe_outage([entry.place.namespaced_name for entry in stopped], restarts),
         )
 
     def list_nodes(self, names: Iterable[str] | None = None) -> NodeList:

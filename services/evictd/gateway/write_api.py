@@ -42,11 +42,12 @@ from evictd.operations.operator_commands import (
     send_command,
 )
 from evictd.operations.withdrawals import find_own_request
+from evictd.views.actions import explain_restart_obstacle
 from evictd_schemas import topics
 
 
 async def create_request(call: Call) -> AcceptedRequest:
-    """Request a workload's eviction. Fails with 409 if the node refuses the request."""
+    """Request a workload's eviction or restart. Fails with 409 if the node refuses the request."""
     node, cache = await _get_writable_node(call), call.state.cache
     options = _build_options(call.body)
     with field_errors("workload"):
@@ -57,6 +58,8 @@ async def create_request(call: Call) -> AcceptedRequest:
         )
     with field_errors("expirationTime"):
         check_expiration_support(cache, node, options)
+    if options.restart and (obstacle := explain_restart_obstacle(cache, node, datetime.now(UTC))):
+        raise ApiError(HTTPStatus.CONFLICT, obstacle, "restart")
     request = build_handle(node, target, options)
     watcher = RequestWatcher(cache, request)
     try:
@@ -148,6 +151,7 @@ def _build_options(body: NewRequest) -> RequestOptions:
         dry_run=body.dry_run,
         requester=GATEWAY,
         expiration_time=body.expiration_time,
+        restart=body.restart,
     )
 
 

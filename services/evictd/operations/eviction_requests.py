@@ -24,6 +24,7 @@ from evictd.core.protocol.conditions import (
 )
 from evictd.core.protocol.constants import (
     CLI_PARTICIPANT,
+    DEFAULT_RESPONDER,
     ONLINE_STATUSES,
     ConditionReason,
     Intent,
@@ -288,10 +289,11 @@ def format_progress(status: RequestStatus | None, eviction: Eviction | None, now
     parts = [text]
     if running is not None and running.dry_run:
         parts.append("dry run: nothing will be stopped")
-    if entry.heartbeat_time is not None:
+    is_custom = entry.name != DEFAULT_RESPONDER  # The built-in one runs until the stop has ended.
+    if is_custom and entry.heartbeat_time is not None:
         parts.append(f"heartbeat {format_age(entry.heartbeat_time, now)} ago")
-    if entry.deadline_time is not None:
-        parts.append(f"responder deadline {format_deadline(entry.deadline_time, now)}")
+    if is_custom and entry.deadline_time is not None:
+        parts.append(f"interrupted {format_deadline(entry.deadline_time, now)} unless it reports")
     if running is not None and running.type == RequestType.SOFT_WITH_DEADLINE:
         parts.append(f"eviction deadline {format_deadline(running.deadline_time, now)}")
     return "; ".join(parts)
@@ -338,8 +340,10 @@ def build_handle(
 ) -> RequestHandle:
     """Build the object that identifies the eviction request for `target` on the broker.
 
-    A `prefix` of the name keeps a pending plain request for the same workload intact.
+    A `prefix` of the name keeps a pending plain request for the same workload intact. A restart
+    always has one.
     """
+    prefix = "restart-" if options.restart else prefix
     return RequestHandle(
         node=node,
         requester=options.requester,

@@ -14,12 +14,12 @@ from evictd.core.errors import HostError, InputError, NotFoundError
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import list_exact_names
 from evictd.core.pods import is_active
-from evictd.core.protocol.constants import RESTART_FEATURE
 from evictd.core.restore_outlook import suggest_restore
 from evictd.operations.name_lookup import find_workload, list_services, pod_names, resolve_name
+from evictd.views.actions import explain_missing_restart_support
 from evictd.views.eviction_plan import list_node_workloads
 from evictd.views.formatting import format_duration
-from evictd.views.node_health import explain_unreachable, list_protecting_workers
+from evictd.views.node_health import explain_unreachable
 from evictd.views.workloads import find_evicting_uids
 from evictd_schemas import Pod, PodReference, topics
 
@@ -70,15 +70,9 @@ async def wait_for_complete_list(cache: Cache, node: str) -> None:
 
 
 def check_restart_support(cache: Cache, node: str) -> None:
-    """Raise `InputError` unless the node's workers know `restart`. Older ones would only stop."""
-    if not (workers := list_protecting_workers(cache, node)):
-        raise InputError(f"{node} has no workers of its own that could start a workload")
-    for status in workers:
-        if RESTART_FEATURE not in status.features:
-            raise InputError(
-                f"{node} runs evictd {status.version}, which would stop the workload without "
-                "starting it again; upgrade that node"
-            )
+    """Raise `InputError` unless the node's workers know `restart`."""
+    if problem := explain_missing_restart_support(cache, node):
+        raise InputError(problem)
 
 
 def choose_pause(pod: Pod, seconds: float | None) -> float:

@@ -10,11 +10,14 @@ class DisplayedHealth(StrEnum):
 
     PRESSURE = "Pressure"
     WORKLOAD_STUCK = "Workload stuck"
+    RESTART_FAILED = "Restart failed"
     UNKNOWN = "Unknown"
     DEGRADED = "Degraded"
     DRAINED = "Drained"
+    WORKLOAD_STOPPED = "Workload stopped"
     DATA_DISK_LOW = "Data disk low"
     AT_RISK = "At risk"
+    WORKLOAD_STARTING = "Workload starting"
     RECOVERING = "Recovering"
     HEALTHY = "Healthy"
 
@@ -24,9 +27,12 @@ def refine_health(
     *,
     is_recovering: bool,
     has_stuck_workload: bool,
+    has_failed_restart: bool,
     is_drained: bool,
+    has_stopped_workload: bool,
     has_low_data_disk: bool,
     has_growth: bool,
+    has_starting_workload: bool,
 ) -> DisplayedHealth:
     """Return the most urgent state of a healthy or recovering node, and else `health` itself.
 
@@ -35,12 +41,14 @@ def refine_health(
     """
     if health is not NodeHealth.HEALTHY and not is_recovering:
         return DisplayedHealth(health)
-    if has_stuck_workload:
-        return DisplayedHealth.WORKLOAD_STUCK
-    if is_drained:
-        return DisplayedHealth.DRAINED
-    if has_low_data_disk:
-        return DisplayedHealth.DATA_DISK_LOW
-    if has_growth:
-        return DisplayedHealth.AT_RISK
-    return DisplayedHealth.RECOVERING if is_recovering else DisplayedHealth.HEALTHY
+    states = {
+        DisplayedHealth.WORKLOAD_STUCK: has_stuck_workload,
+        DisplayedHealth.RESTART_FAILED: has_failed_restart,
+        DisplayedHealth.DRAINED: is_drained,
+        DisplayedHealth.WORKLOAD_STOPPED: has_stopped_workload,
+        DisplayedHealth.DATA_DISK_LOW: has_low_data_disk,
+        DisplayedHealth.AT_RISK: has_growth,
+        DisplayedHealth.WORKLOAD_STARTING: has_starting_workload,
+        DisplayedHealth.RECOVERING: is_recovering,
+    }
+    return next((state for state, applies in states.items() if applies), DisplayedHealth.HEALTHY)

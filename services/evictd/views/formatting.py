@@ -16,7 +16,7 @@ import msgspec.yaml
 
 from evictd.core.formatting import sanitize_text
 from evictd.core.signals.quantities import format_reading
-from evictd.views.table_layout import lay_out
+from evictd.views.table_layout import lay_out, wrap_line
 from evictd_schemas import Number
 
 if TYPE_CHECKING:
@@ -113,6 +113,14 @@ def format_table(
     limit = shutil.get_terminal_size().columns - indent if is_terminal() else None
     for lines in lay_out(table, limit):
         yield "\n".join(" " * indent + line for line in lines)
+
+
+def fit_to_terminal(text: str, indent: int) -> str:
+    """Wrap each line to the terminal's width. See `wrap_line`. A pipe gets it unchanged."""
+    if not is_terminal():
+        return text
+    limit = shutil.get_terminal_size().columns
+    return "\n".join(part for line in text.split("\n") for part in wrap_line(line, indent, limit))
 
 
 def is_terminal() -> bool:

@@ -5,7 +5,9 @@ Needs neither a broker nor a running worker.
 
 import os
 import sys
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 
@@ -22,13 +24,14 @@ from evictd.core.events.envelope import read_data
 from evictd.core.events.evictions import EvictionResult, ProcessEvicted, ResponderEvent
 from evictd.core.plain_words import describe_reason, name_participant, name_participants
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
-from evictd.core.protocol.outcomes import summarize_warnings
+from evictd.core.protocol.outcomes import is_restarting, summarize_warnings
 from evictd.core.workload_policy import RestorePolicy
 from evictd.core.workload_processes import SERVICE_ANNOTATION, find_process_workload, is_process
 from evictd.infra.files import find_quarantined
 from evictd.infra.journal.store import read_events as read_journal_events
 from evictd.infra.journal.store import read_history, read_states
 from evictd.responder.builtin.policy.state import StopState
+from evictd.views.eviction_counts import classify_eviction
 from evictd.views.evictions import describe_outcome, end_time, format_state, format_target
 from evictd.views.formatting import (
     EMPTY_CELL,
@@ -36,6 +39,7 @@ from evictd.views.formatting import (
     format_duration,
     format_timestamp,
 )
+from evictd.views.restart_failures import FailureReport, PastStop, attribute_failures, read_failure
 from evictd_schemas import Event, Eviction, Pod, topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ParsedTopic, Role
@@ -126,6 +130,34 @@ def read_finished_evictions(journal: Path) -> list[Eviction]:
     return evictions
 
 
+def try_read_evictions(journal: Path) -> list[Eviction]:
+    """Return the finished Evictions that can be read. `evictd doctor` reports any damage."""
+    with suppress(HostError):
+        return read_history(journal, lambda _problem: None) if is_readable(journal) else []
+    return []
+
+
+def read_restart_failures(journal: Path, evictions: Sequence[Eviction]) -> dict[str, str]:
+    """Say by Eviction UID how a restart has failed, as far as the event log reaches back."""
+    failures: dict[str, str] = {}
+    with suppress(HostError):
+        reports: dict[str, list[FailureReport]] = defaultdict(list)
+        for entry in read_events(journal.parent):
+            if (place := topics.parse(entry.topic)) and (report := read_failure(entry.event)):
+                reports[place.node].append(report)
+        for node, found in reports.items():
+            stops = [
+                PastStop(
+                    item.metadata.uid, qualified_target(item), time, is_restarting(item.status)
+                )
+                for item in evictions
+                if item.status.node == node and classify_eviction(item)
+                if (time := end_time(item.status))
+            ]
+            failures |= attribute_failures(stops, found)
+    return failures
+
+
 def read_running_evictions(journal: Path) -> Iterator[Eviction]:
     """Yield the Evictions that were running when the controller last wrote its journal."""
     for state in read_states(journal, TargetState).values():
@@ -205,8 +237,8 @@ def filter_ended_since(evictions: list[Eviction], since: datetime) -> list[Evict
     ]
 
 
-def build_history_item(eviction: Eviction) -> Item:
-    """Build the `evictd history` row for a finished Eviction."""
+def build_history_item(eviction: Eviction, restart_failure: str = "") -> Item:
+    """Build the `evictd history` row for a finished Eviction, with any failure of its restart."""
     status, metadata = eviction.status, eviction.metadata
     ended, seconds = end_time(status), duration_seconds(eviction)
     is_simulated = any(entry.message == demo_responder.STOPPED for entry in status.responders)
@@ -216,7 +248,11 @@ def build_history_item(eviction: Eviction) -> Item:
             EMPTY_CELL if ended is None else format_timestamp(ended),
             status.node or EMPTY_CELL,
             qualified_target(eviction),
-            describe_outcome(eviction)
+            (
+                f"Restart failed: {restart_failure}"
+                if restart_failure
+                else describe_outcome(eviction)
+            )
             + summarize_warnings(status)
             + (" (simulated)" if is_simulated else ""),
             name_participants(list_requesters(eviction)) or EMPTY_CELL,
@@ -231,5 +267,6 @@ def build_history_item(eviction: Eviction) -> Item:
             f"{metadata.namespace}/{metadata.name}",
             metadata.uid,
         ),
-        document=msgspec.to_builtins(eviction),
+        document=msgspec.to_builtins(eviction)
+        | ({"restartFailure": restart_failure} if restart_failure else {}),
     )

@@ -4,6 +4,7 @@ None is complete: a central broker lacks the commands made on the node, the Deci
 those that have not reached it, and only the responder reads the hold file.
 """
 
+import shlex
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
@@ -12,7 +13,9 @@ from msgspec import Struct
 
 from evictd.client import Cache
 from evictd.core.holds import CommandVerb, is_hold_active
+from evictd.core.protocol.constants import CLI_PARTICIPANT
 from evictd.evictor.commands.operator_commands import CommandState, describe_hold, is_answer_to
+from evictd.infra.broker.acl import GATEWAY
 from evictd.views.node_health import explain_unreachable
 from evictd_schemas import OperatorCommand, topics
 
@@ -79,6 +82,17 @@ def list_holds(cache: Cache, node: str, now: datetime) -> Iterator[Hold]:
             yield Hold(
                 sender=sender, name=name, message=command, description=describe_hold(command)
             )
+
+
+def explain_how_to_end(hold: Hold, node: str) -> str:
+    """Say where to end a hold, which only the client that set it can do."""
+    if hold.sender == GATEWAY:
+        return 'to end it, press "End holds" at the top of the dashboard'
+    if hold.sender == CLI_PARTICIPANT:
+        target = f" {shlex.quote(hold.message.target)}" if hold.message.target else ""
+        return f"to end it, run `evictd hold --end{target}`"
+    topic = f"{topics.ROOT}/{node}/wishes/{hold.sender}/{hold.name}"
+    return f"to end it, publish an empty retained message to `{topic}`"
 
 
 def get_file_holds(cache: Cache, node: str) -> tuple[OperatorCommand, ...] | None:

@@ -11,6 +11,7 @@ from evictd.core.formatting import format_limit
 from evictd.core.observations import active_conditions, all_conditions_unknown
 from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
 from evictd.core.signals.names import SIGNALS as KNOWN_SIGNALS
+from evictd.core.signals.names import condition_of
 from evictd.views.evictions import build_message_document, end_time
 from evictd.views.formatting import (
     EMPTY_CELL,
@@ -159,6 +160,14 @@ def summarize_conditions(pressure: Pressure | None) -> tuple[str, ...]:
     if pressure is None or all_conditions_unknown(pressure):
         return (ConditionStatus.UNKNOWN.value,)
     return active_conditions(pressure)
+
+
+def list_clearing_conditions(pressure: Pressure | None) -> tuple[str, ...]:
+    """Return the active conditions that only await the end of their transition period."""
+    if pressure is None:
+        return ()
+    met = {condition_of(item.signal) for item in pressure.thresholds if item.met}
+    return tuple(kind for kind in active_conditions(pressure) if kind not in met)
 
 
 def assess_node(cache: Cache, node: str, now: datetime) -> tuple[NodeHealth, str]:

@@ -15,10 +15,18 @@ from evictd.core.events.pressure import WouldEvict
 from evictd.core.events.restores import Restored
 from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ConditionStatus
-from evictd.views.formatting import format_duration, format_list, format_table, format_timestamp
+from evictd.views.eviction_counts import EvictionCounts, describe_counts
+from evictd.views.formatting import (
+    fit_to_terminal,
+    format_duration,
+    format_list,
+    format_table,
+    format_timestamp,
+)
 from evictd.views.offenders import OffenderSummary, format_offenders, summarize_offenders
 
 COLUMNS = ("TIME", "EVENT", "WORKLOAD", "MESSAGE")
+CONTINUATION_INDENT = 2
 
 
 class Episode(Struct, kw_only=True, rename="camel"):
@@ -44,6 +52,7 @@ class Summary(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=T
     """The counts of pressure periods, evictions, restores and OOM kills in `evictd report`.
 
     `would_evict` counts evictions that the mode prevented, once per workload and period.
+    `evicted` counts only automatic evictions, and so none of the requested stops and restarts.
     """
 
     episodes: int
@@ -52,6 +61,8 @@ class Summary(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=T
     restored: int
     oom_kills: int
     processes_ended: int = 0
+    requested_stops: int = 0
+    requested_restarts: int = 0
 
 
 class PressureReport(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -66,12 +77,17 @@ class PressureReport(Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 def build_report(
-    records: Sequence[Record], since: datetime, recorded_since: datetime
+    records: Sequence[Record],
+    since: datetime,
+    recorded_since: datetime,
+    journal_counts: EvictionCounts | None = None,
 ) -> PressureReport:
     """Group logged events into episodes (periods of resource pressure) and compute the totals.
 
     An episode is included in full if it was ongoing, or had an event, at or after `since`.
+    `journal_counts` supplies the requested stops and restarts, which the records leave out.
     """
+    requested = journal_counts or EvictionCounts()
     episodes = _find_episodes(item for item in records if isinstance(item, ConditionChange))
     outside = _assign_events(episodes, (item for item in records if isinstance(item, Activity)))
     outside = [event for event in outside if event.time >= since]
@@ -93,6 +109,8 @@ def build_report(
             processes_ended=sum(event.definition is ProcessEvicted for event in events),
             restored=sum(event.definition is Restored for event in events),
             oom_kills=sum(event.killed for event in events),
+            requested_stops=requested.requested_stops,
+            requested_restarts=requested.requested_restarts,
         ),
         episodes=episodes,
         outside_episodes=outside,
@@ -166,19 +184,27 @@ def _episode_at(timeline: Sequence[Episode], time: datetime) -> Episode | None:
 
 def format_report(report: PressureReport) -> Iterator[str]:
     """Yield the text of `evictd report`: what to fix, totals, episodes, then other events."""
+    for text in _format_sections(report):
+        indent = len(text) - len(text.lstrip(" "))
+        yield fit_to_terminal(text, indent + CONTINUATION_INDENT)
+
+
+def _format_sections(report: PressureReport) -> Iterator[str]:
     nodes = {episode.node for episode in report.episodes}
     has_several = len(nodes | {event.node for event in report.outside_episodes}) > 1
     yield from format_offenders(report.offenders, names_node=has_several)
     summary = report.summary
     yield f"Pressure episodes since {format_timestamp(report.since)}: {summary.episodes}"
+    counts = EvictionCounts(
+        automatic=summary.evicted,
+        processes_ended=summary.processes_ended,
+        requested_stops=summary.requested_stops,
+        requested_restarts=summary.requested_restarts,
+    )
+    yield f"Stopped by evictd: {', '.join(describe_counts(counts))}"
     yield (
-        f"Evicted: {summary.evicted}; would have evicted: {summary.would_evict}; "
-        f"restored: {summary.restored}; processes killed by the kernel: {summary.oom_kills}"
-        + (
-            f"; single processes ended: {summary.processes_ended}"
-            if summary.processes_ended
-            else ""
-        )
+        f"Would have evicted: {summary.would_evict}; restored after an automatic eviction: "
+        f"{summary.restored}; processes killed by the kernel: {summary.oom_kills}"
     )
     if demos := sorted(node for node in nodes if node_kind(node) is NodeKind.DEMO):
         names = sanitize_text(format_list(demos))

@@ -34,6 +34,7 @@ from evictd.evictor.state import EvictorState
 from evictd.views import workloads
 from evictd.views.disk_inventory import DiskExcerpt, list_excerpts
 from evictd.views.eligibility import collect_label_problems, list_ignored_restarts
+from evictd.views.eviction_counts import EvictionCounts, EvictionKind
 from evictd.views.evictions import end_time, next_deadline, target_name
 from evictd.views.forecasts import DescribedForecast, describe_forecasts
 from evictd.views.gateway_health import is_gateway_working
@@ -46,7 +47,8 @@ from evictd.views.node_health import (
     get_current_pressure,
     list_protecting_workers,
 )
-from evictd.views.nodes import list_node_names, summarize_conditions
+from evictd.views.nodes import list_clearing_conditions, list_node_names, summarize_conditions
+from evictd.views.outages import RestartSummary, list_unready_restarts
 from evictd.views.ranking import explain_only_as_cause
 from evictd.views.running_configuration import omit_file_error
 from evictd_schemas import (
@@ -74,12 +76,16 @@ EVICTABLE_VERDICTS = frozenset({Verdict.VICTIM, Verdict.CANDIDATE})
 
 
 class ConditionSummary(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """A pressure condition that is True or Unknown. `since` is None if its start is unknown."""
+    """A pressure condition that is True or Unknown. `since` is None if its start is unknown.
+
+    `clearing` means that its pressure has ended, and it only awaits its transition period.
+    """
 
     type: str
     status: str
     message: str = ""
     since: datetime | None = None
+    clearing: bool = False
 
 
 class RunningEviction(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -120,20 +126,22 @@ class NextVictim(Struct, frozen=True, kw_only=True, rename="camel", omit_default
 
 
 class RecentEviction(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """A recently evicted workload."""
+    """A recently evicted workload, and what its eviction counts as."""
 
     namespace: str
     name: str
     node: str
     time: datetime | None = None
     why: str = ""
+    kind: EvictionKind | None = None
 
 
 class OtherNode(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """Another node on the bus and its active pressure conditions."""
+    """Another node on the bus and its active pressure conditions, some of which are `clearing`."""
 
     node: str
     conditions: tuple[str, ...] = ()
+    clearing: tuple[str, ...] = ()
 
 
 class Availability(Struct, frozen=True, kw_only=True):
@@ -170,6 +178,8 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `journal`: why the journal could not be read, or empty.
     - `configured_mode`: the evictor's setting, if known. `mode` is lower without candidates.
     - `only_as_cause`: the workloads that are evicted only if they cause the pressure.
+    - `unready_restarts`: the workloads that evictd has restarted, and that are not ready.
+    - `last_day`: the successful evictions of the last 24 hours, or None without a record of them.
     """
 
     node: str
@@ -209,6 +219,8 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     disk: tuple[DiskExcerpt, ...] = ()
     configured_mode: str | None = None
     only_as_cause: tuple[str, ...] = ()
+    unready_restarts: tuple[RestartSummary, ...] = ()
+    last_day: EvictionCounts | None = None
 
 
 def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeStatus:
@@ -234,6 +246,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         conditions=tuple(list_notable_conditions(pressure)),
         leaving=running,
         down=tuple(_list_stopped(cache, node, now)),
+        unready_restarts=list_unready_restarts(cache, node),
         drained=_summarize_drain(cache, node),
         holds=tuple(map(str, holds)),
         hold_details=holds,
@@ -273,6 +286,7 @@ def is_pressure_known(pressure: Pressure | None) -> bool:
 
 def list_notable_conditions(pressure: Pressure | None) -> Iterator[ConditionSummary]:
     """Yield the pressure conditions that are True or Unknown."""
+    clearing = list_clearing_conditions(pressure)
     for condition in () if pressure is None else pressure.conditions:
         if condition.status != ConditionStatus.FALSE:
             yield ConditionSummary(
@@ -280,6 +294,7 @@ def list_notable_conditions(pressure: Pressure | None) -> Iterator[ConditionSumm
                 status=condition.status,
                 message=condition.message or condition.reason,
                 since=condition.last_transition_time,
+                clearing=condition.type in clearing,
             )
 
 
@@ -453,6 +468,9 @@ def list_other_nodes(cache: Cache, node: str, now: datetime) -> Iterator[OtherNo
     """Yield every node on the bus except `node`."""
     for name in list_node_names(cache):
         if name != node:
+            pressure = get_current_pressure(cache, name, now)
             yield OtherNode(
-                node=name, conditions=summarize_conditions(get_current_pressure(cache, name, now))
+                node=name,
+                conditions=summarize_conditions(pressure),
+                clearing=list_clearing_conditions(pressure),
             )

@@ -1,4 +1,4 @@
-"""Lay out a table within a width. Cells are wrapped or moved below their row, but never cut."""
+"""Lay out a table or a line within a width. Text is wrapped or moved below, but never cut."""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -9,8 +9,8 @@ WRAPPED_WIDTH_MIN = 30
 """Text is easier to read below its row than in a column narrower than this."""
 VERBATIM_COLUMNS = frozenset({"COMMAND", "PATH"})
 """These are copied into a shell, where a line break would change their meaning."""
-WORD = re.compile(r" *(?:`[^`]*`|[^ ])+")
-"""A word with the spaces before it. Code in backticks counts as one word."""
+WORD = re.compile(r' *(?:`[^`]*`|="[^"]*"|[^ ])+')
+"""A word with the spaces before it. Code in backticks counts as one, and so does `NAME="a b"`."""
 
 
 def lay_out(table: Sequence[Sequence[str]], limit: int | None) -> Iterator[list[str]]:
@@ -32,6 +32,21 @@ def lay_out(table: Sequence[Sequence[str]], limit: int | None) -> Iterator[list[
             *(margin + line for line in rest),
             *(DETAIL_INDENT + line for line in _label(moved, limit - len(DETAIL_INDENT))),
         ]
+
+
+def wrap_line(line: str, indent: int, limit: int) -> list[str]:
+    """Break a line between words after its first `indent` characters, and indent the rest as far.
+
+    A word or command that is too long for that is indented less, or else exceeds the `limit`.
+    """
+    if len(line) <= limit:
+        return [line]
+    first, *rest = _fill(WORD.findall(line[indent:]), limit - indent) or [""]
+    if len(first) > limit - indent and line[indent - 1 : indent] == " ":
+        first, rest = "", [first.lstrip(), *rest]
+    head = (line[:indent] + first).rstrip()
+    indented = (" " * max(0, min(indent, limit - len(text))) + text for text in rest)
+    return [head, *indented] if head else [*indented]
 
 
 def format_row(cells: Sequence[str], widths: Sequence[int]) -> str:

@@ -1,7 +1,7 @@
-// The buttons that act on a node, and the Hold, Restore and Withdraw commands.
+// The buttons that act on a node. Each first shows what the gateway says will follow.
 
 import { nodePath, remove, request } from "./api.js";
-import { button, note } from "./components.js";
+import { button, note, withCode } from "./components.js";
 import { closeDialog, errorNotice, openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { qualifiedName } from "./format.js";
@@ -11,17 +11,19 @@ import { reload, selectedNode, state } from "./store.js";
 /** The name under which the gateway makes requests and holds. */
 export const GATEWAY = "evictd.io/gateway";
 const HOLD_SECONDS = { "15 min": 900, "1 h": 3600, "8 h": 28_800, "24 h": 86_400 };
+const REASON = "Requested from the dashboard.";
 
-/** The workload in the Hold dialog, or null for the whole node. */
-let holdTarget = null;
+/** Build the button that opens the dialog of an action, such as "Restart", for a workload. */
+export function actionButton(action, name, classes = "small") {
+  return button(action, `askTo${action}`, name, { class: classes, "aria-label": `${action} ${name}` });
+}
 
 export function workloadButtons(name, { summary, status, ranking }) {
   const isProtected = ranking.items.some((row) => row.status === "Protected" && qualifiedName(row.pod) === name);
   const isLeaving = status.leaving.some((entry) => !entry.dryRun && qualifiedName(entry) === name);
-  const command = (label, action) => button(label, action, name, { class: "small", "aria-label": `${label} ${name}` });
   return h("div", { class: "row commands" },
-    summary.configuredMode === "act" && !isLeaving && !isProtected && command("Evict", "askToEvict"),
-    command("Hold", "askToHold"),
+    summary.configuredMode === "act" && !isLeaving && !isProtected && actionButton("Evict", name),
+    actionButton("Hold", name),
   );
 }
 
@@ -30,17 +32,17 @@ export function hasOwnHold(detail) {
 }
 
 /**
- * Run `send(path, dialog)` for the node on screen, after a login if necessary.
+ * Run `send(path)` for the node on screen, after a login if necessary.
  *
  * The dialog stays open if `send` returns a message or fails. `remedy(error)` adds to an error.
  */
-export async function runCommand(title, send, remedy = () => null) {
+async function runCommand(title, send, remedy = () => null) {
   const retry = () => runCommand(title, send, remedy);
   if (!isSignedIn()) return askToSignIn(retry);
   const dialog = openDialog(title, () => note("Waiting for the node…"));
   const show = (build) => state.dialog === dialog && openDialog(title, build);
   try {
-    const result = await send(nodePath(selectedNode()), dialog);
+    const result = await send(nodePath(selectedNode()));
     if (result) show(result);
     else if (state.dialog === dialog) closeDialog();
   } catch (error) {
@@ -51,24 +53,60 @@ export async function runCommand(title, send, remedy = () => null) {
   reload();
 }
 
+/** Show the consequences of an action, with the buttons that `buildButtons(preview)` returns. */
+function confirmAction(title, action, workload, buildButtons) {
+  runCommand(title, async (path) => {
+    const preview = await request(`${path}/preview?${new URLSearchParams({ action, ...(workload && { workload }) })}`);
+    if (preview.refusal) return () => h("p", { class: "notice warning" }, withCode(preview.refusal));
+    const [outcome, ...details] = preview.consequences;
+    return () => [
+      h("p", {}, h("strong", {}, withCode(outcome))),
+      details.map((text) => h("p", {}, withCode(text))),
+      h("div", { class: "row" }, buildButtons(preview), button("Cancel", "closeDialog", "")),
+    ];
+  });
+}
+
 function describePending({ done, message, warning }) {
   if (done && !warning) return null;
   return () => h("p", { class: "notice warning" }, done ? `In force, but ${warning}` : `Still pending: ${message}`);
 }
 
-export function askToHold(name) {
-  holdTarget = name || null;
-  openDialog(`Hold ${name || selectedNode()}`, () => [
-    h("p", {}, `Pause soft evictions and restores of ${name || "all workloads"}. Hard thresholds still evict.`),
-    h("div", { class: "row" },
-      Object.entries(HOLD_SECONDS).map(([label, seconds]) => button(`Hold for ${label}`, "hold", seconds)),
-    ),
-  ]);
+export function askToRestart(workload) {
+  confirmAction(`Restart ${workload}?`, "Restart", workload, ({ uid }) =>
+    button("Restart now", "sendRequest", JSON.stringify({ workload, uid, restart: true }), { class: "primary" }),
+  );
 }
 
-export function hold(seconds) {
-  const body = { seconds: Number(seconds), workload: holdTarget };
-  runCommand(state.dialog.title, async (path) => describePending(await request(`${path}/holds`, body)));
+export function askToEvict(workload) {
+  confirmAction(`Evict ${workload}?`, "Evict", workload, ({ uid }) =>
+    button("Evict now", "sendRequest", JSON.stringify({ workload, uid }), { class: "danger" }),
+  );
+}
+
+/** Request the eviction or restart of the instance that was previewed. */
+export function sendRequest(value) {
+  const body = { ...JSON.parse(value), reason: REASON };
+  runCommand(`${body.restart ? "Restart" : "Evict"} ${body.workload}`, async (path) => {
+    const { status, message } = await request(`${path}/requests`, body);
+    return describePending({ done: status !== null, message });
+  });
+}
+
+export function askToHold(name) {
+  const workload = name || null;
+  confirmAction(`Hold ${workload ?? selectedNode()}?`, "Hold", workload, () =>
+    Object.entries(HOLD_SECONDS).map(([label, seconds]) => button(`Hold for ${label}`, "hold", JSON.stringify({ workload, seconds }))),
+  );
+}
+
+export function hold(value) {
+  const body = JSON.parse(value);
+  runCommand(`Hold ${body.workload ?? selectedNode()}`, async (path) => describePending(await request(`${path}/holds`, body)));
+}
+
+export function askToEndHolds() {
+  confirmAction("End holds?", "EndHolds", null, () => button("End now", "endHolds", "", { class: "primary" }));
 }
 
 export function endHolds() {
@@ -77,12 +115,18 @@ export function endHolds() {
   });
 }
 
+export function askToRestore(workload) {
+  confirmAction(`Restore ${workload}?`, "Restore", workload, () => button("Restore now", "restore", workload, { class: "primary" }));
+}
+
 export function restore(workload, force = false) {
   runCommand(
     `Restore ${workload}`,
     async (path) => describePending(await request(`${path}/restores`, { workload, force })),
-    ({ status }) => status === 409 && !force &&
+    ({ status }) => status === 409 && !force && [
+      h("p", {}, "Restoring it anyway ignores a hard threshold. evictd may then stop it or another workload at once."),
       h("div", { class: "row" }, button("Restore anyway", "restoreAnyway", workload, { class: "danger" })),
+    ],
   );
 }
 

@@ -20,7 +20,7 @@ export function note(...content) {
 }
 
 /** Mark up one of evictd's messages, which put settings and commands in backticks. */
-function withCode(message) {
+export function withCode(message) {
   return message.split(/`([^`]+)`/).map((text, index) => (index % 2 ? h("code", {}, text) : text));
 }
 

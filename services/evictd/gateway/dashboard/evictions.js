@@ -1,7 +1,7 @@
 // Show running evictions with their responder chains, and the workloads that evictd has stopped.
 
 import { age, badge, button, cappedList, countdown, note, panel } from "./components.js";
-import { GATEWAY } from "./commands.js";
+import { actionButton, GATEWAY } from "./commands.js";
 import { h } from "./dom.js";
 import { qualifiedName } from "./format.js";
 import { state as pageState } from "./store.js";
@@ -22,7 +22,7 @@ function entryList(noun, items, buildEntry) {
   return cappedList(noun, items, VISIBLE_ENTRIES, (part) => h("ul", { class: "entries" }, part.map(buildEntry)));
 }
 
-export function isRunning({ status: { conditions = [] } = {} }) {
+function isRunning({ status: { conditions = [] } = {} }) {
   return !conditions.some(({ type, status }) => status === "True" && FINAL_CONDITIONS.includes(type));
 }
 
@@ -34,6 +34,7 @@ function runningEviction({ metadata = {}, spec, status = {} }, { evictionReasons
     h("div", { class: "row" },
       h("strong", {}, name),
       badge(type === "SoftWithDeadline" ? "Soft" : type, type === "Hard" ? "critical" : "warning"),
+      status.restart && badge("restart", "info"),
       status.dryRun && badge("dry run"),
       h("span", { class: "note end" },
         metadata.creationTimestamp && ["Started ", age(metadata.creationTimestamp, now)],
@@ -48,7 +49,7 @@ function runningEviction({ metadata = {}, spec, status = {} }, { evictionReasons
 }
 
 /** Join an Eviction's chain with each responder's progress. */
-export function listResponders({ targetResponders = [], responders = [] }) {
+function listResponders({ targetResponders = [], responders = [] }) {
   return targetResponders.map((target) => ({ ...target, ...responders.find(({ name }) => name === target.name) }));
 }
 
@@ -66,7 +67,7 @@ function responderStep(responder, now) {
       h("span", { title: name }, name === BUILT_IN_RESPONDER ? "Built-in responder" : name),
       badge(state, tone),
     ),
-    state === "Active" && h("div", { class: "note" },
+    state === "Active" && name !== BUILT_IN_RESPONDER && h("div", { class: "note" },
       heartbeatTime ? ["Heartbeat ", age(heartbeatTime, now)] : "No heartbeat yet",
       deadlineTime && [" · deadline ", countdown(deadlineTime, now)],
     ),
@@ -84,9 +85,7 @@ export function stoppedPanel(workloads, canRestore, now) {
         ),
         h("div", { class: "row" },
           note(`Will be restored ${workload.returns}.`),
-          canRestore && button("Restore", "restore", qualifiedName(workload), {
-            class: "small end", "aria-label": `Restore ${qualifiedName(workload)}`,
-          }),
+          canRestore && actionButton("Restore", qualifiedName(workload), "small end"),
         ),
       ),
     ),

@@ -1,6 +1,6 @@
-// Show what a node's present growth will lead to. The gateway supplies the text.
+// Show what a node's present growth will lead to. The gateway supplies the text and the actions.
 
-import { workloadButtons } from "./commands.js";
+import { actionButton } from "./commands.js";
 import { cappedList, note } from "./components.js";
 import { h } from "./dom.js";
 import { qualifiedName } from "./format.js";
@@ -21,9 +21,9 @@ export function forecastBanner(detail, canWrite) {
 }
 
 function forecastEntry({ forecast: { pod, signal }, summary, detail: reasons }, detail, canWrite) {
-  const isWorkload = detail.ranking.items.some((row) => row.pod.uid === pod.uid);
+  const offer = canWrite && detail.forecastActions.find((entry) => entry.pod.uid === pod.uid && entry.signal === signal);
   return h("div", { class: "forecast", "data-key": `${pod.uid} ${signal}` },
-    h("div", {}, h("p", { class: "headline" }, summary), note(reasons)),
-    canWrite && isWorkload && workloadButtons(qualifiedName(pod), detail),
+    h("div", {}, h("p", { class: "headline" }, summary), note(reasons), offer?.restartRefusal && note(offer.restartRefusal)),
+    offer?.actions?.length > 0 && h("div", { class: "row commands" }, offer.actions.map((action) => actionButton(action, qualifiedName(pod)))),
   );
 }

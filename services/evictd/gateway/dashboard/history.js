@@ -6,8 +6,8 @@ import { formatDay, formatDuration, formatMinute, formatSecond } from "./format.
 
 const VISIBLE_ENTRIES = 5;
 
-/** The reason of the dry run behind the Evict button, which the history leaves out. */
-export const PREVIEW_REASON = "Preview from the dashboard.";
+/** The reason of the dry run that the Evict button of earlier releases made. The history leaves it out. */
+const PREVIEW_REASON = "Preview from the dashboard.";
 
 export const isEvicted = ({ outcome }) => outcome.startsWith("Evicted");
 export const isFailed = ({ outcome }) => outcome.startsWith("Failed");
@@ -17,12 +17,13 @@ export const affectedWorkload = ({ workload, isProcess, cause }) => (isProcess &
 export function describeOutcome(eviction) {
   if (!isEvicted(eviction) || eviction.isProcess) return eviction.result;
   if (eviction.oomKilled) return "OOM-killed";
+  if (eviction.restartFailure) return "Restart failed";
   return eviction.restarted ? "Restarted" : "Evicted";
 }
 
 export function outcomeBadges(eviction) {
   return [
-    badge(describeOutcome(eviction), isFailed(eviction) ? "critical" : eviction.restarted ? "info" : "neutral"),
+    badge(describeOutcome(eviction), isFailed(eviction) || eviction.restartFailure ? "critical" : eviction.restarted ? "info" : "neutral"),
     eviction.warnings.map((text) => badge(text, "critical")),
   ];
 }

@@ -2,7 +2,8 @@
 
 import { nodePath, request } from "./api.js";
 import { chart } from "./chart.js";
-import { badge, button, note, timeElement } from "./components.js";
+import { actionButton } from "./commands.js";
+import { badge, note, timeElement } from "./components.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { responderChain } from "./evictions.js";
@@ -103,6 +104,7 @@ function describeRelief({ relief }) {
 
 function describeRestore(eviction, { history = [], events = [], detail }, now) {
   if (eviction.isProcess) return h("p", {}, "Only one process was ended, so there is nothing to restore.");
+  if (eviction.restartFailure) return h("p", {}, `It was stopped for a restart, and ${eviction.restartFailure}.`);
   if (eviction.restarted) return h("p", {}, "It was stopped for a restart, so it needs no restore.");
   const time = Date.parse(eviction.time);
   const later = history.findLast((entry) => entry.workload === eviction.workload && isEvicted(entry) && Date.parse(entry.time) > time);
@@ -115,7 +117,7 @@ function describeRestore(eviction, { history = [], events = [], detail }, now) {
   const stopped = !later && detail?.status.down.find((entry) => qualifiedName(entry) === eviction.workload);
   if (!stopped) return h("p", {}, "No restore is on record.");
   return h("div", { class: "row" },
-    h("p", {}, `Still stopped. It restarts ${stopped.returns}.`),
-    canWrite(detail.summary) && detail.summary.configuredMode === "act" && button("Restore", "restore", eviction.workload, { class: "small end" }),
+    h("p", {}, `Still stopped. It will be restored ${stopped.returns}.`),
+    canWrite(detail.summary) && detail.summary.configuredMode === "act" && actionButton("Restore", eviction.workload, "small end"),
   );
 }

@@ -1,11 +1,12 @@
 // Render the page from the state in store.js, and handle the user's input.
 
-import { askToHold, endHolds, hold, restore, restoreAnyway, withdraw } from "./commands.js";
+import {
+  askToEndHolds, askToEvict, askToHold, askToRestart, askToRestore, endHolds, hold, restore, restoreAnyway, sendRequest, withdraw,
+} from "./commands.js";
 import { trackCursor } from "./chart.js";
 import { connectionAlert, connectionBadge, isStale, refusalExplanation } from "./connection.js";
 import { closeDialog, renderDialog } from "./dialog.js";
 import { h, update } from "./dom.js";
-import { askToEvict, evict } from "./evict.js";
 import { openIncident } from "./incident.js";
 import { nodePage } from "./node-page.js";
 import { nodeTable, nodeTableLink } from "./node-table.js";
@@ -19,17 +20,20 @@ const byId = (id) => document.getElementById(id);
 
 /** Handlers for controls with a `data-action` attribute. Each receives the control's value. */
 const actions = {
+  askToEndHolds,
   askToEvict,
   askToHold,
+  askToRestart,
+  askToRestore,
   askToSignIn: () => askToSignIn(),
   closeDialog,
   copyCommand,
   endHolds,
-  evict,
   hold,
   openIncident,
   restore,
   restoreAnyway,
+  sendRequest,
   signOut,
   withdraw,
   publishExample,

@@ -13,7 +13,7 @@ import { eventsPanel, historyPanel } from "./history.js";
 import { resourcesPanel } from "./resources.js";
 import { canWrite } from "./session.js";
 import { signalsPanel } from "./signals.js";
-import { summaryPanels } from "./summary.js";
+import { HEALTH_TONES, summaryPanels } from "./summary.js";
 import { usagePanel } from "./usage.js";
 import { workloadsPanel } from "./workloads.js";
 
@@ -39,6 +39,10 @@ function demoNotice(nodes, now) {
   );
 }
 
+function outageBanner({ outage, displayedHealth }) {
+  return outage !== "" && h("p", { class: `notice outage ${HEALTH_TONES[displayedHealth]}`, "data-key": "outage" }, outage);
+}
+
 export function nodePage(state, name, now) {
   const summary = state.nodes.get(name);
   const node = state.node?.name === name ? state.node : {};
@@ -51,7 +55,7 @@ export function nodePage(state, name, now) {
       formatCount(countApplications(summary, node.detail), "workload"), " · sampled ", age(summary.observed, now),
     ),
     isWritable && button("Hold", "askToHold", "", { class: "small", "aria-label": "Hold this node" }),
-    isWritable && hasOwnHold(node.detail) && button("End holds", "endHolds", "", { class: "small" }),
+    isWritable && hasOwnHold(node.detail) && button("End holds", "askToEndHolds", "", { class: "small" }),
   );
   if (!summary) {
     return [heading, placeholder("This node is not on the bus. ", h("a", { href: "#nodes" }, "Show all nodes"))];
@@ -65,7 +69,7 @@ export function nodePage(state, name, now) {
     heading,
     staleReason !== null && state.connection === "live" &&
       h("p", { class: "notice warning" }, h("strong", {}, "Stale data: "), staleReason),
-    !isStale(state, name) && [diskBanner(node, incident), forecastBanner(node.detail, isWritable)],
+    !isStale(state, name) && [outageBanner(summary), diskBanner(node, incident), forecastBanner(node.detail, isWritable)],
     !summary.demo && demoNotice(state.nodes, now),
     resourcesPanel(node),
     summaryPanels(summary, node, incident, isStale(state, name), now),

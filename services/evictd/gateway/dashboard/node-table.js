@@ -63,12 +63,12 @@ function compareNodes(a, b) {
 }
 
 function nodeRow(summary, localNode, now) {
-  const { node, growing, message, mode, demo, workloads, evictions, stopped, observed } = summary;
+  const { node, growing, message, outage, mode, demo, workloads, evictions, stopped, observed } = summary;
   return {
     key: node,
     cells: [
       h("div", { class: "row" }, nodeLink(node), node === localNode && badge("local"), demo && badge("demo")),
-      [badge(describeHealth(summary), HEALTH_TONES[summary.displayedHealth]), note(message), growing.length > 0 && note(`Growing: ${growing.join(", ")}`)],
+      [badge(describeHealth(summary), HEALTH_TONES[summary.displayedHealth]), note(message), outage && note(outage), growing.length > 0 && note(`Growing: ${growing.join(", ")}`)],
       mode ?? "–",
       workloads,
       evictions,

@@ -3,9 +3,8 @@
 import { age, cappedList, note, panel } from "./components.js";
 import { h } from "./dom.js";
 import { formatAmount, formatCount, formatDay, formatMinute, qualifiedName } from "./format.js";
-import { affectedWorkload, isEvicted, isFailed } from "./history.js";
+import { affectedWorkload, isFailed } from "./history.js";
 import { describeSignal, isDiskSignal, isStallSignal } from "./signal-table.js";
-import { RECORDS_MAX } from "./store.js";
 
 const DAY_MS = 86400e3;
 /** The panels share a row, so one long list would stretch all of them. */
@@ -14,9 +13,9 @@ const RESOURCES = { MemoryPressure: "Memory", DiskPressure: "Disk", PIDPressure:
 
 /** The tone of each value of `displayedHealth`, most urgent first. */
 export const HEALTH_TONES = {
-  Pressure: "critical", "Workload stuck": "critical",
-  Unknown: "warning", Degraded: "warning", Drained: "warning",
-  "Data disk low": "warning", "At risk": "warning", Recovering: "warning", Healthy: "good",
+  Pressure: "critical", "Workload stuck": "critical", "Restart failed": "critical",
+  Unknown: "warning", Degraded: "warning", Drained: "warning", "Workload stopped": "warning",
+  "Data disk low": "warning", "At risk": "warning", "Workload starting": "warning", Recovering: "warning", Healthy: "good",
 };
 
 export function describeHealth(summary) {
@@ -39,8 +38,8 @@ function headline(text, tone = "") {
   return h("p", { class: `headline ${tone}` }, text);
 }
 
-function noteList(noun, items, buildNote) {
-  return cappedList(noun, items, VISIBLE_NOTES, (part) => part.map(buildNote));
+function noteList(noun, items, buildNote, key = noun) {
+  return cappedList(noun, items, VISIBLE_NOTES, (part) => part.map(buildNote), key);
 }
 
 function staleHealth({ observed }, now) {
@@ -69,6 +68,8 @@ function health(node, now) {
   return [
     headline(describeHealth(summary), HEALTH_TONES[summary.displayedHealth]),
     noteList("stuck workload", status.stuck, ({ message }) => note(message)),
+    noteList("restarted workload", status.unreadyRestarts, ({ message, time }) => note(message, ". It was restarted ", age(time, now), ".")),
+    !status.drained && noteList("stopped workload", status.down, (entry) => note(`${qualifiedName(entry)} is stopped, and will be restored ${entry.returns}.`), "stopped-health"),
     status.drained && note(`${status.drained.message}. To end the drain, run `, h("code", {}, status.drained.command), "."),
     summary.health === "Healthy" && note(describeOutlook(node.detail)),
     noteList("suspected leak", status.leaks.filter((leak) => !isForecast(leak)), (leak) => leakNote(leak, now)),
@@ -167,21 +168,18 @@ function lastDay({ history, events, detail }, now) {
   const when = ({ time }) =>
     `${formatDay(Date.parse(time), now).toLowerCase()} at ${formatMinute(Date.parse(time))}`;
   const recent = history.filter(isRecent);
-  const evicted = recent.filter((entry) => isEvicted(entry) && !entry.isProcess);
-  const processes = recent.filter((entry) => isEvicted(entry) && entry.isProcess);
+  const [evicted, process] = ["Automatic", "Process"].map((kind) => recent.find((entry) => entry.kind === kind));
   const failed = recent.filter(isFailed);
   const pressure = events.find((entry) => isRecent(entry.event) && entry.showsPressure);
   const kills = [...(detail.status.oomKills ?? [])].reverse();
   const stopped = detail.status.down.length;
-  const count = `${recent.length === RECORDS_MAX ? "At least " : ""}${formatCount(evicted.length, "eviction")}`;
+  const [automatic, ...others] = detail.lastDayCounts;
   return [
-    headline(evicted.length > 0 ? count : "No evictions"),
-    evicted.length > 0 && note(`Latest: ${evicted[0].workload}, ${when(evicted[0])}.`),
-    processes.length > 0 && note(
-      h("strong", {}, `${formatCount(processes.length, "process", "processes")} ended. `),
-      `Latest: in ${affectedWorkload(processes[0])}, ${when(processes[0])}.`,
-    ),
-    !recent.some(isEvicted) && kills.length === 0 &&
+    headline(automatic),
+    others.length > 0 && note(h("strong", {}, `${others.join(", ")}.`)),
+    evicted && note(`Latest automatic eviction: ${evicted.workload}, ${when(evicted)}.`),
+    process && note(`Latest ended process: in ${affectedWorkload(process)}, ${when(process)}.`),
+    !evicted && !process && kills.length === 0 &&
       note(pressure ? `Latest pressure event: ${pressure.title}, ${when(pressure.event)}.` : "No pressure events are on record."),
     failed.length > 0 && note(h("strong", {}, `${formatCount(failed.length, "attempt")} failed.`)),
     stopped > 0 && note(`${formatCount(stopped, "workload")} still stopped.`),

@@ -1,0 +1,48 @@
+"""The endpoint that says what an action would lead to."""
+
+from datetime import UTC, datetime
+from http import HTTPStatus
+
+from evictd.core.formatting import qualified_name
+from evictd.core.pods import is_active
+from evictd.gateway.models import PreviewQuery
+from evictd.gateway.routing import NODE_PATH, ApiError, Call, Route, field_errors
+from evictd.operations.name_lookup import (
+    find_stopped_pod,
+    find_workload,
+    list_known_pods,
+    list_stopped_pods,
+    resolve_name,
+)
+from evictd.operations.operator_commands import resolve_hold_target
+from evictd.views.action_previews import Preview, Previewer
+from evictd.views.actions import Action
+from evictd_schemas import Pod
+
+
+async def get_preview(call: Call) -> Preview:
+    """Say what an action would lead to, or why it would be refused. Nothing is sent to the node."""
+    node, action, workload = call.node, Action(call.query.action), call.query.workload
+    view = call.state.cache.select(node)
+    previewer = Previewer(view, call.state.get_rules(node), datetime.now(UTC))
+    if action is Action.END_HOLDS:
+        return previewer.preview_end_of_holds()
+    with field_errors("workload"):
+        if action is Action.HOLD:
+            return previewer.preview_hold(resolve_hold_target(view, workload, node)[1])
+        if workload is None:
+            raise ApiError(HTTPStatus.BAD_REQUEST, f"{action} needs a workload", "workload")
+        name = resolve_name(view, workload)
+        if action is Action.RESTORE:
+            _, stopped = find_stopped_pod([*list_stopped_pods(view)], name)
+            return previewer.preview_restore(qualified_name(stopped))
+        running = [
+            (host, pod)
+            for host, pod in list_known_pods(view)
+            if isinstance(pod, Pod) and is_active(pod)
+        ]
+        _, pod = find_workload(view, name, running)
+    return previewer.preview_request(pod, restart=action is Action.RESTART)
+
+
+ROUTES = (Route("GET", f"{NODE_PATH}/preview", get_preview, Preview, query=PreviewQuery),)
