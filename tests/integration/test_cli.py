@@ -150,7 +150,9 @@ def test_request_waits_for_eviction_and_appears_in_history(user: CliUser) -> Non
         assert user.request in topics
         user.observe(DB)
         out, err = process.communicate(timeout=TIMEOUT_SECONDS)
-    assert (process.returncode, out) == (0, f"{user.request}\n")
+    assert (process.returncode, out) == (0, "")
+    assert err.splitlines()[0] == f"requested the eviction of shop/{user.name} on {DEMO}"
+    assert "19m" not in err
     assert "built-in responder is active" in err
     assert err.splitlines()[-1].startswith(f"shop/{user.name} was evicted after ")
     until("the request is cleared", lambda: not user.deployment.subscriber.latest(user.request))
@@ -161,7 +163,7 @@ def test_request_waits_for_eviction_and_appears_in_history(user: CliUser) -> Non
 def test_refused_request_fails_immediately(user: CliUser) -> None:
     refused = user.request_and_await_reply("shop/db")
     assert refused.returncode == 1
-    assert refused.stderr == "refused: shop/db is critical and is never evicted.\n"
+    assert refused.stderr.splitlines()[1:] == ["refused: shop/db is critical and is never evicted."]
     rejected = user.request_and_await_reply(user.name, "--type", "Hard")
     assert rejected.returncode == 1
     assert "evictd.io/cli may not request a Hard eviction" in rejected.stderr
@@ -184,8 +186,8 @@ def test_timeout_and_ctrl_c_leave_request_pending(user: CliUser) -> None:
     user.deployment.await_subscribed()
     assert user.deployment.subscriber.latest(user.request)
     with user.spawn("request", user.name, "--wait") as process:
-        assert process.stdout is not None
-        assert process.stdout.readline() == f"{user.request}\n"
+        assert process.stderr is not None
+        assert process.stderr.readline().startswith("requested the eviction of ")
         process.send_signal(signal.SIGINT)
         _, err = process.communicate(timeout=TIMEOUT_SECONDS)
     assert process.returncode == 130
