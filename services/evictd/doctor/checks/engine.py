@@ -99,7 +99,7 @@ def check_labels(probe: EngineProbe, problems: Sequence[str]) -> Iterator[Findin
             f"container {container.name.strip('/')} sets {name} as an environment variable",
             means="the variable has no effect: evictd reads this setting from a label",
             remedy=(
-                f"use labels: {{{label}: …}} in the Compose file, or docker run --label {label}=…"
+                f"use labels: {{{label}: …}} in the Compose file, or `docker run --label {label}=…`"
             ),
         )
     for text in problems:

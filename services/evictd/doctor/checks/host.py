@@ -135,7 +135,8 @@ def check_cgroups(facts: CgroupFacts) -> Iterator[Finding]:
             "cgroup scope",
             "this container does not monitor the host",
             remedy=(
-                "check from the collector's container: docker compose exec collector evictd doctor"
+                "check from the collector's container: "
+                "`docker compose exec collector evictd doctor`"
             ),
         )
     elif not facts.machine_root:
@@ -144,7 +145,7 @@ def check_cgroups(facts: CgroupFacts) -> Iterator[Finding]:
             f"{facts.root} contains only this container's cgroups",
             means="no other workload can be measured",
             remedy=(
-                "mount the host's cgroups with -v /sys/fs/cgroup:/host/cgroup:ro and set "
+                "mount the host's cgroups with `-v /sys/fs/cgroup:/host/cgroup:ro` and set "
                 "sources.cgroupPath: /host/cgroup; do the same for /proc"
             ),
         )
