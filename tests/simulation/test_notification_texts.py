@@ -39,6 +39,7 @@ from evictd.core import structs
 from evictd.core.advice import suggest_setting
 from evictd.core.events import cleanups, evictions, kernel, pressure, restores, warnings, workers
 from evictd.core.events.definition import DEFINITIONS
+from evictd.core.events.restarts import RestartFailed, RestartFailure
 from evictd.core.host_features import NO_MEMORY_ACCOUNTING
 from evictd.core.restore_outlook import Outlook
 from evictd.core.signals.names import PSI_STARVED
@@ -130,6 +131,9 @@ EVENTS = {
     "requested restart that fails": [
         requested_restart(0)[0],
         event(1, restores.StillStopped(why="x", start_error="port 8080 is already allocated")),
+    ],
+    "requested restart that does not become ready": [
+        event(0, RestartFailed(failure=RestartFailure.CRASHING, requested=True, seconds=20))
     ],
     "drain after a reboot": [event(0, restores.StillDrained(workloads=(API, "shop/db")), None)],
     "new address": [*outage(0), event(1, restores.AddressChanged(address_changes=MOVE))],

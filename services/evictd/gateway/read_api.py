@@ -8,6 +8,7 @@ from evictd.client import Cache
 from evictd.core import structs
 from evictd.core.formatting import qualified_name
 from evictd.core.plain_words import INTERRUPTIONS, describe_reason, name_participants
+from evictd.core.pods import OWN_COMPONENTS
 from evictd.core.signals.names import PID_AVAILABLE, SIGNALS, ConditionType, resource_of
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.explanation import explain_ranking
@@ -47,7 +48,6 @@ from evictd.views.node_snapshot import (
     with_published_candidates,
 )
 from evictd.views.ranking import (
-    OWN_COMPONENTS,
     explain_order,
     format_rank_status,
     list_candidates,

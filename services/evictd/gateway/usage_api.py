@@ -16,6 +16,7 @@ from evictd.client import Cache
 from evictd.core import usage_history
 from evictd.core.errors import HostError
 from evictd.core.formatting import qualified_name
+from evictd.core.pods import OWN_COMPONENTS
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.usage_history import OUTSIDE, UsageHistory
 from evictd.gateway.models import Usage, UsageQuery, WorkloadUsage
@@ -31,7 +32,6 @@ from evictd.operations.name_lookup import (
     resolve_name,
 )
 from evictd.views.history import find_journal
-from evictd.views.ranking import OWN_COMPONENTS
 from evictd.views.usage_trend import find_usage_trend
 from evictd_schemas import topics
 

@@ -4,13 +4,13 @@ from collections.abc import Iterator
 
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
-from evictd.core.pods import is_active
+from evictd.core.pods import OWN_COMPONENTS, is_active
 from evictd.core.restart_level import describe_ignored_level, has_restart_level
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.workload_processes import Scope, find_scope
 from evictd.evictor.eligibility import Verdict, VerdictCode, is_evictable
-from evictd.views.ranking import OWN_COMPONENTS, explain_only_as_cause
+from evictd.views.ranking import explain_only_as_cause
 from evictd_schemas import Decision, Observation, Pod, RankedPod
 
 YES, NO, AS_CAUSE = "Yes", "No", "Only as the cause"

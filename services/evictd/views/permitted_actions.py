@@ -12,12 +12,13 @@ from evictd.core.orders import (
     TRUNCATE_LOGS,
     UNUSED_IMAGES,
 )
+from evictd.core.pods import OWN_COMPONENTS
 from evictd.core.restart_level import has_restart_level
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.evictor.eligibility import VerdictCode
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.views.process_settings import list_covered
-from evictd.views.ranking import OWN_COMPONENTS, explain_only_as_cause, number_candidates
+from evictd.views.ranking import explain_only_as_cause, number_candidates
 from evictd_schemas.reclaim import Reclaim
 
 HEADING = "In act mode:"

@@ -10,6 +10,7 @@ from evictd.core.causes import describe_cause, format_amount
 from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.identity import format_workload_key, name_entry
+from evictd.core.pods import OWN_COMPONENTS
 from evictd.core.restart_level import describe_ignored_level
 from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
@@ -36,8 +37,6 @@ from evictd_schemas import Pod, RankedPod
 CANDIDATE_COLUMNS = ("", "WORKLOAD", "STATUS", "PRIORITY", "USAGE", "REQUEST")
 EXEMPT_COLUMNS = ("WORKLOAD", "STATUS", "USAGE", "REASON")
 SHIELDED_COLUMNS = ("WORKLOAD", "USAGE", "REASON")
-OWN_COMPONENTS = frozenset({"evictd", "evictd's broker", "the socket proxy"})
-"""The `Pod.managed_by` values that the Docker runtime reports for evictd's own containers."""
 UNKNOWN = "unknown"
 
 EXEMPT_NAMES_MAX = 3

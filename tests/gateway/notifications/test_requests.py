@@ -12,6 +12,7 @@ from tests.gateway.notifications.events import (
 )
 
 from evictd.core.events.evictions import EvictionCanceled, EvictionLoop
+from evictd.core.events.restarts import RestartFailed, RestartFailure
 from evictd.core.events.restores import StillStopped
 from evictd.gateway.notifications.drains import DrainSummaries
 from evictd.gateway.notifications.messages import compose, group_notices
@@ -72,6 +73,13 @@ async def test_replica_that_fails_to_start_is_reported_and_so_is_its_return():
         (123, "shop/web-3 failed to start"),
         (902, "shop/web-3 is running again"),
     ]
+
+
+async def test_replica_that_does_not_become_ready_gets_a_second_message():
+    failure = event(140, RestartFailed(failure=RestartFailure.UNHEALTHY), "shop/web-3")
+    _, second = await receive(*restart_replicas(), failure)
+    assert second.title == "shop/web-3 fails its health check after its restart (vps)"
+    assert second.is_urgent
 
 
 async def test_eviction_loop_does_not_hide_the_warnings_of_a_request():

@@ -15,6 +15,7 @@ from evictd.core.events.evictions import (
     ProcessEvictionFailed,
 )
 from evictd.core.events.kernel import SystemOOM
+from evictd.core.events.restarts import RestartFailed
 from evictd.core.events.restores import (
     AddressChanged,
     Forgotten,
@@ -58,6 +59,7 @@ INCIDENT_EVENTS = (
     StillStopped,
     Restored,
     Forgotten,
+    RestartFailed,
     AddressChanged,
 )
 """The events around a workload's stop. Any other event is an incident of its own."""

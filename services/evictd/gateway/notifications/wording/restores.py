@@ -2,6 +2,7 @@
 
 from evictd.core.causes import format_period
 from evictd.core.events.definition import EventData
+from evictd.core.events.restarts import FAILURE_PHRASES, RestartFailed
 from evictd.core.events.restores import (
     AddressChanged,
     Forgotten,
@@ -38,6 +39,14 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
             return Wording(title=f"{subject} stopped", past_state=state, role=Role.END)
         case StillStopped():
             return _describe_lasting_stop(data, subject)
+        case RestartFailed() if data.failure is not None:
+            return Wording(
+                title=f"{subject} {FAILURE_PHRASES[data.failure]} after its restart",
+                cause=f"It has not become ready in {format_period(data.seconds)}.",
+                state="evictd cannot fix that, so check its log.",
+                role=Role.REMINDER,
+                is_urgent=True,
+            )
         case AddressChanged():
             return _describe_address(data, subject)
         case ProxyReloadFailed():
