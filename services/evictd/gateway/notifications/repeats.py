@@ -39,9 +39,8 @@ def build_keys(data: EventData, subject: str, event_id: str) -> Keys:
         case ProtectionDegraded():
             key = data.message
         case WouldEvict(offender=cause) | EvictionRequested(offender=cause):
-            key = subject
-            if cause and cause.program and not cause.is_pool:  # The subject has a PID.
-                key = f"process of {cause.workload}"
+            is_process = cause and cause.program and not cause.is_pool  # The subject has its PID.
+            key = f"process of {cause.workload}" if cause and is_process else subject
         case StuckAtLimit():
             key = f"{subject} {data.signal}"
         case DiskFilling(urgent=True) if data.victims:  # A further writer will be stopped too.
