@@ -49,6 +49,8 @@ class Host:
                     self.exit_seconds = harness.seconds + wait
             if self.exit_seconds is not None and harness.seconds >= self.exit_seconds:
                 self._stop()
+            if self.started is None and (asked := harness.state.decision.next_observation_seconds):
+                self.interval = min(self.interval, asked)
             if restored_names(result):
                 harness.status(only_order(result), "Finished")
                 self._start()
@@ -237,9 +239,23 @@ def test_recurring_leak_is_restarted_at_once_every_time(lacks_restart_policy):
     assert host.messages("EvictionLoop")
 
 
-def test_back_off_delays_the_start_and_never_the_stop():
-    host = Host(leak(220, 25, 0, 1)).run(1_100)
-    assert [seconds // 10 for seconds in host.downtimes[:7]] == [1, 2, 4, 8, 16, 30, 30]
+def test_container_backs_off_as_in_a_crash_loop():
+    host = Host(leak(220, 25, 0, 1)).run(250)
+    assert max(host.downtimes[:7]) < 10 < host.downtimes[7] < 20
+    assert host.peak < 400
+
+
+@pytest.mark.parametrize(
+    ("settings", "runtime"),
+    [
+        ("", "systemd"),
+        ("profile: kubelet", "docker"),
+        ("evictionPressureTransitionPeriod: 1m", "docker"),
+    ],
+)
+def test_back_off_delays_the_start_and_never_the_stop(settings, runtime):
+    host = Host(leak(220, 25, 0, 1), f"mode: act\n{settings}", runtime=runtime).run(1_100)
+    assert list(map(round, host.downtimes[:7])) == [10, 20, 40, 80, 160, 300, 300]
     assert host.peak < 400
 
 

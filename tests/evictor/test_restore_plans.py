@@ -106,6 +106,7 @@ class Host:
 
 DEPENDENT = {"depends_on": ("shop/app",)}
 GROUP = {"group": "shop"}
+UNIT = {"runtime": "systemd"}
 
 
 @pytest.mark.parametrize("restart", [False, True])
@@ -144,7 +145,7 @@ def test_spikes_that_are_hours_apart_are_no_loop():
 
 @pytest.mark.parametrize("action", ["stop", "restart"])
 def test_short_runs_back_off_until_ten_healthy_minutes_have_passed(action):
-    host = Host(app={"action": action})
+    host = Host(app={"action": action, **UNIT})
     host.spike()
     assert [host.spike() for _ in range(7)] == [10, 20, 40, 80, 160, 300, 300]
     assert host.annotations["back_off"] == "it ran for only 5 s"
@@ -156,8 +157,63 @@ def test_short_runs_back_off_until_ten_healthy_minutes_have_passed(action):
     assert host.spike() == 10
 
 
-def test_back_off_survives_a_restart_and_asks_for_a_sample_at_its_end():
+def planned_wait(host):
+    return host.harness.state.restores.plans["shop/app"].wait_seconds
+
+
+@pytest.mark.parametrize("action", ["stop", "restart"])
+def test_crash_loop_of_a_container_waits_as_under_docker(action):
+    host, waits, notified = Host(app={"action": action, "runtime": "docker"}), [], []
+    host.spike()
+    for _ in range(14):
+        host.spike()
+        waits.append(planned_wait(host))
+        notified.append("back_off" in host.annotations)
+    assert waits == [0.1 * 2**count for count in range(12)] + [300, 300]
+    assert notified == [False] * 7 + [True] * 7
+    host.run(15)
+    assert host.spike() <= 5
+    host.run(600)
+    host.spike()
+    host.spike()
+    assert planned_wait(host) == 0.1
+
+
+@pytest.mark.parametrize(
+    "fields", [UNIT, {"managed_by": "systemd unit app.service"}, {"lacks_restart_policy": True}]
+)
+def test_units_and_jobs_wait_ten_seconds_after_a_short_run(fields):
+    host = Host(app=fields)
+    assert [host.spike() for _ in range(3)] == [5, 10, 20]
+
+
+def test_crash_loop_does_not_continue_a_wait_for_room():
+    host = full_host()
+    host.total = 3_100
+    host.wait_for("app")
+    host.spike()
+    assert planned_wait(host) == 0.1
+
+
+def test_short_wait_is_timed_from_the_stop_and_asks_for_a_sample_at_its_end():
     host = Host()
+    host.spike()
+    harness = host.harness
+    harness.pods = []
+    harness.pod("app", uid=uid_of("app 2"), uses="2600Mi")
+    assert harness.observe("500Mi", after=5.7).requests
+    assert harness.state.decision.next_observation_seconds == 0.1
+    harness.answer("app")
+    whole_second = harness.now.utc.replace(microsecond=0)
+    harness.record_stop("app", instance=2, last_usage=2_600 * MIB, time=whole_second)
+    harness.pods = []
+    assert not restored_names(harness.observe("3Gi", after=0.04))
+    assert harness.state.decision.next_observation_seconds == 0.06
+    assert restored_names(harness.observe("3Gi", after=0.061)) == ["app"]
+
+
+def test_back_off_survives_a_restart_and_asks_for_a_sample_at_its_end():
+    host = Host(app=UNIT)
     assert [host.spike() for _ in range(3)] == [5, 10, 20]
     host.usage["app"] += 2_500
     host.run(10)

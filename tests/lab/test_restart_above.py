@@ -73,18 +73,21 @@ def test_restart_policy_does_not_undo_a_back_off(docker_engine: Any, tmp_path: P
     limits = {"mem_limit": "250m", "memswap_limit": "250m", "restart": "unless-stopped"}
     labels = {"evictd.restart-above": "40%"}
     services = {"app": service(docker_engine, "graceful", program=LEAK, labels=labels, **limits)}
-    node = Node(directory=tmp_path, settings=act_mode_settings(docker_engine, 100))
+    settings = act_mode_settings(docker_engine, 100)
+    del settings["sources"]["intervalSeconds"]
+    node = Node(directory=tmp_path, settings=settings)
     with (
         compose_project(docker_engine, PROJECT, tmp_path, services) as project,
         node.run_separate_workers(),
     ):
         project("up", "--detach")
-        node.until("it is stopped twice", lambda: len(node.subscriber.events("Evicted")) >= 2, 90)
+        node.until("it backs off", lambda: len(node.subscriber.events("Evicted")) >= 8, 180)
         outlooks = [event["data"]["restore"] for event in node.subscriber.events("Evicted")]
-        assert outlooks == ["backOff"] * 2
-        (restored,) = node.subscriber.events("Restored")
-        assert restored["data"]["ordered"]
-        assert restored["data"]["seconds"] >= 10
+        assert outlooks == ["auto"] * 7 + ["backOff"]
+        restores = [event["data"] for event in node.subscriber.events("Restored")]
+        assert [data["ordered"] for data in restores] == [True] * 7
+        for count, data in enumerate(restores):  # The next regular sample would be 10 s away.
+            assert 0 <= data["seconds"] - 0.1 * 2**count < 5
         state = "--format={{.State.Running}} {{.State.OOMKilled}} {{.RestartCount}}"
         result = docker_engine.docker("inspect", state, f"{PROJECT}-app-1")
         assert result.split() == ["false", "false", "0"]

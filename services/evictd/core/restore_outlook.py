@@ -23,7 +23,9 @@ from evictd_schemas import Pod, Reason
 from evictd_schemas.decision import RestorePlan
 
 BACK_OFF_ANNOTATION = "back_off"
-"""In a request's reason: why the cause backs off. Absent if it does not."""
+"""In a request's reason: why the cause backs off. Absent if it does not, or only briefly."""
+NOTABLE_WAIT_SECONDS = 10.0
+"""A shorter wait is over before an operator could act, and is not reported as a back-off."""
 FREES_SPACE_ANNOTATION = "frees_space"
 """In a request's reason: present if the stop closes deleted files, and so frees disk space."""
 UNSTARTABLE_RUNTIMES = ("cgroup", PROCESS_RUNTIME)
@@ -49,11 +51,11 @@ def annotate_plan(plan: RestorePlan) -> dict[str, str]:
         return {RESTORE_ANNOTATION: f"once there has been room for it for {period}"}
     if plan.pod != plan.leader:
         return {RESTORE_ANNOTATION: f"together with {qualified_name(plan.leader)}"}
-    if plan.wait_seconds:
+    if plan.wait_seconds >= NOTABLE_WAIT_SECONDS:
         return {RESTORE_ANNOTATION: f"in {period}", BACK_OFF_ANNOTATION: plan.why}
     if plan.starved is not None:
         return {RESTORE_ANNOTATION: f"as soon as {qualified_name(plan.starved)} has recovered"}
-    return {RESTORE_ANNOTATION: "as soon as it fits"}
+    return {RESTORE_ANNOTATION: f"in {period}" if plan.wait_seconds >= 1 else "as soon as it fits"}
 
 
 def annotate_disk_plan(plan: RestorePlan, files: str, *, frees_space: bool) -> dict[str, str]:

@@ -19,17 +19,26 @@ def next_observation_seconds(state: EvictorState, now: Now) -> float | None:
     if any(item.outcome == ProcessOutcome.PENDING for item in state.evictions.processes):
         return INTERVAL_SECONDS
     restores = state.restores
-    causes = {plan.pod.uid for plan in restores.plans.values() if plan.is_cause}
+    # A cause's exit must be seen before its wait ends.
+    intervals = {
+        plan.pod.uid: min(INTERVAL_SECONDS, plan.wait_seconds or INTERVAL_SECONDS)
+        for plan in restores.plans.values()
+        if plan.is_cause
+    }
     times = [
-        request.asked_boot_seconds
+        (request.asked_boot_seconds, intervals[request.pod.uid])
         for request in state.evictions.requests
-        if request.pod.uid in causes
+        if request.pod.uid in intervals
     ]
     times += (
-        workload.due_boot_seconds
+        (workload.due_boot_seconds, INTERVAL_SECONDS)
         for workload in restores.absent.values()
         if workload.stopped.restore == RestorePolicy.AUTO
         and is_auto_restorable(workload.stopped.signal)
     )
-    delays = [time - now.boot_seconds for time in times if now.boot_seconds < time + URGENT_SECONDS]
-    return max(INTERVAL_SECONDS, round(min(delays), 3)) if delays else None
+    delays = (
+        max(0, round(time - now.boot_seconds, 3)) or interval
+        for time, interval in times
+        if now.boot_seconds < time + URGENT_SECONDS
+    )
+    return min(delays, default=None)

@@ -141,6 +141,8 @@ def handle_stopped_record(
             name, stopped=stopped, record_cleared=False, not_before_boot_seconds=earliest
         ), ()
     before, since = restores, past_boot_seconds(stopped.time, now)
+    if now.boot_seconds - since < 1 and rules.restores_early(stopped.signal):
+        since = now.boot_seconds  # The record has whole seconds, which would cancel a short wait.
     workload = StoppedWorkload(
         stopped=stopped, since_boot_seconds=since, not_before_boot_seconds=earliest
     )

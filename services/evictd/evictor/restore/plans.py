@@ -86,7 +86,14 @@ def _plan_unit(
     elif is_cause:
         is_repeat = previous is not None
         harm = next(_list_harm(context, leader, signal, is_repeat=is_repeat), "")
-        wait, why = waits.choose_back_off(leader, uptime_seconds, harm, is_repeat=is_repeat)
+        # `restartAbove` comes here even under the longer wait, which has no short back-off.
+        follows_engine = context.rules.restores_early(None) and waits.is_restarted_by_engine(leader)
+        wait, why = waits.choose_back_off(
+            leader, uptime_seconds, harm, is_repeat=is_repeat, follows_engine=follows_engine
+        )
+        earlier = state.restores.record_of(qualified_name(leader)).plan
+        if follows_engine and not harm and earlier and not earlier.is_cause:
+            previous = previous and 0.0  # Its wait for room was no part of a crash loop.
     elif cause is not None:
         observed = observation_moment(context.update.observation)
         wait, yielded_to = waits.YIELDED, YieldedTo(cause=cause, changed=observed)

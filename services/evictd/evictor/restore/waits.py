@@ -29,6 +29,8 @@ class Wait(Struct, frozen=True):
 
 NO_WAIT = Wait(0, 0)
 USELESS_RUN = Wait(10, 300)
+CRASH_LOOP = Wait(0.1, USELESS_RUN.longest_seconds)
+"""A container's useless run. Docker's restart policies start with the same wait."""
 HARMFUL_RUN = Wait(120, 1_800)
 FULL_HOST = Wait(30, 1_800)
 DISK_WRITER = Wait(300, 1_800)
@@ -37,14 +39,20 @@ YIELDED = Wait(10, 10)
 """Applies while the cause keeps its memory. Repeats are the cause's fault, so it does not grow."""
 
 
+def is_restarted_by_engine(pod: Pod) -> bool:
+    """Whether a crash would be followed by a container engine's wait, and not by systemd's."""
+    return not is_job(pod) and pod.runtime != "systemd" and pod.managed_by is None
+
+
 def choose_back_off(
-    cause: Pod, uptime_seconds: float, harm: str, *, is_repeat: bool
+    cause: Pod, uptime_seconds: float, harm: str, *, is_repeat: bool, follows_engine: bool
 ) -> tuple[Wait, str]:
     """Return a cause's back-off with its reason. `harm` says what others suffered, if anything."""
     if harm:
         return HARMFUL_RUN, harm
     if uptime_seconds < USEFUL_SECONDS:
-        return USELESS_RUN, f"it ran for only {format_period(uptime_seconds)}"
+        wait = CRASH_LOOP if follows_engine else USELESS_RUN
+        return wait, f"it ran for only {format_period(uptime_seconds)}"
     if is_repeat and is_job(cause):
         return USELESS_RUN, "it has no restart policy and was evicted again"
     return NO_WAIT, ""
