@@ -41,6 +41,7 @@ from evictd.evictor.restore.headroom import (
     update_baselines,
 )
 from evictd.evictor.restore.start_order import choose_starts
+from evictd.evictor.restore.waits import USELESS_RUN
 from evictd.evictor.state.restores import (
     Blocker,
     BlockerKind,
@@ -141,8 +142,9 @@ def handle_stopped_record(
             name, stopped=stopped, record_cleared=False, not_before_boot_seconds=earliest
         ), ()
     before, since = restores, past_boot_seconds(stopped.time, now)
-    if now.boot_seconds - since < 1 and rules.restores_early(stopped.signal):
-        since = now.boot_seconds  # The record has whole seconds, which would cancel a short wait.
+    plan = restores.record_of(name).plan
+    if plan and 0 < plan.wait_seconds < USELESS_RUN.first_seconds and now.boot_seconds - since < 1:
+        since = now.boot_seconds  # The record has whole seconds, which could cancel this wait.
     workload = StoppedWorkload(
         stopped=stopped, since_boot_seconds=since, not_before_boot_seconds=earliest
     )
