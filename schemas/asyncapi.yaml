@@ -1035,6 +1035,9 @@ components:
           items:
             type: string
           default: []
+        followsCrash:
+          type: boolean
+          default: false
         unhealthy:
           type: boolean
           default: false

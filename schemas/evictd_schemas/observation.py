@@ -251,6 +251,10 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """True if `ready` reflects a container's health check."""
     static_networks: tuple[str, ...] = ()
     """The networks on which it has a static address, and which `addresses` therefore omits."""
+    follows_crash: bool = False
+    """True if its restart policy is known to have started this instance, because the previous one
+    had ended by itself. False after an operator's restart or a deployment.
+    """
     unhealthy: bool = False
     """True if its health check has failed for good, as opposed to not having passed yet."""
 

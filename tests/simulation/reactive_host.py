@@ -89,6 +89,11 @@ class ReactiveHost(SimulatedMachine):
         return min(amount, (self.seconds - start) * per_second)
 
     def crash(self, name):
+        self.restart(name)
+        self.fields[name]["follows_crash"] = True
+
+    def restart(self, name):
+        self.fields[name]["follows_crash"] = False
         self._growth.pop(name, None)
         self._find("shop", name).instance += 1
 

@@ -69,12 +69,22 @@ async def test_growth_that_ends_by_itself_below_the_threshold_was_helped():
         )
 
 
-@pytest.mark.parametrize(
-    ("is_job", "after", "outcomes"), [(False, 60, ["Ended"]), (False, 660, []), (True, 60, [])]
-)
-async def test_service_that_soon_crashes_without_a_kill_was_not_helped(is_job, after, outcomes):
+@pytest.mark.parametrize("is_job", [False, True])
+async def test_restart_by_an_operator_does_not_bar_the_next_yield(is_job):
     async with shop().running() as host:
         host.fields["db"]["lacks_restart_policy"] = is_job
+        for _ in range(2):
+            host.grow("db", 100, 1_750)
+            await host.run(60)
+            host.restart("db")
+            await host.run(4)
+            await host.run(3_600, 600)
+    assert (host.victims, host.kills, host.events(FUTILE)) == (["worker"] * 2, [], [])
+
+
+@pytest.mark.parametrize(("after", "outcomes"), [(60, ["Ended"]), (660, [])])
+async def test_service_that_soon_crashes_without_a_kill_was_not_helped(after, outcomes):
+    async with shop().running() as host:
         host.grow("db", 100, 1_750)
         await host.run(20)
         await host.run(after, 60)

@@ -151,6 +151,13 @@ async def test_missing_restart_policy_is_reported(host: SystemdDouble, policy: s
     assert workload.pod.lacks_restart_policy == (policy == "no")
 
 
+@pytest.mark.parametrize("count", ["0", "3"])
+async def test_automatic_restart_is_reported(host: SystemdDouble, count: str) -> None:
+    await host.unit("web.service", NRestarts=count)
+    (workload,) = (await make_runtime(host).list()).workloads
+    assert workload.pod.follows_crash == (count != "0")
+
+
 async def test_too_many_units_make_listing_incomplete(
     host: SystemdDouble, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -1,7 +1,7 @@
 """Never repeat a stop that did not help.
 
 A workload that others yield to, or whose starvation gets another stopped, is the *beneficiary*.
-The stop did not help if the beneficiary soon died or lost a process anyway, or stayed starved. Its
+The stop did not help if the beneficiary soon crashed or lost a process, or stayed starved. Its
 record then bars further stops for its sake until `EXPIRY_SECONDS` have passed. Evicting a cause, or
 the victim of a full host, has no beneficiary, and is always repeated.
 """
@@ -13,7 +13,6 @@ from evictd.core.formatting import qualified_name
 from evictd.core.pods import pod_reference
 from evictd.core.starvation import CACHE_LOST_FRACTION, measure_starvation, starvation_limit
 from evictd.core.time import add_seconds
-from evictd.core.workload_policy import is_job
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.reporting import events
 from evictd.evictor.restore.plans import KILL_SECONDS
@@ -101,11 +100,9 @@ def _find_fate(
         return None
     if entry.is_short and not observation.counts_oom_kills:  # Without a counter, a kill looks so.
         return Fate.KILLED if pod else Fate.ENDED
-    # A job that finishes has not died, and neither has a workload that `restartAbove` restarts.
     is_evicted = any(relief.pod.uid == entry.pod.uid for relief in state.evictions.reliefs)
-    successors = (item for item in context.active_pods if beneficiary_key(item) == key)
-    plan = state.restores.record_of(key).plan
-    has_crashed = not (plan and plan.pod.uid == entry.pod.uid) and not all(map(is_job, successors))
+    # A finished job, a restart and a deployment say nothing against the stop.
+    has_crashed = any(p.follows_crash and beneficiary_key(p) == key for p in context.active_pods)
     return Fate.ENDED if pod is None and (is_evicted or has_crashed) else None
 
 

@@ -151,6 +151,7 @@ def build_pod(
         limits=_build_limits(container.host_config),
         eviction_responders=label_settings.responders,
         lacks_restart_policy=unit is None and container.host_config.lacks_restart_policy,
+        follows_crash=container.restart_count > 0 or bool(unit and unit.follows_crash),
         has_log_rotation=container.host_config.has_log_rotation,
     )
     result = apply_kind(apply_settings(result, settings), naming.find_kind(container))

@@ -26,7 +26,13 @@ from evictd.runtimes.docker.models import STOPPING, ContainerDetails, ContainerS
 from evictd.runtimes.docker.naming import Replicas, WorkloadName
 from evictd.runtimes.docker.paths import DockerPaths, find_workload_paths
 from evictd.runtimes.docker.protection import OwnComponents
-from evictd.runtimes.docker.swarm import UNREADABLE, UNREADABLE_REMEDY, SwarmSpec, SwarmSpecs
+from evictd.runtimes.docker.swarm import (
+    UNREADABLE,
+    UNREADABLE_REMEDY,
+    SwarmSpec,
+    SwarmSpecs,
+    find_crash_successors,
+)
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits
 from evictd.runtimes.interface import Listing, Workload, WorkloadPaths
 from evictd.runtimes.own_container import read_own_container_id
@@ -154,6 +160,7 @@ class ListingContext(Struct, frozen=True, kw_only=True):
     swarm: Mapping[str, SwarmSpec] = {}
     swarm_failure: str | None = None
     not_ready: frozenset[str] = frozenset()
+    crash_successors: frozenset[str] = frozenset()
 
 
 class ListedContainer(Struct, frozen=True, kw_only=True):
@@ -299,6 +306,7 @@ class ContainerDiscovery:
             swarm=await self._cache.swarm.read_all(item.container for item in containers),
             swarm_failure=self._cache.swarm.failure,
             not_ready=frozenset(item.id for item in summaries if item.is_troubled),
+            crash_successors=find_crash_successors(summaries),
         )
         read = partial(self._build_workloads, containers, context)
         while True:  # A reload may happen meanwhile.
@@ -414,6 +422,8 @@ class ContainerDiscovery:
             pod = _add_namespace_owners(pod, item, containers)
             if item.container.id in context.not_ready:
                 pod = structs.replace(pod, ready=False)
+            if item.container.id in context.crash_successors:
+                pod = structs.replace(pod, follows_crash=True)
             paths = self._recall_paths(pod, item.container) or find_workload_paths(
                 item.container,
                 context.information.cgroup_driver,

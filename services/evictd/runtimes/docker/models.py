@@ -226,6 +226,8 @@ class ContainerDetails(Struct, frozen=True, kw_only=True, rename="pascal"):
     network_settings: Networking | None = None
     mounts: tuple[Mount, ...] | None = None
     exec_ids: tuple[str, ...] | None = field(default=None, name="ExecIDs")
+    restart_count: int = 0
+    """The restarts by its restart policy. Any other start resets it."""
 
     size_rw: int | None = None
 

@@ -21,11 +21,14 @@ from evictd.runtimes.docker.labels import (
     is_evictd_label,
     parse_labels,
 )
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary
+from evictd.runtimes.docker.naming import TASK_NAME
 
 TASK_ID_LABEL = "com.docker.swarm.task.id"
 SERVICE_ID_LABEL = "com.docker.swarm.service.id"
 SWARM_ID = re.compile("[0-9a-z]{1,64}")
+CRASHED_STATUS = re.compile(r"Exited \((?!(0|130|137|143)\))")
+"""The status of a container whose exit code is not that of a stop."""
 REFRESH_SECONDS = 30.0
 """How long a listing reuses a service's labels, or a failure. Neither causes a container event."""
 CONCURRENT_CALLS = 8
@@ -188,3 +191,15 @@ class SwarmSpecs:
         service = await self._engine.service(service_id)
         labels = (service and service.spec.labels) or {}
         return {name: value for name, value in labels.items() if is_evictd_label(name)}
+
+
+def find_crash_successors(summaries: Iterable[ContainerSummary]) -> frozenset[str]:
+    """Return the IDs of the tasks that replace a crashed one. The engine lists the newest first."""
+    newer: dict[str, str] = {}
+    successors = set()
+    for item in summaries:
+        if slot := (item.labels or {}).get(TASK_NAME, "").rpartition(".")[0]:
+            if slot in newer and CRASHED_STATUS.match(item.status):
+                successors.add(newer[slot])
+            newer[slot] = item.id
+    return frozenset(successors)

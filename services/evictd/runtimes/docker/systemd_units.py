@@ -45,6 +45,7 @@ class ContainerUnit(Struct, frozen=True, kw_only=True):
     name: str
     verified: bool = False
     needed_by: tuple[str, ...] = ()
+    follows_crash: bool = False
 
     @property
     def is_stoppable(self) -> bool:
@@ -126,7 +127,10 @@ class ContainerUnits:
             return {}  # unverified units are never stopped
         return {
             name: ContainerUnit(
-                name=name, verified=not result.cut, needed_by=_running_dependents(stop_set)
+                name=name,
+                verified=not result.cut,
+                needed_by=_running_dependents(stop_set),
+                follows_crash=stop_set.unit.follows_crash,
             )
             for stop_set in result.found
             if stop_set.unit.load_state == "loaded"

@@ -118,6 +118,7 @@ def build_pod(
         requests=_memory_resources(max(unit.memory_min_bytes or 0, unit.memory_low_bytes or 0)),
         limits=_memory_resources(unit.memory_max_bytes or 0),
         lacks_restart_policy=unit.lacks_restart_policy,
+        follows_crash=unit.follows_crash,
     )
     configured = apply_settings(pod, settings_for(NAMESPACE, unit.id))
     if unit.is_transient or unit.refuses_start:  # it cannot be started again

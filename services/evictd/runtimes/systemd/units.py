@@ -56,6 +56,7 @@ PROPERTIES = (
     "RefuseManualStart",
     "Transient",
     "Restart",
+    "NRestarts",
 )
 """Properties requested from `systemctl show`, which omits those that a unit type lacks."""
 
@@ -119,6 +120,7 @@ class Unit(Struct, frozen=True, kw_only=True):
     refuses_start: bool = False
     is_transient: bool = False
     lacks_restart_policy: bool = False
+    follows_crash: bool = False
 
     @property
     def is_slice(self) -> bool:
@@ -198,6 +200,7 @@ def _build_unit(fields: dict[str, str]) -> Unit:
         refuses_stop=fields.get("RefuseManualStop") == "yes",
         refuses_start=fields.get("RefuseManualStart") == "yes",
         lacks_restart_policy=fields.get("Restart") in ("no", "on-success", "on-watchdog"),
+        follows_crash=fields.get("NRestarts", "0") != "0",  # Any other start resets the count.
         is_transient=fields.get("Transient") == "yes" or fields["Id"].endswith(".scope"),
     )
 
