@@ -94,7 +94,7 @@ def watch_leak(reader: Reader, read_messages: Callable[[], str]) -> None:
     host = reader.operator.host
     reader.run("--name leaker")
     shown = re.escape(reader.take("console").strip()).replace(r"151\.6Mi", r"[\d.]+Mi")
-    shown = shown.replace("vps", r"\S+").replace(r"1\ s", r"\d+ s")
+    shown = shown.replace("vps", r"\S+")
     host.until("the restart is notified", lambda: re.search(shown, read_messages()), seconds=120)
     state = ("{{.State.Running}} {{.State.OOMKilled}}", "leaker")
     host.until("it runs again", lambda: reader.operator.inspect(*state) == "true false")

@@ -126,10 +126,10 @@ EVENTS = {
         )
     ],
     "requested stop": [requested_stop(0, request_reason="maintenance")],
-    "requested restart": requested_restart(0),
-    "requested restart of replicas": requested_restart(0, "shop/web-1", service="shop/web"),
+    "requested restart": [requested_restart(0, "shop/blog")],
+    "requested restart of replicas": [requested_restart(0, "shop/web-1", service="shop/web")],
     "requested restart that fails": [
-        requested_restart(0)[0],
+        requested_restart(0),
         event(1, restores.StillStopped(why="x", start_error="port 8080 is already allocated")),
     ],
     "requested restart that does not become ready": [
@@ -209,11 +209,12 @@ SCENARIOS = (
     "disk-stale-readings-after-reclaim",
 )
 SEEDS = {generate(seed).cause: seed for seed in reversed(range(4, 20))}
+RESTARTED = {"shop/blog": "2", "shop/web-1": "2"}
 HOLDS = {"shop/held": Hold("until 14:00 UTC", "end the hold on the dashboard")}
 
 
 async def send_events(events):
-    return await receive(*events, situation=FixedSituation(holds=HOLDS))
+    return await receive(*events, situation=FixedSituation(holds=HOLDS, running=RESTARTED))
 
 
 async def send_drain(*events):

@@ -74,8 +74,9 @@ def requested_stop(seconds, name=API, **fields):
 
 
 def requested_restart(seconds, name=API, **fields):
+    """Return the event of a restart. Only the next observation shows that it has succeeded."""
     restart = {"restarting": True, "restore": Outlook.AUTOMATIC, "outlook": ""}
-    return [requested_stop(seconds, name, **restart, **fields), restore(seconds + 1, name)]
+    return requested_stop(seconds, name, **restart, **fields)
 
 
 def restore(seconds, name=API, duration=1, **fields):

@@ -2,6 +2,7 @@
 
 import pytest
 from tests.gateway.notifications.events import (
+    API,
     KILLED,
     event,
     receive,
@@ -21,19 +22,18 @@ from lab.incidents.notifications import FixedSituation
 
 pytestmark = pytest.mark.looptime
 REASON = "new kernel"
+REPLICAS = ("shop/web-1", "shop/web-2", "shop/web-3")
 
 
 def restart_replicas(start=0, **last):
     return [
-        item
-        for index in range(3)
-        for item in requested_restart(
-            start + 60 * index,
-            f"shop/web-{index + 1}",
-            service="shop/web",
-            **(last if index == 2 else {}),
-        )
+        requested_restart(start + 60 * index, name, service="shop/web", **fields)
+        for index, (name, fields) in enumerate(zip(REPLICAS, ({}, {}, last), strict=True))
     ]
+
+
+async def receive_restarts(*events, running=(API, *REPLICAS)):
+    return await receive(*events, situation=FixedSituation(running=dict.fromkeys(running, "2")))
 
 
 def drain(*events):
@@ -52,23 +52,24 @@ def send(notices, **situation):
 
 
 async def test_rolling_restart_is_one_message_each_time():
-    messages = await receive(*restart_replicas(), *restart_replicas(300))
-    assert summarize(messages) == [(3, "shop/web-1 restarted"), (303, "shop/web-1 restarted")]
+    messages = await receive_restarts(*restart_replicas(), *restart_replicas(300))
+    assert summarize(messages) == [(2, "shop/web-1 restarted"), (302, "shop/web-1 restarted")]
     assert messages[0].body == (
-        "Requested from the command line. Stopped for 1 s.\n"
+        "Requested from the command line. It is running again.\n"
         "Restarts of its other replicas are reported only if they fail."
     )
 
 
 async def test_replica_that_may_have_lost_work_gets_a_second_message():
-    messages = await receive(*restart_replicas(warnings=KILLED))
-    assert summarize(messages)[1:] == [(123, "shop/web-3 restarted; work may be lost")]
+    messages = await receive_restarts(*restart_replicas(warnings=KILLED))
+    assert summarize(messages)[1:] == [(122, "shop/web-3 restarted; work may be lost")]
 
 
 async def test_replica_that_fails_to_start_is_reported_and_so_is_its_return():
-    *stops, _ = restart_replicas()
     failure = event(121, StillStopped(why="x", start_error="port is taken"), "shop/web-3")
-    messages = await receive(*stops, failure, restore(900, "shop/web-3"))
+    messages = await receive_restarts(
+        *restart_replicas(), failure, restore(900, "shop/web-3"), running=REPLICAS[:2]
+    )
     assert summarize(messages)[1:] == [
         (123, "shop/web-3 failed to start"),
         (902, "shop/web-3 is running again"),
@@ -77,14 +78,16 @@ async def test_replica_that_fails_to_start_is_reported_and_so_is_its_return():
 
 async def test_replica_that_does_not_become_ready_gets_a_second_message():
     failure = event(140, RestartFailed(failure=RestartFailure.UNHEALTHY), "shop/web-3")
-    _, second = await receive(*restart_replicas(), failure)
+    _, second = await receive_restarts(*restart_replicas(), failure)
     assert second.title == "shop/web-3 fails its health check after its restart (vps)"
     assert second.is_urgent
 
 
 async def test_eviction_loop_does_not_hide_the_warnings_of_a_request():
-    messages = await receive(event(0, EvictionLoop()), *requested_restart(600, warnings=KILLED))
-    assert summarize(messages)[1:] == [(603, "shop/api restarted; work may be lost")]
+    messages = await receive_restarts(
+        event(0, EvictionLoop()), requested_restart(600, warnings=KILLED)
+    )
+    assert summarize(messages)[1:] == [(602, "shop/api restarted; work may be lost")]
 
 
 async def test_summary_waits_for_the_last_eviction_and_names_every_result():
