@@ -167,7 +167,7 @@ def test_find_evict_and_restore_a_leaking_container(
         expect(dialog).to_be_hidden()
         panel(page, "History").get_by_role("button", name="home/indexer").click()
         expect(dialog.get_by_role("img", name="Memory of home/indexer")).to_be_visible()
-        expect(dialog).to_contain_text("Requested from the dashboard")
+        expect(dialog).to_contain_text("Button on the dashboard")
         expect(dialog).to_contain_text("Built-in responderCompleted")
         expect(dialog).to_contain_text("home/indexer was restored")
         page.goto("about:blank")  # or it would log that the gateway has gone

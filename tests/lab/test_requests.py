@@ -256,7 +256,7 @@ def test_drain_sends_one_summary_and_outlasts_a_restart(built, tmp_path):
         assert "evictd drain --node vps --reason 'new kernel'" in hint
         output = shop.run("drain", "--node=vps", "--reason=new kernel", "--strict", code=7)
         assert "work may have been lost in shop/job" in output
-        shop.wait_for_notification("shop/job and shop/web are stopped")
+        shop.wait_for_notification("The drain stopped shop/job and shop/web")
         assert shop.read_notifications().count("shop/web") == 1
         assert shop.state("proxy-1")["Running"]
 

@@ -149,7 +149,9 @@ EVENTS = {
         event(600, restores.ProxyReloaded(recovered=True), "shop/nginx"),
     ],
     "kernel kill": [kill(0)],
-    "kernel kill at a limit": [kill(0, ended=False, limit="workload", limit_bytes=400 * MIB)],
+    "kernel kill at a limit": [
+        kill(0, ended=False, limit="workload", limit_bytes=400 * MIB, offender=AT_LIMIT)
+    ],
     "kernel kill of an unknown process": [kill(0, "", pod=None)],
     "repeated kernel kills": [
         event(
@@ -210,7 +212,7 @@ SCENARIOS = (
 )
 SEEDS = {generate(seed).cause: seed for seed in reversed(range(4, 20))}
 RESTARTED = {"shop/blog": "2", "shop/web-1": "2"}
-HOLDS = {"shop/held": Hold("until 14:00 UTC", "end the hold on the dashboard")}
+HOLDS = {"shop/held": Hold("until 14:00 UTC", "press End holds on the dashboard")}
 
 
 async def send_events(events):

@@ -70,6 +70,7 @@ from evictd.core.protocol.outcomes import WarningKind, is_restarting, list_warni
 from evictd.core.protocol.responders import responder_status
 from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.restore_outlook import (
+    BACK_OFF_ANNOTATION,
     FREES_SPACE_ANNOTATION,
     Outlook,
     describe_outlook,
@@ -358,6 +359,7 @@ def _evicted_event(
         restarting=restarting,
         restore=outlook,
         outlook=text[:EXPLANATION_LENGTH_MAX],
+        back_off=annotations.get(BACK_OFF_ANNOTATION, ""),
         frees_space=FREES_SPACE_ANNOTATION in annotations,
         oom_killed=was_oom_killed(eviction),
         forced=status.forced,

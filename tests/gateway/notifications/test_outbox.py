@@ -119,6 +119,24 @@ async def test_flood_displaces_neither_an_urgent_notice_nor_lost_work(tmp_path):
     assert gateway.list_names() == [f"w/{index}" for index in range(481, 500)]
 
 
+async def test_urgent_retry_follows_as_soon_as_the_service_works(tmp_path):
+    async with Gateway(tmp_path, is_down=True).running() as gateway:
+        gateway.add(kill(0))
+        await asyncio.sleep(1_200)
+        gateway.is_down = False
+        gateway.add(requested_stop(1_200))
+        await asyncio.sleep(6)
+        assert len(gateway.sent) == 2
+
+
+async def test_saved_stop_does_not_wait_for_its_restore_again(tmp_path):
+    async with Gateway(tmp_path).running() as first:
+        first.add(outage(0)[0])
+    async with Gateway(tmp_path).running() as second:
+        await asyncio.sleep(3)
+        assert len(second.sent) == 1
+
+
 async def test_news_does_not_wait_for_the_end_of_a_long_pause(tmp_path):
     async with Gateway(tmp_path, is_down=True).running() as gateway:
         gateway.add(kill(0))

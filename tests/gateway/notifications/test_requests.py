@@ -105,8 +105,8 @@ async def test_summary_waits_for_the_last_eviction_and_names_every_result():
         "Host partly drained; work may be lost (vps)\n"
         '2 workloads stopped for "new kernel". evictd could not stop shop/db. '
         "Check shop/job (it had to be killed). "
-        "To end the drain, run `evictd restore --all --node vps`. "
-        "shop/job and shop/web are stopped."
+        "To end the drain, run `evictd restore --all --node vps`.\n"
+        "The drain stopped shop/job and shop/web."
     )
     assert not drains
 
@@ -116,7 +116,7 @@ async def test_summary_keeps_lost_work_but_not_the_advice_once_the_drain_has_end
     assert send(pop(drains, 10), running={"shop/job": "2"}) == (
         "Host is back from a drain; work may be lost (vps)\n"
         '1 workload stopped for "new kernel". Check shop/job (it had to be killed). '
-        "Its workloads are running again."
+        "Its workloads are running again.\nThe drain stopped shop/job."
     )
 
 

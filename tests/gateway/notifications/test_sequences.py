@@ -63,7 +63,7 @@ async def test_plain_leak_is_one_short_message():
         ),
         (
             [*outage(0, 10), stop(11, restore=Outlook.BACK_OFF)],
-            [(12, f"shop/api stopped + {BACK}")],
+            [(45, f"shop/api stopped + {BACK}")],
         ),
         ([event(0, LeakSuspected()), *outage(1)], [(4, BACK)]),
         (outage(0, warnings=KILLED), [(3, f"{BACK}; work may be lost")]),
@@ -71,6 +71,11 @@ async def test_plain_leak_is_one_short_message():
 )
 async def test_stop_waits_briefly_for_its_restore_and_delays_nothing_urgent(events, expected):
     assert summarize(await receive(*events)) == expected
+
+
+async def test_short_back_off_is_one_message_with_its_reason():
+    (message,) = await receive(*outage(0, 10, restore=Outlook.BACK_OFF, back_off="it ran for 8 s"))
+    assert message.body.endswith("Stopped for 10 s. Its start had to wait, because it ran for 8 s.")
 
 
 async def test_start_without_an_event_also_ends_the_wait():
@@ -115,12 +120,13 @@ async def test_held_stop_is_reported_at_once_even_in_a_loop():
     assert messages[2].is_urgent
     assert "A hold pauses its restore until 14:00 UTC." in str(messages[2])[:160]
     assert "`evictd restore shop/api`" in messages[2].body
+    assert "further such evictions" not in messages[2].body
 
 
 @pytest.mark.parametrize(
     ("end", "title", "state"),
     [
-        (restore(1), BACK, "Stopped for 1 s."),
+        (restore(1), "shop/api was stopped and restored", "Stopped for 1 s."),
         (event(1, Forgotten()), LASTING, "evictd does not start it again."),
     ],
 )

@@ -55,7 +55,7 @@ class EventData(Struct, frozen=True, kw_only=True, rename="camel"):
     is_always_news: ClassVar[bool] = False
     """Each one is notified. Otherwise `repeatInterval` applies to those with the same subject."""
     has_advice: ClassVar[bool] = False
-    """The message suggests a setting for the offender, so a notification does not add that."""
+    """Its wording suggests a setting for the offender, so the notice of a repeat adds none."""
     report_role: ClassVar[ReportRole | None] = None
     """How `evictd report` lists it; None if it does not."""
     incident_nouns: ClassVar[tuple[str, str]] = ("warning", "warnings")

@@ -134,6 +134,8 @@ class Evicted(EvictionResult, frozen=True, kw_only=True):
     restore: IfSet[Outlook | None] = None
     outlook: str | None = None
     """A clause that says when or how it runs again, or empty. None in earlier releases."""
+    back_off: IfSet[str] = ""
+    """Why its restore waits."""
     frees_space: IfSet[bool] = False
     """Under disk pressure, the stop has closed deleted files."""
     oom_killed: IfSet[bool] = False

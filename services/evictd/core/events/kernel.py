@@ -13,6 +13,7 @@ class SystemOOM(EventData, frozen=True, kw_only=True):
     severity = Level.ERROR
     notification = "oomKill"
     report_role = ReportRole.ACTION
+    has_advice = True
     incident_nouns = ("kernel kill", "kernel kills")
     in_home_assistant = True
 

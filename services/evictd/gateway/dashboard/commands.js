@@ -11,7 +11,7 @@ import { reload, selectedNode, state } from "./store.js";
 /** The name under which the gateway makes requests and holds. */
 export const GATEWAY = "evictd.io/gateway";
 const HOLD_SECONDS = { "15 min": 900, "1 h": 3600, "8 h": 28_800, "24 h": 86_400 };
-const REASON = "Requested from the dashboard.";
+const REASON = "Button on the dashboard";
 
 /** Build the button that opens the dialog of an action, such as "Restart", for a workload. */
 export function actionButton(action, name, classes = "small") {

@@ -89,7 +89,7 @@ class LiveSituation:
 
 def _describe_release(command: OperatorCommand, sender: str) -> str:
     if sender == GATEWAY:
-        return "end the hold on the dashboard"
+        return "press End holds on the dashboard"
     if sender != CLI_PARTICIPANT:
         return f"have {sender} end the hold"
     return f"run `evictd hold --end{f' {shlex.quote(command.target)}' if command.target else ''}`"

@@ -10,7 +10,7 @@ from evictd.gateway.notifications.situation import Situation, format_time
 from evictd.gateway.notifications.wording.sentences import RUNNING_AGAIN
 from evictd_schemas.integrations import NotificationKind
 
-LATE_SECONDS = 120.0
+LATE_SECONDS = 60.0
 """An incident that is older than this when its message is sent gives its own time."""
 WORK_LOST = "; work may be lost"
 SEVERITIES: dict[NotificationKind, str] = {
@@ -85,8 +85,8 @@ class Incident:
 
     def is_unsettled(self, situation: Situation) -> bool:
         """Whether a short wait would probably show how it ends."""
-        if self.leader.was_saved and not situation.is_known(self.leader.node):
-            return True
+        if self.leader.was_saved:
+            return not situation.is_known(self.leader.node)
         return self.status.may_return and not self.has_ended(situation)
 
 
@@ -139,6 +139,8 @@ class _Entry:
     incident: Incident
     title: str
     text: str
+    delay: str
+    """Its own time, if it is late."""
     has_ended: bool
 
 
@@ -150,10 +152,13 @@ def compose(incidents: Sequence[Incident], situation: Situation, omitted: int = 
     node = main.incident.leader.node
     lines: list[str] = []
     for entry in entries:
-        is_titled = entry is main and not lines
-        lines.append(entry.text if is_titled else f"{_label(entry, node)}: {entry.text}")
+        lead = f"At {entry.delay}" * bool(entry.delay)
+        if lines or entry is not main:
+            lead = _label(entry, node) + f" (at {entry.delay})" * bool(entry.delay)
+        lines.append(": ".join(filter(None, (lead, entry.text))))
         notices = entry.incident.current
-        for line in (*(item.wording.advice for item in notices), *(item.note for item in notices)):
+        notes = () if entry.incident.is_urgent else (item.note for item in notices)
+        for line in (*(item.wording.advice for item in notices), *notes):
             lines += [line] * (line not in lines)
     if omitted:
         lines.append(f"For {omitted} more, see `evictd get events`.")
@@ -196,6 +201,7 @@ def _describe(incident: Incident, situation: Situation) -> _Entry:
             title = leader.past_title or title
             if end and not leader.past_title and leader is not end:  # The title does not say so.
                 state = RUNNING_AGAIN
+        state = f"{state} {status.past_note}".strip()
     # What makes it urgent must be on the lock screen. Otherwise the stop's cause comes first.
     wordings = sorted(
         (notice.wording for notice in incident.current),
@@ -206,7 +212,8 @@ def _describe(incident: Incident, situation: Situation) -> _Entry:
     return _Entry(
         incident=incident,
         title=title + WORK_LOST * incident.has_loss,
-        text=_describe_delay(incident.current[0], situation.now) + text,
+        text=text,
+        delay=_describe_delay(incident.current[0], situation.now),
         has_ended=has_ended,
     )
 
@@ -215,4 +222,4 @@ def _describe_delay(notice: Notice, now: datetime) -> str:
     seconds = (now - notice.time).total_seconds()
     if seconds < LATE_SECONDS and not notice.was_saved:
         return ""
-    return f"At {format_time(notice.time, now)}, {format_period(seconds)} ago: "
+    return f"{format_time(notice.time, now)}, {format_period(seconds)} ago"

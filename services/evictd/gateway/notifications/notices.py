@@ -46,6 +46,8 @@ class Wording(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=T
     """How to prevent the next incident."""
     past_title: str = ""
     past_state: str = ""
+    past_note: str = ""
+    """Follows the past state, with what remains worth knowing of `state`."""
     role: Role = Role.DETAIL
     is_urgent: bool = False
     may_return: bool = False
@@ -70,7 +72,7 @@ class Notice(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=Tr
     wording: Wording
     topic: str = ""
     note: str = ""
-    """Says which further events will not be reported."""
+    """Says which further events will not be reported, which is not true of urgent ones."""
     is_silent: bool = False
     """It is no news of its own, and only brings a waiting notice up to date."""
     was_saved: bool = False

@@ -117,6 +117,7 @@ class Outbox:
             if await self._send(incidents, is_urgent=is_urgent):
                 refilled_seconds = max(refilled_seconds, anyio.current_time()) + INTERVAL_SECONDS
                 back_off = BackOff(RETRY_SECONDS_MIN, RETRY_SECONDS_MAX)
+                self._added[not is_urgent].set()  # The service works, so the other need not pause.
                 continue
             await anyio.sleep(RETRY_SECONDS_MIN)
             with anyio.move_on_after(back_off.pause_seconds() - RETRY_SECONDS_MIN):

@@ -226,4 +226,5 @@ def _add_names(notice: Notice, subject: Subject) -> Notice:
     """Give the name of a job, whose title has only its image."""
     if subject.label == subject.name or notice.wording.role is Role.END:
         return notice
-    return structs.replace(notice, note=join_sentences(f"Its name is {subject.name}", notice.note))
+    advice = join_sentences(f"Its name is {subject.name}", notice.wording.advice)
+    return structs.replace(notice, wording=structs.replace(notice.wording, advice=advice))

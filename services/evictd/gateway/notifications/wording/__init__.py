@@ -43,6 +43,7 @@ def describe_event(data: EventData, subject: Subject) -> Wording:
         loss=_limit(wording.loss),
         state=_limit(wording.state),
         advice=_limit(wording.advice),
+        past_note=_limit(wording.past_note),
         signal=wording.signal[:TEXT_LENGTH_MAX],
     )
 

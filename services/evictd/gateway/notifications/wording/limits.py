@@ -107,6 +107,7 @@ def _describe_kill(data: SystemOOM, subject: Subject) -> Wording:
         title=title,
         cause=quote_message(data, cause if data.killed else ""),
         state=state,
+        advice=f"To fix it, {suggest_setting(data.offender)}." if data.offender else "",
         past_state=RUNNING_AGAIN,
         is_urgent=True,
         stopped=identify_instance(subject, data.pod) if data.ended and subject.name else {},

@@ -83,11 +83,12 @@ def _describe_stop(data: Evicted, subject: Subject) -> Wording:
     wording = Wording(
         title=f"{'Demo: ' * data.simulated}{subject} {verb}",
         loss=join_sentences(*data.warnings),
-        past_title=f"{subject} restarted",
+        past_title=f"{subject} {'was stopped and restored' if is_lasting else 'restarted'}",
         past_state=RUNNING_AGAIN,
+        past_note=f"Its start had to wait, because {data.back_off}." * bool(data.back_off),
         role=Role.STOP,
         is_urgent=is_urgent,
-        may_return=data.restore is Outlook.AUTOMATIC and not has_left_files(data),
+        may_return=data.restore in (Outlook.AUTOMATIC, Outlook.BACK_OFF) and not is_lasting,
         followers=tuple(name[:NAME_LENGTH_MAX] for name in data.followers[:NAMES_MAX]),
         stopped=identify_instance(subject, data.pod),
     )
@@ -104,7 +105,8 @@ def _describe_stop(data: Evicted, subject: Subject) -> Wording:
 def _explain_stop(data: Evicted, subject: Subject) -> str:
     if is_requested(data):
         names = " and ".join(map(_name_requester, data.requesters)) or "by a client"
-        return f"requested {names}" + (f': "{data.request_reason}"' * bool(data.request_reason))
+        reason = data.request_reason.rstrip(".")
+        return f"requested {names}" + f': "{reason}"' * bool(reason)
     if LOCAL_STORAGE in data.requesters:
         return "it exceeded its storage limit"
     if data.growth is None and data.note:  # It has only followed the workload that was chosen.
