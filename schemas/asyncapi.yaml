@@ -2191,7 +2191,10 @@ components:
         headroom that its restore needs, in bytes or PIDs according to the signal;
         None if unknown.
 
-        `reported` means that this instance has had its `StillStopped` event.'
+        `reported` means that this instance has had its `StillStopped` event. `requested`
+        is the part
+
+        of `count` that was not for pressure, such as drains.'
       type: object
       properties:
         pod:
@@ -2219,6 +2222,9 @@ components:
         reported:
           type: boolean
           default: false
+        requested:
+          type: integer
+          default: 0
       required:
       - pod
       - count

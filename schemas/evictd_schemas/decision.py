@@ -117,7 +117,8 @@ class Fall(Struct, frozen=True, kw_only=True, rename="camel"):
     `pod` is the instance stopped last. `returned` means that evictd has since restored it.
     `forgotten` means that an operator asked never to restore this instance. `normal_usage` is the
     headroom that its restore needs, in bytes or PIDs according to the signal; None if unknown.
-    `reported` means that this instance has had its `StillStopped` event.
+    `reported` means that this instance has had its `StillStopped` event. `requested` is the part
+    of `count` that was not for pressure, such as drains.
     """
 
     pod: PodReference
@@ -128,6 +129,7 @@ class Fall(Struct, frozen=True, kw_only=True, rename="camel"):
     forgotten: bool = False
     normal_usage: Number | None = None
     reported: bool = False
+    requested: int = 0
 
 
 class PastEvictions(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

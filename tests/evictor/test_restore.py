@@ -271,6 +271,13 @@ def test_restore_observed_before_its_status_emits_one_event() -> None:
     assert harness.status(order, "Finished").events == []
 
 
+def test_requested_stops_do_not_count_toward_a_loop() -> None:
+    harness, reported = restore_harness(), []
+    for instance, signal in enumerate([None, None, *["memory.available"] * 3], start=1):
+        reported += [harness.record_stop("web", instance=instance, signal=signal).events]
+    assert reported == [[], [], [], [], ["EvictionLoop"]]
+
+
 @pytest.mark.parametrize("signal", ["memory.available", None])
 def test_external_restarts_are_a_loop_only_for_pressure_evictions(
     signal: str | None,

@@ -20,8 +20,8 @@ def detect_loop(
 ) -> tuple[RestoreState, tuple[Emit, ...]]:
     """Emit `EvictionLoop` once for an instance that its record has counted since `before`.
 
-    A restart in place leaves no `Stopped` record, and an operator's eviction no request of the
-    evictor, so the higher count applies. A requested stop never reports a loop.
+    A restart in place leaves no `Stopped` record, and a stop during the evictor's downtime no
+    request of its own, so the higher count applies. A requested stop never counts.
     """
     earlier, record = before.record_of(key), restores.record_of(key)
     evictions, stops, ends = record.evictions, record.stops, record.list_evictions(now)
@@ -31,7 +31,8 @@ def detect_loop(
     if evictions and evictions != earlier.evictions:
         pod = evictions.pod
     elif stops and earlier.stops and stops.published.count > earlier.stops.published.count:
-        pod, count, first = stops.published.pod, stops.published.count, stops.first_boot_seconds
+        pod, first = stops.published.pod, stops.first_boot_seconds
+        count = stops.published.count - stops.published.requested
         is_requested = restores.absent[key].stopped.signal is None
         if is_requested or now.boot_seconds - first > EVICTION_WINDOW_SECONDS:
             return restores, ()

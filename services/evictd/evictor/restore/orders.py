@@ -149,7 +149,9 @@ def handle_stopped_record(
         stopped=stopped, since_boot_seconds=since, not_before_boot_seconds=earliest
     )
     instance = instance_reference(name, stopped.uid)
-    record = restores.record_of(name).with_stop(instance, stopped.time, now)
+    record = restores.record_of(name).with_stop(
+        instance, stopped.time, now, is_requested=stopped.signal is None
+    )
     restores = restores.with_stopped(name, workload).with_record(name, record)
     if restores.history_of(name).normal_usage is None:
         usage = derive_normal_usage(restores.baselines, stopped)

@@ -106,15 +106,24 @@ class ReplicaRecord(Struct, frozen=True, kw_only=True):
         ends = (*self.list_evictions(now), *added.ends)
         return structs.replace(self, evictions=structs.replace(added, ends=ends))
 
-    def with_stop(self, pod: PodReference, time: datetime, now: Now) -> "ReplicaRecord":
+    def with_stop(
+        self, pod: PodReference, time: datetime, now: Now, *, is_requested: bool = False
+    ) -> "ReplicaRecord":
         """Count a stop, unless a restarted responder has only republished its record."""
         earlier, first = self.stops, now.boot_seconds
         if earlier and earlier.published.pod.uid == pod.uid:
             return self
-        entry = StopHistory(pod=pod, count=1, first_time=time, time=time)
+        entry = StopHistory(
+            pod=pod, count=1, first_time=time, time=time, requested=int(is_requested)
+        )
         if earlier and now.boot_seconds - earlier.boot_seconds <= EXPIRY_SECONDS:
             before, first = earlier.published, earlier.first_boot_seconds
-            entry = structs.replace(entry, count=before.count + 1, first_time=before.first_time)
+            entry = structs.replace(
+                entry,
+                count=before.count + 1,
+                requested=before.requested + is_requested,
+                first_time=before.first_time,
+            )
         stops = RecentStops(
             published=entry, first_boot_seconds=first, boot_seconds=now.boot_seconds
         )
@@ -130,7 +139,8 @@ class ReplicaRecord(Struct, frozen=True, kw_only=True):
             loop_uid=newer.loop_uid or self.loop_uid,
         )
         if newer.stops:
-            record = record.with_stop(newer.stops.published.pod, newer.stops.published.time, now)
+            last = newer.stops.published
+            record = record.with_stop(last.pod, last.time, now, is_requested=bool(last.requested))
         return record.with_evictions(newer.evictions, now) if newer.evictions else record
 
 

@@ -42,7 +42,7 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
         case RestartFailed() if data.failure is not None:
             return Wording(
                 title=f"{subject} {FAILURE_PHRASES[data.failure]} after its restart",
-                cause=f"evictd restarted it {format_period(data.seconds)} ago, and it is not ready.",
+                cause=f"It was restarted {format_period(data.seconds)} ago, and is not ready.",
                 state="evictd cannot fix that, so check its log.",
                 role=Role.REMINDER,
                 is_urgent=True,
