@@ -9,13 +9,17 @@ START_SECONDS=200
 read_state() { inspect '{{.State.Status}} {{.State.StartedAt}}'; }
 
 # Fails as soon as the container exits, since the host is then unprotected. The engine may never
-# end an exec in such a container, so the wait runs in the background.
+# end an exec in such a container, and its client can then ignore SIGTERM. The wait therefore runs
+# in the background, and is killed.
 start_service() {
   docker compose up --detach --no-deps evictd || return
   started=$(read_state)
-  timeout "$START_SECONDS" docker exec evictd evictd wait >/dev/null &
+  deadline=$(($(date +%s) + START_SECONDS))
+  docker exec evictd evictd wait >/dev/null &
   while kill -0 $! 2>/dev/null; do
-    [ "$(read_state)" = "running ${started#* }" ] || kill $! 2>/dev/null || true
+    if [ "$(read_state)" != "running ${started#* }" ] || [ "$(date +%s)" -gt "$deadline" ]; then
+      kill -KILL $! 2>/dev/null || true
+    fi
     sleep 1
   done
   wait $! 2>/dev/null
