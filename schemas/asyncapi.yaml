@@ -2787,7 +2787,9 @@ components:
         A cause does not\n  wait for them.\n- `unreadyDependencies`: those that failed
         their health check while it was still running.\n- `wasStarting`: the instance
         had run for less than ten minutes.\n- `leftFiles`: it was stopped for a disk,
-        and that did not free enough. Free space must then be\n  steady for `waitSeconds`."
+        and that did not free enough. Free space must then be\n  steady for `waitSeconds`.\n-
+        `causeRate`: set for a leader that yields, until `GrowthAccelerated` has reported
+        its cause."
       type: object
       properties:
         pod:
@@ -2855,6 +2857,11 @@ components:
           - $ref: '#/components/schemas/PodReference'
           - type: 'null'
           default: null
+        causeRate:
+          anyOf:
+          - $ref: '#/components/schemas/CauseRate'
+          - type: 'null'
+          default: null
       required:
       - pod
       - leader
@@ -2880,6 +2887,19 @@ components:
       required:
       - cause
       - changed
+    CauseRate:
+      title: CauseRate
+      description: How fast a `cause` grew, in bytes or PIDs, just before a workload
+        yielded to it.
+      type: object
+      properties:
+        cause:
+          $ref: '#/components/schemas/Cause'
+        perSecond:
+          type: number
+      required:
+      - cause
+      - perSecond
     GrowthForecast:
       title: GrowthForecast
       description: "What happens at `expectedTime` if a workload or host process keeps

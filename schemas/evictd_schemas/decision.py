@@ -71,6 +71,13 @@ class YieldedTo(Struct, frozen=True, kw_only=True, rename="camel"):
     has_ended: bool = False
 
 
+class CauseRate(Struct, frozen=True, kw_only=True, rename="camel"):
+    """How fast a `cause` grew, in bytes or PIDs, just before a workload yielded to it."""
+
+    cause: Cause
+    per_second: float
+
+
 class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
     """When an evicted workload starts again, published so that this survives a restart.
 
@@ -91,6 +98,7 @@ class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
     - `was_starting`: the instance had run for less than ten minutes.
     - `left_files`: it was stopped for a disk, and that did not free enough. Free space must then be
       steady for `wait_seconds`.
+    - `cause_rate`: set for a leader that yields, until `GrowthAccelerated` has reported its cause.
     """
 
     pod: PodReference
@@ -109,6 +117,7 @@ class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
     median_memory: int | None = None
     unready_dependencies: tuple[str, ...] = ()
     starved: PodReference | None = None
+    cause_rate: CauseRate | None = None
 
 
 class Fall(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -125,6 +125,18 @@ EVENTS = {
             "shop/db",
         )
     ],
+    "faster growth after a yield": [
+        event(
+            0,
+            pressure.GrowthAccelerated(
+                signal=MEMORY,
+                victims=(reference("shop/worker"),),
+                before_per_second=15 * MIB / 60,
+                after_per_second=45 * MIB / 60,
+            ),
+            "shop/queue",
+        )
+    ],
     "requested stop": [requested_stop(0, request_reason="maintenance")],
     "requested restart": [requested_restart(0, "shop/blog")],
     "requested restart of replicas": [requested_restart(0, "shop/web-1", service="shop/web")],

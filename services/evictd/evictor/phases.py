@@ -23,6 +23,7 @@ from evictd.evictor.restore.orders import reconcile_restores
 from evictd.evictor.restore.plans import age_plans
 from evictd.evictor.state import EvictorState, Step, apply_restore_step, pressure_sort_key
 from evictd.evictor.usage import recording, verification
+from evictd.evictor.warnings.acceleration import check_acceleration
 from evictd.evictor.warnings.forecast.disk_warnings import warn_of_disks
 from evictd.evictor.warnings.forecast.disks import update_disk_trends
 from evictd.evictor.warnings.forecast.update import update_forecasts
@@ -48,7 +49,8 @@ def run_phases(
     state, disk_warnings = warn_of_disks(context, state)
     state, limit_warnings = check_own_limits(context, state)
     state, restores = _restore(context, state)
-    warnings = (*futile_stops, *leak_warnings, *disk_warnings, *limit_warnings)
+    state, accelerations = check_acceleration(context, state)
+    warnings = (*futile_stops, *accelerations, *leak_warnings, *disk_warnings, *limit_warnings)
     return state, (*withdrawals, *evictions, *restores, *warnings)
 
 

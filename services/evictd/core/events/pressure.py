@@ -164,3 +164,16 @@ class EvictionDidNotHelp(SignalEvent, frozen=True, kw_only=True):
     starved_percent: float = 0
     usage: Number = 0
     is_short: bool = False
+
+
+class GrowthAccelerated(SignalEvent, frozen=True, kw_only=True):
+    """`pod` grows clearly faster since the `victims` yielded to it. Rates are in bytes or PIDs."""
+
+    title = "Faster growth after a stop"
+    severity = Level.WARNING
+    notification = "unrelieved"
+
+    pod: PodReference | None = None
+    victims: tuple[PodReference, ...] = ()
+    before_per_second: float = 0
+    after_per_second: float = 0

@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from evictd.core.baseline import BASELINE_DAYS, WINDOW_SECONDS, YOUNG_PERIODS
 from evictd.core.usage_history import DAY_SECONDS, SPACING_SECONDS_MIN, UsageHistory
+from evictd.evictor.attribution.trend import SPACINGS_SECONDS
 
 SETTLED_FRACTION = 0.25
 """A rise is settled if it took at most this fraction of the time since it began.
@@ -73,6 +74,14 @@ class Growth(Struct, frozen=True, kw_only=True, dict=True):
         A leak can follow slow drift, which lowers the average.
         """
         return max(self.amount / self.seconds, self.rise_within(HORIZON_SECONDS) / HORIZON_SECONDS)
+
+    @property
+    def peak_per_second(self) -> float:
+        """The highest of its average and its latest rates. A rise within the noise has none."""
+        noise = self.levels[-1] * DRIFT_FRACTION
+        rises = ((self.rise_within(seconds), seconds) for seconds in SPACINGS_SECONDS)
+        latest = (rise / seconds for rise, seconds in rises if rise >= noise)
+        return max(self.per_second, self.amount / max(1, self.main_seconds), *latest)
 
     @property
     def main_seconds(self) -> float:

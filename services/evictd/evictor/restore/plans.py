@@ -28,9 +28,9 @@ from evictd.evictor.restore.headroom import WARM_UP_SECONDS
 from evictd.evictor.selection.groups import list_leaders
 from evictd.evictor.selection.policies.common import Selection
 from evictd.evictor.state import EvictorState
-from evictd.evictor.usage.lookup import find_measurement, has_cause_ended
-from evictd_schemas import Pod
-from evictd_schemas.decision import RestorePlan, YieldedTo
+from evictd.evictor.usage.lookup import find_cause_measurement, find_measurement, has_cause_ended
+from evictd_schemas import Cause, Pod
+from evictd_schemas.decision import CauseRate, RestorePlan, YieldedTo
 
 KILL_SECONDS = 60.0
 """A kernel kill this shortly before an eviction is attributed to the same cause."""
@@ -100,6 +100,7 @@ def _plan_unit(
     names = set(map(qualified_name, choice.unit))
     unready = {qualified_name(pod) for pod in context.active_pods if not pod.ready} - names
     is_memory = resource_of(signal) in (None, Resource.MEMORY)
+    rate = _measure_rate(state, signal, cause) if cause and not is_cause else None
     for pod in choice.unit:
         has_grown = is_cause and pod is leader
         yield RestorePlan(
@@ -120,7 +121,15 @@ def _plan_unit(
             ),
             median_memory=None if is_memory else _find_median_usage(state, pod, MEMORY_AVAILABLE),
             was_starting=uptime_seconds < waits.HEALTHY_SECONDS,
+            cause_rate=rate if pod is leader else None,
         )
+
+
+def _measure_rate(state: EvictorState, signal: str, cause: Cause) -> CauseRate | None:
+    if cause.pod is None or not (measurement := find_cause_measurement(state, signal, cause)):
+        return None
+    growth = measurement.growth_of(qualified_name(cause.pod))
+    return None if growth is None else CauseRate(cause=cause, per_second=growth.peak_per_second)
 
 
 def _find_last_run(

@@ -68,6 +68,14 @@ def find_measurement(state: EvictorState, gauge: str, pod: Pod) -> Measurement |
     return measurement if measurement and measurement.has(qualified_name(pod), pod.uid) else None
 
 
+def find_cause_measurement(state: EvictorState, signal: str, cause: Cause) -> Measurement | None:
+    """Return the measurement that has the instance which a cause names, if it is still running."""
+    if (pod := cause.pod) is None:
+        return None
+    found = filter(None, map(state.usage.growth.get, (gauge_of(signal), HOST_PROCESSES)))
+    return next((item for item in found if item.has(qualified_name(pod), pod.uid)), None)
+
+
 def has_cause_ended(state: EvictorState, signal: str, cause: Cause) -> bool:
     """Return whether a cause has exited, or has released what it had gained."""
     if (sample := state.usage.samples.get(gauge_of(signal))) is None:

@@ -1,11 +1,17 @@
 """Word the events about pressure that evictd does not relieve, and about its own faults."""
 
 from evictd.core import structs
+from evictd.core.acceleration import CAVEAT, compare_rates, suggest_restores
 from evictd.core.cause_growth import summarize_cause
 from evictd.core.causes import Rule, format_period
 from evictd.core.events.definition import EventData
 from evictd.core.events.evictions import EvictionFailed, EvictionRequested
-from evictd.core.events.pressure import EvictionDidNotHelp, NothingLeftToEvict, WouldEvict
+from evictd.core.events.pressure import (
+    EvictionDidNotHelp,
+    GrowthAccelerated,
+    NothingLeftToEvict,
+    WouldEvict,
+)
 from evictd.core.events.workers import ProtectionDegraded
 from evictd.core.formatting import qualified_name
 from evictd.core.reclaim_descriptions import INSPECT_ADVICE
@@ -64,6 +70,8 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
             )
         case EvictionDidNotHelp() if data.victims and data.outcome in FATES:
             return _describe_futile_stops(data, subject)
+        case GrowthAccelerated() if data.victims:
+            return _describe_acceleration(data, subject)
         case ProtectionDegraded():
             return Wording(
                 title="Protection limited" if data.permanent else DEGRADED_TITLE,
@@ -161,6 +169,20 @@ def _describe_starvation(wording: Wording, shortfall: Shortfall, name: str) -> W
         state=join_sentences(
             "evictd can stop nothing for it, so act now", shortfall.restriction, shortfall.consumer
         ),
+    )
+
+
+def _describe_acceleration(data: GrowthAccelerated, subject: Subject) -> Wording:
+    stopped = {qualified_name(victim): victim.uid for victim in data.victims}
+    victims = join_names(stopped)
+    return Wording(
+        title=f"{subject} grows faster since the stop of {victims}",
+        cause=f"It gained {compare_rates(data)}.",
+        state=join_sentences(suggest_restores(data), CAVEAT),
+        past_title=f"{subject} grew faster during the stop of {victims}",
+        past_state=f"{victims} {'is' if len(stopped) == 1 else 'are'} running again.",
+        is_urgent=True,
+        stopped=stopped,
     )
 
 
