@@ -234,7 +234,9 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     an `owner` instead.
     """
     replica_name: str = ""
-    """For the only replica of a Compose service, its name while there are several: `web-1`."""
+    """For the only replica of a Compose service, its name while there are several: `web-1`, or the
+    name of its container under Coolify.
+    """
     label_problems: tuple[str, ...] = ()
     """A message for each evictd label or annotation that is invalid, unknown or misplaced."""
     addresses: dict[str, str] = {}

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from evictd.core.identity import is_pattern, matches_workload
+from evictd.core.identity import is_pattern, matches_workload, names_deployment
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration, Workload
 
@@ -22,6 +22,14 @@ def protects_container(configuration: Configuration, name: str) -> bool:
     entry = configuration.workloads.get(name)
     is_name = bool(name) and "/" not in name and not is_pattern(name)
     return entry is not None and is_name and is_protection(entry)
+
+
+def protects_deployment(configuration: Configuration, namespace: str, container: str) -> bool:
+    """Whether an entry, at any position, protects some deployment of this Coolify container."""
+    return any(
+        is_protection(entry) and names_deployment(key, namespace, container)
+        for key, entry in configuration.workloads.items()
+    )
 
 
 def list_entries(configuration: Configuration, pod: Pod) -> Iterator[str]:

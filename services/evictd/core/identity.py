@@ -12,6 +12,7 @@ import re
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 
+from evictd.core import coolify
 from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.pods import COMPOSE_SERVICE_LABEL, is_active
 from evictd.core.workload_kinds import SWARM_SERVICE_LABEL
@@ -52,11 +53,18 @@ def list_exact_names(pod: Pod) -> tuple[str, ...]:
 def find_former_name(pod: Pod) -> str | None:
     """Return the other `namespace/name` of a service's first replica, or None for other workloads.
 
-    That replica is `web` while it is the only one, and `web-1` otherwise.
+    That replica is `web` while it is the only one, and `web-1` otherwise. A Coolify deployment has
+    its container's name until the previous one is removed.
     """
     service = _service_name(pod)
     former = service if pod.name == f"{service}-1" else pod.replica_name
     return f"{pod.namespace}/{former}" if former else None
+
+
+def find_predecessor(pod: Pod) -> str | None:
+    """Return the `namespace/name` that a Coolify deployment takes over once it is the only one."""
+    is_waiting = pod.service == coolify.remove_deployment_suffix(pod.name) != pod.name
+    return service_key(pod) if is_waiting else None
 
 
 def index_by_name(pods: Iterable[Pod]) -> dict[str, list[Pod]]:
@@ -117,6 +125,20 @@ def matches_workload(pattern: str, pod: Pod) -> bool:
 def is_container_name(text: str, pod: Pod) -> bool:
     """Whether the text is exactly the name of the workload's container, such as `shop-db-1`."""
     return bool(text) and text == pod.runtime_name
+
+
+def names_deployment(key: str, namespace: str, container: str) -> bool:
+    """Whether a key of `workloads` names any deployment of the same Coolify container."""
+    stem = coolify.remove_deployment_suffix(key)
+    if stem == key or is_pattern(stem.rpartition("/")[2]):
+        return False
+    return matches_name(stem, f"{namespace}/{coolify.remove_deployment_suffix(container)}")
+
+
+def is_deployment_name(key: str, pod: Pod) -> bool:
+    """Whether a key of `workloads` names this or another deployment of a Coolify workload."""
+    is_application = coolify.is_application(pod.labels)
+    return is_application and names_deployment(key, pod.namespace, pod.runtime_name)
 
 
 def group_by_service(pods: Iterable[Pod]) -> dict[str, list[Pod]]:

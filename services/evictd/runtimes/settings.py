@@ -14,8 +14,8 @@ from msgspec import Struct, field
 from evictd.config import bytes_of, seconds_of
 from evictd.config.keep_lists import get_keep_sections
 from evictd.config.profiles import profile_of
-from evictd.config.workload_entries import is_auxiliary, protects_container
-from evictd.core import structs
+from evictd.config.workload_entries import is_auxiliary, protects_container, protects_deployment
+from evictd.core import coolify, structs
 from evictd.core.identity import is_pattern, list_names, matches_name
 from evictd.core.keep_entries import keeps_container
 from evictd.core.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
@@ -148,13 +148,15 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     separately. `webhooks` lists the webhook responders that serve the workload's namespace.
     `position` is the entry's index, or the number of entries if none matches. `is_pattern` means
     that the entry's key has a wildcard. `protects_container` means that some entry, which need not
-    be this one, protects a container with the name that was looked up.
+    be this one, protects a container with the name that was looked up. `protects_deployment` means
+    the same for any deployment of that container, if it is Coolify's.
     """
 
     named: bool = True
     position: int = 0
     is_pattern: bool = False
     protects_container: bool = False
+    protects_deployment: bool = False
     priority: int | None = None
     enable: bool | None = None
     protect: bool | None = None
@@ -188,14 +190,18 @@ def no_settings(namespace: str, name: str) -> None:
 def find_settings(settings_for: SettingsFor, pod: Pod) -> WorkloadSettings | None:
     """Return the first entry that matches the workload, its service or an alias.
 
-    An entry for the container's name adds its protection, and nothing else.
+    An entry for the container's name, or for another deployment of it, adds its protection, and
+    nothing else.
     """
     found = [settings_for(*name.split("/", 1)) for name in list_names(pod)]
     if pod.replica_name and (entry := settings_for(pod.namespace, pod.replica_name)):
         found.append(None if entry.is_pattern else entry)
     first = min(filter(None, found), key=lambda item: item.position, default=None)
     by_container = settings_for(pod.namespace, pod.runtime_name) if pod.runtime_name else None
-    if by_container is not None and by_container.protects_container:
+    if by_container is not None and (
+        by_container.protects_container
+        or (by_container.protects_deployment and coolify.is_application(pod.labels))
+    ):
         first = first or WorkloadSettings(named=False)
         return structs.replace(first, protect=True, evict_processes=first.evict_protected_processes)
     return first
@@ -278,6 +284,7 @@ def build_settings_lookup(configuration: Configuration) -> SettingsFor:
 
     def settings_for(namespace: str, name: str) -> WorkloadSettings | None:
         webhooks = _find_webhooks(configuration, namespace)
+        is_protected = protects_deployment(configuration, namespace, name)
         for position, (pattern, workload) in enumerate(configuration.workloads.items()):
             if matches_name(pattern, f"{namespace}/{name}"):
                 settings = _build_settings(workload, namespace, webhooks)
@@ -286,11 +293,15 @@ def build_settings_lookup(configuration: Configuration) -> SettingsFor:
                     position=position,
                     is_pattern=is_pattern(pattern),
                     protects_container=protects_container(configuration, name),
+                    protects_deployment=is_protected,
                 )
-        if not webhooks:
+        if not (webhooks or is_protected):
             return None
         return WorkloadSettings(
-            named=False, position=len(configuration.workloads), webhooks=webhooks
+            named=False,
+            position=len(configuration.workloads),
+            webhooks=webhooks,
+            protects_deployment=is_protected,
         )
 
     return settings_for

@@ -6,7 +6,7 @@ import msgspec
 
 from evictd.config.errors import Note
 from evictd.config.workload_entries import is_protection
-from evictd.core.identity import is_container_name, matches_workload, name_entry
+from evictd.core.identity import is_container_name, is_deployment_name, matches_workload, name_entry
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration
 
@@ -27,12 +27,16 @@ def container_name_warnings(configuration: Configuration, pods: Sequence[Pod]) -
     """
     for key, workload in configuration.workloads.items():
         path = ("workloads", key)
+        others = sorted(msgspec.to_builtins(workload).keys() - {"protect", "enable"})
         if (pod := find_meant_workload(key, pods)) is not None:
-            others = sorted(msgspec.to_builtins(workload).keys() - {"protect", "enable"})
             if not is_protection(workload):
                 yield path, _describe("it has no effect", pod)
             elif others and is_container_name(key, pod):
                 yield path, _describe(f"it protects, but does not set {', '.join(others)}", pod)
+        elif (pod := next((p for p in pods if is_deployment_name(key, p)), None)) is not None:
+            kept = "only its protection" if is_protection(workload) else "none of its settings"
+            if others or not is_protection(workload):
+                yield path, f"names one deployment, and others get {kept}; write {name_entry(pod)}"
         for index, text in _check_list(workload.depends_on or (), pods):
             yield (*path, "dependsOn", index), text
     for index, text in _check_list(configuration.last_resort_exclude or (), pods):

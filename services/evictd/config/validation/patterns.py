@@ -23,6 +23,7 @@ from evictd.core.formatting import qualified_name
 from evictd.core.identity import (
     group_by_service,
     is_container_name,
+    is_deployment_name,
     is_pattern,
     matches_workload,
     name_entry,
@@ -52,6 +53,8 @@ def match_warnings(
     for pattern, workload in configuration.workloads.items():
         if is_protection(workload) or any(matches_workload(pattern, pod) for pod in known):
             continue
+        if any(is_deployment_name(pattern, pod) for pod in known):
+            continue  # `container_name_warnings` reports it.
         meant = _list_possibly_meant(configuration, pattern, pods)
         if not find_meant_workload(pattern, known) and (suggestion := _suggest(pattern, meant)):
             yield ("workloads", pattern), f"matches no running workload{suggestion}"
@@ -72,7 +75,9 @@ def protection_warnings(
                 name, first = qualified_name(pod), find_entry(configuration, pod)
                 yield path, f"does not protect {name}: {first!r} matches first; move this entry up"
         if not any(
-            matches_workload(pattern, pod) or is_container_name(pattern, pod)
+            matches_workload(pattern, pod)
+            or is_container_name(pattern, pod)
+            or is_deployment_name(pattern, pod)
             for pod in (*pods, *stopped)
         ):
             yield path, _describe_unmatched_protection(configuration, pattern, observation)

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from evictd.core import structs
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import process_pods
-from evictd.core.identity import find_former_name
+from evictd.core.identity import find_former_name, find_predecessor
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.usage_history import (
     HOST_PROCESSES,
@@ -76,7 +76,8 @@ def follow_renames(history: UsageHistory, running: Mapping[str, Pod]) -> UsageHi
     """Move the usage of each renamed workload to its present name.
 
     A workload was renamed if its instance is known by another name, or if it is a new instance of
-    a first replica that had the other name of that replica.
+    a first replica that had the other name of that replica, or a deployment whose predecessor has
+    stopped.
     """
     changed = {name: pod for name, pod in running.items() if not _is_known(history, name, pod.uid)}
     if not changed:
@@ -84,7 +85,7 @@ def follow_renames(history: UsageHistory, running: Mapping[str, Pod]) -> UsageHi
     names_by_uid = {item.uid: name for name, item in history.series.items()}
     sources = {}
     for name, pod in changed.items():
-        former = find_former_name(pod)
+        former = find_predecessor(pod) or find_former_name(pod)
         if source := names_by_uid.get(pod.uid) or (None if former in running else former):
             sources[name] = source
     moved = {name: history.series[old] for name, old in sources.items() if old in history.series}

@@ -74,7 +74,7 @@ def parse_container_labels(
 
 
 def identify_container(container: ContainerDetails, name: WorkloadName, replicas: Replicas) -> Pod:
-    """Return a `Pod` that has only the container's IDs and the names that settings can match."""
+    """Return a `Pod` that has only the container's IDs, and what settings are matched against."""
     return Pod(
         namespace=name.namespace,
         name=name.name,
@@ -82,7 +82,8 @@ def identify_container(container: ContainerDetails, name: WorkloadName, replicas
         runtime_id=container.id,
         runtime_name=container.name.removeprefix("/"),
         service=naming.find_service(container, name),
-        replica_name=naming.find_replica_name(name, replicas),
+        replica_name=naming.find_replica_name(container, name, replicas),
+        labels=container.labels,
         aliases=naming.list_aliases(container, name),
     )
 
@@ -136,7 +137,6 @@ def build_pod(
         unhealthy=container.state.is_unhealthy,
         start_time=_parse_start_time(container.state.started_at),
         termination_grace_period_seconds=grace_seconds(container, label_settings, product),
-        labels=container.labels,
         group=label_settings.group,
         restart_above=label_settings.restart_above,
         evict_processes=label_settings.evict_processes,

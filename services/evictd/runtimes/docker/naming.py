@@ -1,7 +1,8 @@
 """Derive workload names for containers.
 
 A Compose container is named after its project and service, a Swarm task after its stack and
-service, and a container that builds images after its builder. Others keep their own name.
+service, and a container that builds images after its builder. Others keep their own name. The
+service of a Coolify application lacks the time of its deployment.
 """
 
 from collections import Counter
@@ -10,6 +11,7 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
+from evictd.core import coolify
 from evictd.core.identity import NO_PROJECT
 from evictd.core.pods import COMPOSE_SERVICE_LABEL
 from evictd.core.workload_kinds import BUILD_NAMESPACE, SWARM_SERVICE_LABEL, Kind
@@ -52,7 +54,8 @@ def assign_names(
     """Map each container ID to a unique workload name. `build_steps` are the legacy builder's.
 
     Stopped replicas are counted, so stopping one does not rename the others. Of the tasks or steps
-    that share a name, the oldest running one gets it. The engine lists the newest first.
+    that share a name, the oldest running one gets it. Of overlapping deployments, the oldest gets
+    it even if it is stopped, since the new one may yet fail. The engine lists the newest first.
     """
     containers = tuple(summaries)
     replicas = Counter(_compose_service(item.labels or {}) for item in containers)
@@ -65,10 +68,13 @@ def assign_names(
     names_by_id: dict[str, WorkloadName] = {}
     taken: set[WorkloadName] = set()
     others = {item.id: item for item in containers}
+    successive += (item for item in reversed(containers) if _find_application(item))
     for item in successive:
-        del others[item.id]
+        others.pop(item.id, None)
     for item in (*(item for _, item in sorted(others.items())), *successive):
         name = LEGACY_BUILD if item.id in build_steps else _derive_name(item, replicas)
+        if (application := _find_application(item)) and application not in taken:
+            name = application
         if name in taken:
             unique_name = f"{name.name}-{item.id[:SHORT_ID_LENGTH]}"
             name = WorkloadName(namespace=name.namespace, name=unique_name)
@@ -90,12 +96,17 @@ def find_service(container: ContainerDetails, name: WorkloadName) -> str:
     labels, kind = container.labels, find_kind(container)
     if kind is Kind.SWARM_TASK:
         return _swarm_service(labels)[1]
+    if application := _parse_application(labels, container.name.lstrip("/")):
+        return application.name
     service = None if kind is Kind.BUILD else _compose_service(labels)
     return name.name if service is None else service[1]
 
 
-def find_replica_name(name: WorkloadName, by_service: Replicas) -> str:
-    """Return the numbered name of a service's only replica, or an empty string."""
+def find_replica_name(container: ContainerDetails, name: WorkloadName, by_service: Replicas) -> str:
+    """Return the name that a service's only replica has beside others, or an empty string."""
+    own_name = container.name.lstrip("/")
+    if name == _parse_application(container.labels, own_name):
+        return own_name
     numbered = f"{name.name}-1"
     is_only_replica = by_service.get(f"{name.namespace}/{numbered}") == ("/".join(name.key),)
     return numbered if is_only_replica else ""
@@ -131,6 +142,8 @@ def group_replicas(
         if (service := _compose_service(item.labels or {})) is None:
             continue
         if (key := "/".join(service)) == workload:
+            if _find_application(item):
+                continue
             single[f"{key}-1"] = (workload,)
         else:
             numbered[key] = tuple(sorted((*numbered.get(key, ()), workload)))
@@ -171,6 +184,21 @@ def _derive_name(
     if number == "1" and replicas[service] == 1:
         return WorkloadName(namespace=namespace, name=name)
     return WorkloadName(namespace=namespace, name=f"{name}-{number}")
+
+
+def _find_application(summary: ContainerSummary) -> WorkloadName | None:
+    return _parse_application(summary.labels or {}, container_name(summary))
+
+
+def _parse_application(labels: Mapping[str, str], own_name: str) -> WorkloadName | None:
+    """Return the lasting name of a service that Coolify has named after its deployment.
+
+    Such a service has its container's name. Those of a Compose application are the operator's own.
+    """
+    if not coolify.is_application(labels) or (service := _compose_service(labels)) is None:
+        return None
+    name = coolify.remove_deployment_suffix(own_name)
+    return WorkloadName(namespace=service[0], name=name) if service[1] == own_name != name else None
 
 
 def _swarm_service(labels: Mapping[str, str]) -> tuple[str, str]:
