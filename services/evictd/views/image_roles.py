@@ -14,7 +14,8 @@ REPOSITORIES = {
         "(redis|valkey)(-cluster|-sentinel)?|redis-stack(-server)?|keydb|dragonfly|memcached|"
         "etcd|zookeeper|cp-zookeeper|influxdb|victoria-metrics|questdb|clickhouse(-server)?|"
         "cassandra|scylla|neo4j|elasticsearch(-oss)?|opensearch|solr|meilisearch|typesense|"
-        "qdrant|minio"
+        "qdrant|weaviate|chroma(db)?|milvus|minio|"
+        "oracle-(xe|free)|oracle/database|database/(free|express|standard|enterprise)"
     ),
     "a message broker": (
         "rabbitmq|kafka(-native)?|cp-kafka|redpanda|pulsar|nats(-streaming)?|"

@@ -37,7 +37,7 @@ NAME_HINTS: tuple[tuple[str, Keys, str], ...] = (
         (
             "db|database|pg|postgres(ql)?|postgis|mysql|mariadb|mssql|mongo(db)?|redis|valkey|"
             "etcd|influxdb|timescaledb|clickhouse|cassandra|elasticsearch|opensearch|minio|"
-            "kafka|rabbitmq"
+            "weaviate|chroma(db)?|milvus|oracle(db)?|kafka|rabbitmq"
         ),
         {"protect": True},
         "a data store",
