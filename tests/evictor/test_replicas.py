@@ -185,7 +185,7 @@ def test_back_off_keeps_doubling_across_scaling():
         node.gone(name)
         node.answer(name)
         node.observe_healthy(samples=7)
-    assert waits == [10, 20, 40]
+    assert waits == [0.1, 0.2, 0.4]
 
 
 @pytest.mark.parametrize(
