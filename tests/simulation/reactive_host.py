@@ -103,9 +103,12 @@ class ReactiveHost(SimulatedMachine):
     def downtime(self, name):
         return dict(self.starts)[name] - dict(self.stops)[name]
 
+    def list_events(self):
+        """Return each published event once."""
+        return list({event.id: event for event in self._log.events()}.values())
+
     def events(self, reason):
-        unique = {event.id: event.data for event in self._log.events()}
-        return [data for data in unique.values() if data["reason"] == reason]
+        return [event.data for event in self.list_events() if event.data["reason"] == reason]
 
     @asynccontextmanager
     async def running(self):

@@ -8,6 +8,10 @@ from pkgutil import resolve_name
 import pytest
 from tests.simulation.reactive_host import ReactiveHost
 
+from evictd.core import structs
+from evictd.simulation.clock import START
+from lab.incidents.notifications import deliver_events
+
 PAGE = (Path(__file__).parents[2] / "docs/development/from-sample-to-restore.md").read_text()
 NAMES = re.findall(r"^\| `([\w.]+)` \|", PAGE, re.MULTILINE)
 REPLACED_BY_SIMULATION = ("collector.", "runtimes.")
@@ -27,8 +31,11 @@ async def test_leak_runs_the_named_functions():
         sys.setprofile(lambda frame, _event, _argument: called.add(frame.f_code))
         try:
             await host.run_until(lambda: host.events("Restored"))
+            events = [structs.replace(event, time=START) for event in host.list_events()]
+            (message,) = await deliver_events(events)
         finally:
             sys.setprofile(None)
+    assert message.title.endswith("/api restarted (vps)")
     simulated = (name for name in NAMES if not name.startswith(REPLACED_BY_SIMULATION))
     assert [
         name for name in simulated if resolve_name(f"evictd.{name}").__code__ not in called
