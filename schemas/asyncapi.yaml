@@ -1558,7 +1558,8 @@ components:
         workload.\n\n- `name`: its program, without arguments. `uid` differs for a
         later process with the same PID.\n- `role`: `Worker`, a worker's `Helper`,
         or the `Backend` of a PostgreSQL client.\n- `beforeBytes`, `memoryBytes`:
-        its anonymous and swapped memory before the growth, and now.\n- `poolGrowthBytes`:
+        its anonymous and swapped memory before the growth, and now.\n  For a backend,
+        the second includes the growth of its query's parallel workers.\n- `poolGrowthBytes`:
         its growth plus that of the processes like it. This is 0 for a process\n  that
         is only listed to show that it still runs.\n- `workloadBeforeBytes`, `workloadPerSecond`:
         the workload's memory before the growth, and\n  its present growth rate.\n-
@@ -1613,8 +1614,14 @@ components:
       - role
     ProcessSlot:
       title: ProcessSlot
-      description: A long-lived process. A later child of its parent with the same
+      description: 'A long-lived process. A later child of its parent with the same
         `executable` replaces it.
+
+
+        It needs no successor while its parent has `intactPoolSize` children with
+        its `name`, unless
+
+        that size is 0.'
       type: object
       properties:
         pid:
@@ -1623,6 +1630,12 @@ components:
           type: integer
         executable:
           type: string
+        name:
+          type: string
+          default: ''
+        intactPoolSize:
+          type: integer
+          default: 0
       required:
       - pid
       - parentPid

@@ -6,11 +6,17 @@ from evictd_schemas.common import Uid
 
 
 class ProcessSlot(Struct, frozen=True, kw_only=True, rename="camel"):
-    """A long-lived process. A later child of its parent with the same `executable` replaces it."""
+    """A long-lived process. A later child of its parent with the same `executable` replaces it.
+
+    It needs no successor while its parent has `intact_pool_size` children with its `name`, unless
+    that size is 0.
+    """
 
     pid: int
     parent_pid: int
     executable: str
+    name: str = ""
+    intact_pool_size: int = 0
 
 
 class WorkloadProcess(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -19,6 +25,7 @@ class WorkloadProcess(Struct, frozen=True, kw_only=True, rename="camel", omit_de
     - `name`: its program, without arguments. `uid` differs for a later process with the same PID.
     - `role`: `Worker`, a worker's `Helper`, or the `Backend` of a PostgreSQL client.
     - `before_bytes`, `memory_bytes`: its anonymous and swapped memory before the growth, and now.
+      For a backend, the second includes the growth of its query's parallel workers.
     - `pool_growth_bytes`: its growth plus that of the processes like it. This is 0 for a process
       that is only listed to show that it still runs.
     - `workload_before_bytes`, `workload_per_second`: the workload's memory before the growth, and

@@ -12,10 +12,12 @@ import subprocess
 import sys
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
+from pathlib import Path
 
 SIZE = 24 << 20
-GROWER = [sys.executable, "-I", "-S", __file__, "alone"]
+PROGRAM = [sys.executable, "-I", "-S", __file__]
 SOCKETS = []
+START_METHODS = ("fork", "spawn", "forkserver")
 
 
 def grow(*, is_shared=False):
@@ -41,13 +43,24 @@ def fork(then):
         then()
 
 
-def execute(*, passes_socket=False, wrapper=()):
+def rename(name, then):
+    Path("/proc/self/comm").write_text(name)
+    then()
+
+
+def execute(shape="alone", *, passes_socket=False, wrapper=()):
     descriptors = [os.pipe()[0], SOCKETS[0].fileno()] if passes_socket else []
-    subprocess.run([*wrapper, *GROWER], pass_fds=descriptors, check=False)
+    subprocess.run([*wrapper, *PROGRAM, shape], pass_fds=descriptors, check=False)
 
 
-def pool(method="fork"):
+def pool(method):
     multiprocessing.get_context(method).Pool(1).apply(grow)
+
+
+def fork_job_worker(then):
+    if os.fork() == 0:
+        signal.pause()
+    then()
 
 
 def serve(then):
@@ -59,20 +72,29 @@ SHAPES = {
     "server": serve(grow),
     "unix-server": lambda: listen(partial(fork, grow), socket.AF_UNIX, ""),
     "spawning-server": partial(listen, partial(execute, passes_socket=True)),
+    "server-with-control-pipe": partial(listen, partial(pool, "fork")),
+    "server-with-job-worker": partial(listen, partial(fork_job_worker, partial(pool, "fork"))),
     "helper": serve(execute),
     "helper-under-shell": serve(partial(execute, wrapper=("sh", "-c", '"$@"; true', "sh"))),
     "shared-memory": serve(partial(grow, is_shared=True)),
-    "cluster": partial(listen, execute),
+    "cluster": partial(listen, partial(execute, wrapper=("env", "NODE_UNIQUE_ID=1"))),
     "launcher": execute,
+    "idle-php-fpm": partial(rename, "php-fpm8.4", grow),
+    "supervisor-with-control-socket": lambda: listen(execute, socket.AF_UNIX, ""),
+    "supervisor-with-control-port": partial(listen, execute),
+    "supervisord-sharing-a-socket": lambda: rename("supervisord", SHAPES["spawning-server"]),
+    "forking-supervisor": lambda: rename("honcho", partial(fork, execute)),
+    "supervised-server": partial(listen, partial(execute, "server")),
     "subshell": partial(execute, wrapper=("sh", "-c", '("$@"; true); true', "sh")),
     "queue-worker": partial(fork, grow),
-    "pool-with-metrics-port": partial(listen, pool),
     "executor-with-metrics-port": partial(
         listen, lambda: ProcessPoolExecutor(1).submit(grow).result()
     ),
-    "pool-in-server": serve(pool),
-    "spawned-pool-in-server": serve(partial(pool, "spawn")),
 }
+for start_method in START_METHODS:
+    SHAPES[f"{start_method}-pool"] = run_pool = partial(pool, start_method)
+    SHAPES[f"{start_method}-pool-with-port"] = partial(listen, run_pool)
+    SHAPES[f"{start_method}-pool-in-server"] = serve(run_pool)
 
 if __name__ == "__main__":
     signal.alarm(120)

@@ -18,7 +18,8 @@ from evictd.collector.workload_processes.growth import (
     measure_growth,
 )
 from evictd.collector.workload_processes.procfs import ProcessFiles
-from evictd.collector.workload_processes.roles import Position, find_long_lived, find_position
+from evictd.collector.workload_processes.roles import Position, find_position
+from evictd.collector.workload_processes.slots import find_long_lived
 from evictd.collector.workload_processes.tracker import WorkloadSample, WorkloadTracker
 from evictd.core.workload_processes import ProcessRole, Scope
 from evictd.runtimes import WorkloadPaths
@@ -37,12 +38,17 @@ from evictd.runtimes.processes import TICKS_PER_SECOND
         ("shared-memory", None, None),
         ("cluster", None, "Worker"),
         ("launcher", None, None),
+        ("supervisor-with-control-socket", None, None),
+        ("supervisor-with-control-port", None, None),
+        ("supervisord-sharing-a-socket", None, None),
+        ("forking-supervisor", None, None),
+        ("supervised-server", "Worker", "Worker"),
         ("subshell", None, None),
         ("queue-worker", None, "Worker"),
-        ("pool-with-metrics-port", None, "Worker"),
+        *((f"{method}-pool", None, "Worker") for method in process_trees.START_METHODS),
+        *((f"{method}-pool-with-port", None, "Worker") for method in process_trees.START_METHODS),
+        *((f"{method}-pool-in-server", None, "Helper") for method in process_trees.START_METHODS),
         ("executor-with-metrics-port", None, "Worker"),
-        ("pool-in-server", None, "Helper"),
-        ("spawned-pool-in-server", None, "Helper"),
     ],
 )
 def test_role_of_a_real_process(shape, top_level, own):
@@ -118,6 +124,14 @@ def test_name_has_no_arguments(tmp_path, title, name):
     (tmp_path / "7/stat").write_text(f"7 ({title}) S" + " 1" * 40)
     (tmp_path / "7/status").write_text(f"Name:\t{title}\nRssAnon:\t4 kB\n")
     assert [item.name for item in ProcessFiles(tmp_path).read_members([7, 8]).values()] == [name]
+
+
+@pytest.mark.parametrize(("line", "expected"), [("NSpid:\t7\t31\t2\n", 2), ("", 7)])
+def test_namespace_pid_is_the_innermost(tmp_path, line, expected):
+    (tmp_path / "7").mkdir()
+    (tmp_path / "7/stat").write_text("7 (app) S" + " 1" * 40)
+    (tmp_path / "7/status").write_text(f"Name:\tapp\n{line}")
+    assert ProcessFiles(tmp_path).read_members([7])[7].namespace_pid == expected
 
 
 def test_new_worker_grows_only_beyond_its_siblings_and_what_it_inherited():

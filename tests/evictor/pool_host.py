@@ -19,6 +19,7 @@ class PoolHost(DefaultHost):
 
     `workers` has each one's curve. `successor` returns the curve of a worker that is started at a
     given time, or is None if the master replaces none. `other` is memory that no worker holds.
+    `titles` has those of PostgreSQL's processes other than client backends, by PID.
     """
 
     def __init__(
@@ -26,6 +27,7 @@ class PoolHost(DefaultHost):
     ):
         self.workers = {pid: (0, curve) for pid, curve in enumerate(workers, MASTER + 1)}
         self.successor, self.other, self.obeys = lambda _start: flat(100), flat(0), True
+        self.titles = {}
         self._program, self._tracker, self._last_pid = program, None, max(self.workers)
         curves = {"web": self._measure, "batch": flat(4_000)}
         fields = {"web": fields or {}, "batch": {"priority": -1}}
@@ -48,6 +50,13 @@ class PoolHost(DefaultHost):
     def victims(self):
         return list(dict.fromkeys(super().victims))
 
+    def add_worker(self, curve):
+        self._last_pid += 1
+        self.workers[self._last_pid] = self.harness.seconds, curve
+
+    def restart_collector(self):
+        self._tracker = None
+
     def record(self, result):
         self.requests += result.requests
         self.events += result.event_data
@@ -59,11 +68,13 @@ class PoolHost(DefaultHost):
         return any(item.outcome == "Pending" for item in self.harness.state.evictions.processes)
 
     def _end(self, name):
-        del self.workers[int(name.rpartition("-")[2])]
+        pid = int(name.rpartition("-")[2])
+        del self.workers[pid]
+        for other, title in self.titles.items():
+            if title.endswith(f"for PID {pid - MASTER + 1} "):
+                del self.workers[other]
         if self.successor:
-            self._last_pid += 1
-            start = self.harness.seconds
-            self.workers[self._last_pid] = start, self.successor(start)
+            self.add_worker(self.successor(self.harness.seconds))
         self.record(self.harness.answer(name))
 
     def _measure(self, seconds):
@@ -93,6 +104,7 @@ class PoolHost(DefaultHost):
         return {
             pid: Member(
                 pid=pid,
+                namespace_pid=pid - MASTER + 1,
                 parent_pid=1 if pid == MASTER else MASTER,
                 start_ticks=int(start * TICKS_PER_SECOND),
                 name=self._program,
@@ -105,10 +117,10 @@ class PoolHost(DefaultHost):
     def read_executable(self, _pid):
         return self._program
 
-    def is_client_backend(self, _pid):
-        return True
+    def read_title(self, pid):
+        return self.titles.get(pid, "postgres: app shop [local] SELECT")
 
-    def reads_pipe_from_parent(self, _member):
+    def reads_pipe_from(self, _pid, _writers):
         return False
 
     def list_listeners(self, _pid):

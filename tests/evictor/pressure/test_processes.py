@@ -119,6 +119,64 @@ def test_only_a_single_growing_backend_is_ended(backends, victim):
     assert (host.run(130), list_outcomes(host)) == ([victim], [])
 
 
+@pytest.mark.parametrize("leader", [leak(100, 17, 60, 1), flat(100)])
+def test_parallel_query_is_ended_through_its_leader(leader):
+    worker = leak(100, 20, 60, 1)
+    host = PoolHost([flat(100), leader, worker, worker], fields=PROTECTED, program="postgres")
+    host.successor = None
+    host.titles = dict.fromkeys((13, 14), "postgres: 17/main: parallel worker for PID 3 ")
+    assert (host.run(130), list_outcomes(host)) == (["web.postgres-12"], [])
+    assert "(PID 12) in shop/web grew from 100Mi to 2." in host.requests[0].spec.reason.message
+
+
+def test_neither_of_two_even_parallel_queries_is_ended():
+    host = PoolHost([leak(100, 12, 60, 1)] * 4, fields=PROTECTED, program="postgres")
+    host.titles = {pid: f"postgres: parallel worker for PID {pid - 11} " for pid in (13, 14)}
+    assert host.run(130) == ["batch"]
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_backend_is_not_blamed_for_growth_that_was_not_seen_in_it(restarts):
+    query = ramp(20, 200, 20 * HOUR + 600, 10)
+    host = PoolHost([flat(20), query, flat(20)], fields=PROTECTED, program="postgres")
+    host.successor, host.other = None, ramp(0, 2_050, 10 * HOUR, 10 * HOUR)
+    host.run(20 * HOUR, 600)
+    if restarts:
+        host.restart_collector()
+        host.restart_evictor()
+    assert host.run(20 * HOUR + 640, 2) == ["batch"]
+
+
+@pytest.mark.parametrize("is_added_in_growth", [True, False])
+def test_pool_needs_no_successor_if_it_is_as_large_as_before_the_growth(is_added_in_growth):
+    host = PoolHost([flat(100), leak(100, 50, 30, 1), flat(100)])
+    host.successor = None
+    host.run(40 if is_added_in_growth else 10)
+    host.add_worker(flat(0))
+    assert host.run(100) == ([WORKER] if is_added_in_growth else [WORKER, "web"])
+
+
+@pytest.mark.parametrize("program", ["apache2", "httpd"])
+def test_surplus_child_of_apache_needs_no_successor(program):
+    host = PoolHost(ONE_GROWS, program=program)
+    host.successor = None
+    assert (host.run(130), list_outcomes(host)) == ([f"web.{program}-12"], [])
+
+
+def test_surplus_child_of_a_server_that_forks_on_demand_needs_no_successor():
+    host = PoolHost([flat(100), leak(100, 50, 100, 1), flat(100)])
+    host.successor = None
+    host.run(70)
+    host.add_worker(flat(0))
+    assert (host.run(170), list_outcomes(host)) == ([WORKER], [])
+
+
+def test_apache_without_any_worker_is_not_intact():
+    host = PoolHost([RUNAWAY], program="apache2")
+    host.successor = None
+    assert (host.run(130), list_outcomes(host)) == (["web.apache2-11", "web"], ["NotReplaced"])
+
+
 @pytest.mark.parametrize("rate", [10, 50, 400])
 def test_bystander_yields_in_time_if_a_protected_process_ignores_sigterm(rate):
     host = PoolHost([flat(100), leak(100, rate, 60, 1)], fields=PROTECTED)

@@ -17,9 +17,13 @@ SCANS_MAX = 8
 
 
 class Member(Struct, frozen=True, kw_only=True, gc=False):
-    """One process of a workload. It `is_fork` until it executes another program."""
+    """One process of a workload. It `is_fork` until it executes another program.
+
+    `namespace_pid` is the PID that the process has inside its container.
+    """
 
     pid: int
+    namespace_pid: int = 0
     parent_pid: int
     start_ticks: int
     name: str
@@ -46,6 +50,11 @@ class Scan:
             if (parent := self.members.get(member.parent_pid)) is None:
                 return
             yield (member := parent)
+
+    def list_children(self, parent_pid: int, name: str) -> list[Member]:
+        """Return the children of a process that have this name."""
+        members = self.members.values()
+        return [item for item in members if (item.parent_pid, item.name) == (parent_pid, name)]
 
 
 class ScanHistory:

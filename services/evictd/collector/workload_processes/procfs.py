@@ -27,8 +27,9 @@ SOCKETS_MAX = 10_000
 TCP_LISTEN, UNIX_LISTEN = "0A", "00010000"
 PROGRAM = re.compile(r"[\w.+-]+")
 """The start of a process's name. A program that sets its title can put arguments after it."""
-CLIENT_ADDRESS = re.compile(r" (\[local\]|\S+\(\d+\))( |\0|$)")
-"""Follows the user and the database in the title of a PostgreSQL process with a connection."""
+CLUSTER_VARIABLE = b"\0NODE_UNIQUE_ID="
+"""Node's `cluster` module starts each worker with this variable, which its children do not get."""
+ENVIRONMENT_BYTES_MAX = 1 << 20
 
 
 class ProcessFiles:
@@ -43,15 +44,17 @@ class ProcessFiles:
         for pid in pids:
             with suppress(HostError, *PROCESS_ERRORS), open_process(self._proc, pid) as handle:
                 process = handle.read_stat()
-                status = measure_process(pid, handle.read_status())
+                status = handle.read_status()
+                usage = measure_process(pid, status)
                 program = PROGRAM.search(process.name)
                 members[pid] = Member(
                     pid=pid,
+                    namespace_pid=int((status.get("NSpid") or str(pid)).split()[-1]),
                     parent_pid=process.parent_pid,
                     start_ticks=process.start_ticks,
                     name=program[0] if program else "process",
                     is_fork=bool(process.flags & FORKED_WITHOUT_EXEC),
-                    memory_bytes=status.memory_bytes if status else 0,
+                    memory_bytes=usage.memory_bytes if usage else 0,
                 )
         return members
 
@@ -60,17 +63,21 @@ class ProcessFiles:
         name = (self._proc / f"{pid}/exe").readlink().name.removesuffix(" (deleted)")
         return sanitize_text(os.fsencode(name).decode(errors="replace"))
 
-    def is_client_backend(self, pid: int) -> bool:
-        """Return whether a PostgreSQL process serves a client, which only its title shows."""
+    def read_title(self, pid: int) -> str:
+        """Return a process's command line. It can contain secrets, so it must not be published."""
         with open_process(self._proc, pid) as handle:
-            title = handle.read("cmdline")
-        return CLIENT_ADDRESS.search(title) is not None and not re.search("wal ?sender", title)
+            return handle.read("cmdline")
 
-    def reads_pipe_from_parent(self, member: Member) -> bool:
-        """Return whether a process has only the read end of a pipe that its parent can write to."""
-        own = self._list_pipe_ends(member.pid)
+    def is_cluster_worker(self, pid: int) -> bool:
+        """Return whether the primary process of a Node.js cluster has started this one."""
+        with (self._proc / f"{pid}/environ").open("rb") as file:
+            return CLUSTER_VARIABLE in b"\0" + file.read(ENVIRONMENT_BYTES_MAX)
+
+    def reads_pipe_from(self, pid: int, writers: Iterable[int]) -> bool:
+        """Return whether a process has only the read end of a pipe that one of `writers` feeds."""
+        own = self._list_pipe_ends(pid)
         lacking = {(pipe, True) for pipe, _ in own} - own
-        return bool(lacking and lacking & self._list_pipe_ends(member.parent_pid))
+        return bool(lacking) and any(lacking & self._list_pipe_ends(other) for other in writers)
 
     def _list_pipe_ends(self, pid: int) -> set[tuple[str, bool]]:
         """Return each pipe other than the standard streams, and whether that end is writable."""

@@ -17,14 +17,16 @@ from evictd.collector.workload_processes.growth import (
     measure_growth,
     sum_pool_growth,
 )
+from evictd.collector.workload_processes.postgresql import credit_leaders
 from evictd.collector.workload_processes.procfs import ProcessFiles
-from evictd.collector.workload_processes.roles import Position, find_long_lived, find_position
+from evictd.collector.workload_processes.roles import Position, find_position
+from evictd.collector.workload_processes.slots import build_slot, find_long_lived, is_slot_filled
 from evictd.core import structs
 from evictd.core.errors import HostError
 from evictd.core.workload_processes import Scope
 from evictd.runtimes import WorkloadPaths
-from evictd.runtimes.processes import PROCESS_ERRORS, TICKS_PER_SECOND, process_uid
-from evictd_schemas.processes import ProcessSlot, WorkloadProcess
+from evictd.runtimes.processes import PROCESS_ERRORS, process_uid
+from evictd_schemas.processes import WorkloadProcess
 from evictd_schemas.relief import ProcessEviction
 
 MEMBERS_MAX = 2_000
@@ -82,13 +84,14 @@ class WorkloadTracker:
             found += filter(None, [self._find_runaway(history, sample)])
         self.processes = self._add_targets(scan, found, sample.evictions)
         self.replacements = {
-            item.process.uid: self._is_slot_filled(scan, item) for item in sample.evictions
+            item.process.uid: is_slot_filled(self._files, scan, item) for item in sample.evictions
         }
         self.history, self.sample = history, sample
 
     def _find_runaway(self, history: ScanHistory, sample: WorkloadSample) -> WorkloadProcess | None:
         baseline, latest = history.baseline, history.latest
-        growth = measure_growth(baseline, latest)
+        own_growth = measure_growth(baseline, latest)
+        growth = credit_leaders(self._files, latest, own_growth)
         if (largest := max(growth.values(), default=0)) < GROWTH_BYTES_MIN:
             return None
         pid = self.processes[0].pid if self.processes else 0
@@ -97,10 +100,8 @@ class WorkloadTracker:
         member = latest.members[pid]
         if (position := self._classify(latest, member, sample.scope)) is None:
             return None
-        slot = None
-        if kept := find_long_lived(baseline, latest, member, position, sample.seconds):
-            executable = self._files.read_executable(kept.pid)
-            slot = ProcessSlot(pid=kept.pid, parent_pid=kept.parent_pid, executable=executable)
+        kept = find_long_lived(baseline, latest, member, position, sample.seconds)
+        before_bytes = member.memory_bytes - own_growth[pid]
         return WorkloadProcess(
             workload_uid=self._workload_uid,
             name=member.name,
@@ -108,12 +109,12 @@ class WorkloadTracker:
             uid=process_uid(self._boot_id, pid, member.start_ticks),
             parent_pid=member.parent_pid,
             role=position.role,
-            before_bytes=member.memory_bytes - growth[pid],
-            memory_bytes=member.memory_bytes,
+            before_bytes=before_bytes,
+            memory_bytes=before_bytes + growth[pid],
             pool_growth_bytes=sum_pool_growth(latest, growth, member),
             workload_before_bytes=baseline.usage,
             workload_per_second=sample.per_second,
-            slot=slot,
+            slot=build_slot(self._files, baseline, latest, kept) if kept else None,
             pool_size_before=len(list_pool(baseline, latest, member)),
         )
 
@@ -135,15 +136,3 @@ class WorkloadTracker:
             if member and process_uid(self._boot_id, item.pid, member.start_ticks) == item.uid:
                 listed.setdefault(item.uid, structs.replace(item, pool_growth_bytes=0))
         return tuple(listed.values())
-
-    def _is_slot_filled(self, scan: Scan, eviction: ProcessEviction) -> bool:
-        if (slot := eviction.process.slot) is None:
-            return True
-        since_ticks = int((eviction.requested.uptime_seconds or 0) * TICKS_PER_SECOND)
-        for member in scan.members.values():
-            is_eligible = member.pid == slot.pid or member.start_ticks >= since_ticks
-            if is_eligible and member.parent_pid == slot.parent_pid:
-                with suppress(*PROCESS_ERRORS):
-                    if self._files.read_executable(member.pid) == slot.executable:
-                        return True
-        return False

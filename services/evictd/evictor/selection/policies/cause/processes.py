@@ -93,15 +93,19 @@ def _is_allowed(breach: Breach, pod: Pod, rows: Sequence[RankedPod]) -> bool:
 
 def _holds_growth(breach: Breach, cause: Consumer, process: WorkloadProcess) -> bool:
     """Return whether the process, or the pool that it leads, holds most of the cause's growth."""
-    # After a restart, the collector has seen only the end of a slow leak.
+    is_alone = process.growth_bytes >= process.pool_growth_bytes * SOLE_FRACTION
+    if process.role == ProcessRole.BACKEND:
+        return is_alone and process.growth_bytes >= cause.growth.amount / 2
+    # After a restart, the collector has seen only the end of a slow leak. A pool's workers do the
+    # same work, so the end shows where the rest went. One query says nothing about earlier ones.
     seen = cause.growth.levels[-1] - process.workload_before_bytes
     half = min(cause.growth.amount, max(seen, breach.reserve * NOTABLE_FRACTION)) / 2
-    if process.growth_bytes >= max(half, process.pool_growth_bytes * SOLE_FRACTION):
+    if is_alone and process.growth_bytes >= half:
         return True
     if process.role == ProcessRole.WORKER and is_growing_in_number(process):
         return False  # The worker is of ordinary size, and would be replaced at once.
     buys_time = process.growth_bytes >= process.workload_per_second * RELIEF_SECONDS
-    return process.role != ProcessRole.BACKEND and buys_time and process.pool_growth_bytes >= half
+    return buys_time and process.pool_growth_bytes >= half
 
 
 def _choose_grace_seconds(breach: Breach, process: WorkloadProcess) -> int:
