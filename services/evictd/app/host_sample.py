@@ -17,7 +17,7 @@ from evictd.core.pods import KUBERNETES_RUNTIME
 from evictd.core.redaction import redact
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
-from evictd.runtimes import Runtime
+from evictd.runtimes import Runtime, Workload
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration
 
@@ -32,12 +32,14 @@ class HostSample:
     """A single observation of the host.
 
     `failures` maps failed sources to their errors; `silent` lists those that have not responded.
+    `workloads` also has the cgroups and processes of the observation's pods.
     """
 
     observation: Observation
     failures: dict[str, str]
     silent: tuple[str, ...] = ()
     unwatched_disks: Mapping[str, str] = field(default_factory=dict)
+    workloads: tuple[Workload, ...] = ()
 
 
 def sample_host(
@@ -63,7 +65,9 @@ def sample_host(
 async def _sample_host(
     configuration: Configuration, node: str, seconds: float, *, with_workloads: bool
 ) -> HostSample:
-    sample, silent = await _take_sample(configuration, node, seconds, with_workloads=with_workloads)
+    sample, silent, workloads = await _take_sample(
+        configuration, node, seconds, with_workloads=with_workloads
+    )
     observation = build_observation(
         sample.readings,
         node=node,
@@ -76,17 +80,21 @@ async def _sample_host(
     result = valid if with_workloads else structs.replace(valid, pods=None)
     failures = {source: redact(reason) for source, reason in sample.failures.items()}
     return HostSample(
-        observation=result, failures=failures, silent=silent, unwatched_disks=sample.unwatched_disks
+        observation=result,
+        failures=failures,
+        silent=silent,
+        unwatched_disks=sample.unwatched_disks,
+        workloads=workloads,
     )
 
 
 async def _take_sample(
     configuration: Configuration, node: str, seconds: float, *, with_workloads: bool
-) -> tuple[Sample, tuple[str, ...]]:
+) -> tuple[Sample, tuple[str, ...], tuple[Workload, ...]]:
     if configuration.sources.runtimes.kubernetes.enabled:
         from evictd.app.kubernetes import sample_once  # noqa: PLC0415 - an optional dependency
 
-        return await sample_once(configuration), ()
+        return await sample_once(configuration), (), ()
     async with AsyncExitStack() as stack:
         active_runtimes: list[Runtime] = []
         created = await in_thread(lambda: tuple(runtimes(configuration))) if with_workloads else ()
@@ -98,8 +106,8 @@ async def _take_sample(
 
 async def _wait_for_sample(
     configuration: Configuration, node: str, active_runtimes: Sequence[Runtime], seconds: float
-) -> tuple[Sample, tuple[str, ...]]:
-    """Sample until complete or timed out; return the sample and the unresponsive sources."""
+) -> tuple[Sample, tuple[str, ...], tuple[Workload, ...]]:
+    """Sample until complete or timed out; return the sample, silent sources and workloads."""
     sampler = Sampler(
         sources=configuration.sources,
         runtimes=active_runtimes,
@@ -120,7 +128,7 @@ async def _wait_for_sample(
                 sample = await sampler.sample(tasks)
         silent = tuple(sampler.silent())
         tasks.cancel_scope.cancel()
-    return sample, silent
+    return sample, silent, sampler.workloads
 
 
 def _is_listed(sample: Sample, active_runtimes: Sequence[Runtime]) -> bool:

@@ -154,7 +154,7 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
         ),
         process_eviction=ProcessEvictionFacts(
             is_enabled=rules.evict_processes and rules.profile.checks_relief,
-            covered=config_probe.process_workloads,
+            workloads=config_probe.process_coverage,
             collector=processes.read_rights(running, proc, "collector"),
             responder=responder_rights,
         ),

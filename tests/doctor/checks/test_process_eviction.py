@@ -6,11 +6,13 @@ import pytest
 from tests.doctor.host_processes import write_service
 
 from evictd.doctor.checks.findings import Severity
+from evictd.doctor.checks.process_coverage import Coverage
 from evictd.doctor.checks.process_eviction import ProcessEvictionFacts, check_process_eviction
 from evictd.doctor.probes import processes
 
 DAC_OVERRIDE, DAC_READ_SEARCH, KILL, SYS_PTRACE = 0x2, 0x4, 0x20, 0x80000
 CONFINED = {"profile": "docker-default (enforce)"}
+COVERED = (Coverage(workload="shop/db", service="shop/db", programs=("postgres",)),)
 
 
 def write_worker(directory, worker, *, caps, pids="7", profile="unconfined"):
@@ -31,7 +33,7 @@ def diagnose(proc, collector, responder, **settings):
     return list(check_process_eviction(ProcessEvictionFacts(**rights, **settings)))
 
 
-@pytest.mark.parametrize("settings", [{"is_enabled": True}, {"covered": ("shop/db",)}])
+@pytest.mark.parametrize("settings", [{"is_enabled": True}, {"workloads": COVERED}])
 @pytest.mark.parametrize(
     ("collector", "responder", "expected"),
     [
@@ -52,9 +54,9 @@ def test_missing_right_is_a_note(tmp_path, collector, responder, expected, setti
 
 @pytest.mark.parametrize("access", [DAC_OVERRIDE, DAC_READ_SEARCH])
 def test_with_all_rights_the_covered_workloads_are_named(tmp_path, access):
-    (finding,) = diagnose(tmp_path, {"caps": access | SYS_PTRACE}, {}, covered=("a/db", "a/web"))
-    assert finding.state is Severity.OK
-    assert finding.text.endswith("applies to a/db, a/web")
+    findings = diagnose(tmp_path, {"caps": access | SYS_PTRACE}, {}, workloads=COVERED)
+    assert [finding.state for finding in findings] == [Severity.OK] * 2
+    assert findings[1].text.endswith("can end one process of shop/db (postgres)")
 
 
 def test_nothing_is_reported_without_the_setting_or_the_workers(tmp_path):

@@ -21,13 +21,14 @@ from evictd.core.signals.thresholds import Threshold
 from evictd.doctor.checks.config import ConfigFacts
 from evictd.doctor.checks.disks import FileSystemFacts
 from evictd.doctor.checks.oom import HardThresholds
+from evictd.doctor.checks.process_coverage import Coverage
 from evictd.doctor.checks.running_workers import StackFacts
 from evictd.doctor.probes import host
+from evictd.doctor.probes.process_coverage import probe_coverage
 from evictd.doctor.probes.processes import Process
 from evictd.evaluator.reading_plausibility import effective_readings
 from evictd.evaluator.thresholds import comparator_for
 from evictd.views.config import host_warnings, threshold_rows
-from evictd.views.process_settings import list_covered
 from evictd.views.stopped_records import read_stopped_pods
 
 ENGINES = frozenset({"docker", "podman"})
@@ -105,8 +106,8 @@ class ConfigProbe:
     filesystems: tuple[FileSystemFacts, ...] = ()
     unwatched_disks: Mapping[str, str] = field(default_factory=dict)
     excluded_disks: tuple[str, ...] = ()
-    process_workloads: tuple[str, ...] = ()
-    """The running workloads that `evictProcesses` covers."""
+    process_coverage: tuple[Coverage, ...] = ()
+    """The running workloads that `evictProcesses` applies to."""
 
 
 def probe_config(resolved: ResolvedConfig, node: str) -> ConfigProbe:
@@ -129,13 +130,15 @@ def probe_config(resolved: ResolvedConfig, node: str) -> ConfigProbe:
         failures={name: error for name, error in sample.failures.items() if name not in ENGINES},
     )
     filesystems = host.probe_filesystems(loaded.configuration.sources, sample.observation, rows)
+    pods = sample.observation.pods or ()
+    paths = {item.pod.uid: item.whereabouts for item in sample.workloads}
     return ConfigProbe(
         facts=facts,
         thresholds=resolve_hard_thresholds(rules, sample),
         filesystems=tuple(filesystems),
         unwatched_disks=sample.unwatched_disks,
         excluded_disks=loaded.configuration.sources.file_systems.exclude,
-        process_workloads=list_covered(rules, sample.observation),
+        process_coverage=tuple(probe_coverage(loaded.configuration, rules, pods, paths)),
     )
 
 
