@@ -11,6 +11,7 @@ import pytest
 from tests.lab.servers.cases import CASES, GUNICORN
 from tests.lab.servers.host import THRESHOLD_MIB, Server, ServerHost, run_servers
 
+from evictd.doctor.checks.process_coverage import Gap
 from lab.servers import CRASH_RECOVERY
 
 pytestmark = pytest.mark.timeout(180, func_only=True)
@@ -81,6 +82,7 @@ def play_incident(host: ServerHost, server: Server) -> None:
     assert list_containers("oom") == []
     assert not any(event["victims"] for event in list_events("SystemOOM"))
     assert CRASH_RECOVERY not in server.read_log()
+    assert case.logs in server.read_log()
     assert list_containers("die") == list_containers("start") == stopped
     ended = [event["message"] for event in list_events("ProcessEvicted")]
     assert len(ended) == bool(case.ends)
@@ -95,6 +97,9 @@ def play_incident(host: ServerHost, server: Server) -> None:
 @pytest.mark.parametrize("server", CASES, indirect=True)
 def test_service_works_after_its_incident(host: ServerHost, server: Server) -> None:
     play_incident(host, server)
+    case, coverage = server.case, host.coverage[server.name]
+    assert bool(coverage.programs) is bool(case.ends or case.is_covered)
+    assert (coverage.gap is Gap.SERVER) is case.gets_advice
 
 
 @pytest.mark.parametrize("server", ["twice"], indirect=True)

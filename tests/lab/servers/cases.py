@@ -25,6 +25,9 @@ class Case:
     - `restarts` says whether the container must stop and return, and `bystander_yields` whether
       `BYSTANDER` must.
     - `failure` is the outcome that `ProcessEvictionFailed` must report, if any.
+    - `logs` must be in the container's log afterwards.
+    - `is_covered` says whether `doctor` must find a process to end, although `ends` is None.
+      `gets_advice` says whether it must suggest the workload's own setting.
     """
 
     command: str
@@ -40,6 +43,9 @@ class Case:
     restarts: bool = False
     bystander_yields: bool = False
     failure: str | None = None
+    logs: str = ""
+    is_covered: bool = False
+    gets_advice: bool = False
 
 
 def in_background(command: str) -> str:
@@ -50,6 +56,11 @@ def with_metrics_port(case: Case) -> Case:
     return replace(
         case, command=f"env METRICS_PORT=8000 {case.command}", probe=f"{GET}/; {case.probe}"
     )
+
+
+def supervise(program: str, autorestart: str = "unexpected") -> str:
+    variables = f"PROGRAM='{program}' AUTORESTART={autorestart}"
+    return f"env {variables} supervisord -c /programs/supervisord.conf"
 
 
 def call_php(script: str, query: str = "") -> str:
@@ -65,21 +76,10 @@ BYSTANDER = Case(
 """Frees enough to yield to a protected cause, but not to a candidate."""
 GUNICORN = Case(command="gunicorn --workers 2 web:wsgi", ends="gunicorn")
 WORKER_POOLS = {
-    "gunicorn": GUNICORN,
     "gunicorn-beside-tail": replace(GUNICORN, command=in_background(GUNICORN.command)),
     "gunicorn-of-one": replace(GUNICORN, command="gunicorn web:wsgi"),
     "ffmpeg": replace(GUNICORN, fault=f"{GET}/convert", ends="ffmpeg"),
-    "uvicorn": Case(
-        command="python3 -m uvicorn --workers 2 --lifespan off web:asgi", ends="python"
-    ),
     "nginx": Case(command="nginx -c /programs/nginx.conf", user="root", ends="nginx"),
-    "php-fpm": Case(
-        command="php-fpm --fpm-config /benchmark/php-fpm.conf",
-        user="root",
-        probe=f"{call_php('/ping')} | grep pong",
-        fault=call_php("/benchmark/blog.php", "60"),
-        ends="php-fpm",
-    ),
     "parent-exits": Case(
         command="python3 -m web",
         restart_policy="no",
@@ -90,15 +90,13 @@ WORKER_POOLS = {
 }
 
 NODE = "node /programs/server.js"
-SUPERVISORD = "supervisord -c /programs/supervisord.conf"
 SUBSHELL = Case(command=f"sh -c '({NODE}; echo ended) & sleep infinity'", restarts=True)
 NODE_SERVERS = {
     "tini": Case(command=f"tini -- {NODE}", restarts=True),
     "tini-on-failure": Case(command=f"tini -- {NODE}", restart_policy="on-failure", restarts=True),
     "shell": Case(command=f"sh -c '{NODE}; exit'", restarts=True),
     "npm": Case(command="npm start --prefix /programs --no-update-notifier", restarts=True),
-    "supervisord-always": Case(command=f"env AUTORESTART=true {SUPERVISORD}", restarts=True),
-    "supervisord-default": Case(command=f"env AUTORESTART=unexpected {SUPERVISORD}", restarts=True),
+    "supervisord-always": Case(command=supervise(NODE, "true"), restarts=True),
     "node-beside-tail": Case(command=in_background(NODE), restarts=True),
     "subshell": SUBSHELL,
     "subshell-own": replace(SUBSHELL, entry=OWN_SETTING),
@@ -170,6 +168,19 @@ POOLED = replace(
     fault=f"echo '{RUNAWAY_QUERY}' >>queries",
 )
 """The connection is older than the growth, and nothing opens another in its place."""
+PARALLEL_QUERY = (
+    "SET parallel_setup_cost = 0; SET parallel_tuple_cost = 0; "
+    "SELECT cardinality(array_agg(repeat(repeat(md5(n::text), 128), 512) || pg_sleep(0.1))) FROM t;"
+)
+PARALLEL = replace(
+    POSTGRES,
+    prepare="psql -c 'CREATE TABLE t WITH (parallel_workers = 2, fillfactor = 10) AS "
+    "SELECT generate_series(1, 500) AS n'",
+    fault=f"psql -c '{PARALLEL_QUERY}' 2>errors",
+    verify="grep 'terminating connection due to administrator command' errors",
+    logs='terminating background worker "parallel worker"',
+)
+"""A leader and two workers grow evenly. Only the leader may get the signal."""
 EVEN = replace(
     POSTGRES,
     fault="export PGOPTIONS=--statement_timeout=5s; "
@@ -177,6 +188,7 @@ EVEN = replace(
     + "wait",
     verify="test $(grep -c 'statement timeout' errors) = 4",
     ends=None,
+    is_covered=True,
 )
 """Passes the threshold, but fits. Nothing could keep the kernel from killing a larger one."""
 WRITE_KEYS = """redis-cli eval "local value = string.rep(string.rep('x', 1000), 1000)
@@ -198,8 +210,7 @@ REDIS = Case(
 )
 """Overwrites its data during a slow save, which leaves the save child with a copy of its own."""
 DATA_STORES = {
-    "postgres": POSTGRES,
-    "postgres-candidate": replace(POSTGRES, entry=CANDIDATE),
+    "postgres-protected": PARALLEL,
     "postgres-pooled": POOLED,
     "postgres-pooled-candidate": replace(POOLED, entry=CANDIDATE),
     "postgres-even": replace(EVEN, bystander_yields=True),
@@ -208,4 +219,86 @@ DATA_STORES = {
     "redis-candidate-own": replace(REDIS, entry=OWN_SETTING, restarts=True),
 }
 
-CASES = WORKER_POOLS | NODE_SERVERS | QUEUES | DATA_STORES
+APACHE = "apache2 -f /programs/apache.conf -DFOREGROUND"
+PREFORK = Case(
+    command=f"{APACHE} -DPREFORK",
+    user="root",
+    probe=f"{GET}/web.php | grep -x ok",
+    fault=f"{GET}/web.php?grow",
+    ends="apache2",
+)
+PUMA = Case(command="puma --workers 2 --port 8000 /programs/config.ru", ends="puma")
+UNICORN = Case(command="unicorn --listen 8000 --env none /programs/config.ru", ends="unicorn")
+FORKSERVER = Case(command="gunicorn --threads 4 pool_web:wsgi", ends="python")
+MARIADB = Case(
+    command="sh -c 'mkdir -p data; exec mariadbd --no-defaults --datadir=/tmp/data "
+    "--socket=/tmp/db.sock --skip-grant-tables --skip-innodb --default-storage-engine=Aria "
+    "--aria-pagecache-buffer-size=1M --key-buffer-size=1M'",
+    probe="mariadb --socket=db.sock -e 'SELECT 1'",
+    fault="for n in $(seq 170); do echo \"SET @v$n = REPEAT('x', 6 << 20); DO SLEEP(0.1);\"; done"
+    " | mariadb --socket=db.sock",
+    restarts=True,
+)
+
+
+def with_both_settings(name: str, own: Case, **top_level: Any) -> dict[str, Case]:
+    """Return a candidate's cases. `top_level` has what differs without its own setting."""
+    return {
+        f"{name}-top": replace(own, entry=CANDIDATE, **top_level),
+        f"{name}-own": replace(own, entry=OWN_SETTING),
+    }
+
+
+WHOLE = {"ends": None, "restarts": True}
+COMMON_SERVERS = {
+    **with_both_settings("apache-prefork", PREFORK),
+    **with_both_settings(
+        "apache-event",
+        replace(
+            PREFORK,
+            command=APACHE,
+            probe=f"{GET}/web.lua | grep -x ok",
+            fault=f"{GET}/web.lua?grow",
+        ),
+    ),
+    **with_both_settings(
+        "php-fpm",
+        Case(
+            command="php-fpm --fpm-config /benchmark/php-fpm.conf",
+            user="root",
+            probe=f"{call_php('/ping')} | grep pong",
+            fault=call_php("/benchmark/blog.php", "60"),
+            ends="php-fpm",
+        ),
+    ),
+    **with_both_settings("gunicorn", GUNICORN),
+    **with_both_settings(
+        "uvicorn",
+        Case(command="python3 -m uvicorn --workers 2 --lifespan off web:asgi", ends="python"),
+    ),
+    **with_both_settings(
+        "uwsgi",
+        Case(
+            command="uwsgi-core --plugin python3 --master --processes 2 --die-on-term "
+            "--http-socket :8000 --module web:wsgi",
+            ends="uwsgi",
+        ),
+    ),
+    **with_both_settings("puma", PUMA, **WHOLE, gets_advice=True),
+    **with_both_settings("unicorn", UNICORN, **WHOLE, gets_advice=True),
+    **with_both_settings(
+        "supervisord-python", Case(command=supervise("python3 -m web alone"), restarts=True)
+    ),
+    # gunicorn's worker could be ended, but the growth is in its pool.
+    **with_both_settings("forkserver", FORKSERVER, **WHOLE, is_covered=True),
+    **with_both_settings("mariadb", MARIADB),
+    **with_both_settings("postgres-serial", POSTGRES),
+    **with_both_settings("postgres-parallel", PARALLEL),
+    "apache-surplus": replace(PREFORK, command=f"{PREFORK.command} -DSURPLUS"),
+    "supervisord-gunicorn-own": replace(
+        GUNICORN, command=supervise(GUNICORN.command), entry=OWN_SETTING
+    ),
+    "puma-with-jobs": replace(PUMA, command=f"env JOB_WORKER=1 {PUMA.command} --preload", **WHOLE),
+}
+
+CASES = COMMON_SERVERS | WORKER_POOLS | NODE_SERVERS | QUEUES | DATA_STORES

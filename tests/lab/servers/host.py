@@ -19,6 +19,8 @@ import yaml
 from tests.lab.projects import act_mode_settings
 from tests.lab.servers.cases import BROKER, BYSTANDER, IMAGE, POSTGRES_IMAGE, REDIS_IMAGE, Case
 
+from evictd.doctor.checks.process_coverage import Coverage
+from evictd.doctor.probes.config import probe_config, resolve_config
 from lab.cgroups import IS_CGROUP_V1, MEMORY_CGROUPS
 from lab.docker_engine import (
     ENGINE_SCRIPT,
@@ -33,7 +35,7 @@ from lab.servers import build_servers
 from lab.worker_processes import until
 
 HERE = Path(__file__).parent
-STARTUP_CAP_MIB = 3072
+STARTUP_CAP_MIB = 4096
 THRESHOLD_MIB = 300
 HEADROOM_MIB = 100
 """A fault reaches the threshold within 2 s, and the kernel would kill it 5 s later."""
@@ -95,6 +97,8 @@ class ServerHost:
     engine: DockerEngine
     node: Node
     servers: Mapping[str, Server]
+    coverage: Mapping[str, Coverage]
+    """What `doctor` found in each container before the first incident."""
 
     def read_available(self) -> int:
         """Return the bytes that evictd compares with its threshold, which include all cache."""
@@ -146,7 +150,9 @@ def run_servers(cases: Mapping[str, Case], directory: Path) -> Iterator[ServerHo
         with node.run_separate_workers():
             node.until("all are observed", lambda: all(map(node.pod, cases)))
             node.wait_for_observations()
-            yield ServerHost(engine, node, servers)
+            probe = probe_config(resolve_config(directory / "evictd.yaml", None), node.node)
+            coverage = {item.workload.removeprefix("_/"): item for item in probe.process_coverage}
+            yield ServerHost(engine, node, servers, coverage)
 
 
 def _install_image(engine: DockerEngine) -> None:

@@ -1,10 +1,13 @@
 """A WSGI and an ASGI application. `/grow` makes the worker grow, and `/convert` its ffmpeg.
 
-As a program, this is a server that exits cleanly when its only worker has ended.
+As a program, this is a server that exits cleanly when its only worker has ended. With the argument
+`alone`, it has no worker, and exits cleanly on SIGTERM.
 """
 
 import os
+import signal
 import subprocess
+import sys
 from wsgiref.simple_server import make_server
 
 from growth import grow
@@ -33,6 +36,9 @@ async def asgi(scope, _receive, send):
 
 if __name__ == "__main__":
     server = make_server("127.0.0.1", 8000, wsgi)
-    if os.fork() == 0:
+    if sys.argv[1:] == ["alone"]:
+        signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+        server.serve_forever()
+    elif os.fork() == 0:
         server.serve_forever()
     os.wait()
