@@ -90,10 +90,13 @@ def test_kills_are_explained_everywhere(stack: ComposeStack, tmp_path: Path) -> 
         r"killed .*_/hog.*\s+The host ran out of memory",
     )
     stack.until("it is published", lambda: hog in str(host_observation(stack)["oomKills"]))
-    stack.until("it is notified", lambda: "_/hog" in docker("logs", "inbox"), seconds=120)
-    messages = map(json.loads, docker("logs", "inbox").splitlines())
-    notified = "\n".join(f"{item['title']}\n{item['message']}" for item in messages)
-    assert [len(re.findall(pattern, notified)) for pattern in expected] == [1, 1, 1]
+
+    def read_inbox():
+        messages = map(json.loads, docker("logs", "inbox").splitlines())
+        return "\n".join(f"{item['title']}\n{item['message']}" for item in messages)
+
+    stack.until("it is notified", lambda: re.search(expected[-1], read_inbox()), seconds=120)
+    assert [len(re.findall(pattern, read_inbox())) for pattern in expected] == [1, 1, 1]
     url = f"http://127.0.0.1:18880/api/v1/nodes/{host_observation(stack)['node']}"
     read = f"import urllib.request as r; print(r.urlopen('{url}').read())"
     status, report = run_cli(stack, "status"), run_cli(stack, "report")
