@@ -65,6 +65,10 @@ async def test_plain_leak_is_one_short_message():
             [*outage(0, 10), stop(11, restore=Outlook.BACK_OFF)],
             [(45, f"shop/api stopped + {BACK}")],
         ),
+        (
+            [restore(0), stop(1, outlook=None, restore=None)],
+            [(2, "shop/api stopped + shop/api is running again")],
+        ),
         ([event(0, LeakSuspected()), *outage(1)], [(4, BACK)]),
         (outage(0, warnings=KILLED), [(3, f"{BACK}; work may be lost")]),
     ],

@@ -125,9 +125,9 @@ def group_notices(notices: Iterable[Notice]) -> list[Incident]:
 
 def _continues(incident: Incident, wording: Wording) -> bool:
     """A forecast or a second stop begins a new incident, as does a state after the end."""
-    if wording.role is Role.FORECAST or (wording.role is Role.STOP and incident.find(Role.STOP)):
-        return False
-    if wording.role is not Role.STOP and incident.status.role is Role.FORECAST:
+    if wording.role is Role.STOP:
+        return not (incident.find(Role.STOP) or incident.find(Role.END))
+    if Role.FORECAST in (wording.role, incident.status.role):
         return False
     return not (wording.state and incident.find(Role.END))
 
