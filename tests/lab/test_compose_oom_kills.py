@@ -84,7 +84,8 @@ def test_kills_are_explained_everywhere(stack: ComposeStack, tmp_path: Path) -> 
         (hog,) = kills("_/hog")
         assert hog.startswith(HOST)
 
-    expected = (
+    expected = (APP, CHILD, hog)
+    patterns = (
         r"killed shop/app.*\s+It reached its own memory limit of 400Mi",
         r"killed a process in _/parent.*\s+It reached its own memory limit of 100Mi",
         r"killed .*_/hog.*\s+The host ran out of memory",
@@ -95,8 +96,8 @@ def test_kills_are_explained_everywhere(stack: ComposeStack, tmp_path: Path) -> 
         messages = map(json.loads, docker("logs", "inbox").splitlines())
         return "\n".join(f"{item['title']}\n{item['message']}" for item in messages)
 
-    stack.until("it is notified", lambda: re.search(expected[-1], read_inbox()), seconds=120)
-    assert [len(re.findall(pattern, read_inbox())) for pattern in expected] == [1, 1, 1]
+    stack.until("it is notified", lambda: re.search(patterns[-1], read_inbox()), seconds=120)
+    assert [len(re.findall(pattern, read_inbox())) for pattern in patterns] == [1, 1, 1]
     url = f"http://127.0.0.1:18880/api/v1/nodes/{host_observation(stack)['node']}"
     read = f"import urllib.request as r; print(r.urlopen('{url}').read())"
     status, report = run_cli(stack, "status"), run_cli(stack, "report")
