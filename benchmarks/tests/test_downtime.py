@@ -1,6 +1,7 @@
 """The downtime benchmark's accounting, from the probes to the table."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
@@ -66,8 +67,16 @@ def test_table_gives_ranges_and_marks_lasting_harm():
     assert format_table(results).splitlines() == [
         "| Incident | evictd | earlyoom | No daemon |",
         "|---|---|---|---|",
-        "| Node leaks | 1 to 3+ (0 to 2 misdirected) |  | 0 † |",
+        "| Node.js leaks | 1 to 3+ (0 to 2 misdirected) |  | 0 † |",
     ]
+
+
+@pytest.mark.parametrize(
+    ("loss", "cell"), [({"lost_keys": 1}, "| 0 † |"), ({"has_lost_job": True}, "| 0 ‡ |")]
+)
+def test_table_marks_a_loss_that_fails_no_request(loss, cell):
+    run = replace(score(make_probes(".."), [], 0, []), **loss)
+    assert format_table({("large-job", "mem-limit"): [run]}).endswith(cell)
 
 
 def test_run_reports_ended_processes_and_crash_recoveries(tmp_path):
@@ -82,8 +91,8 @@ def test_run_reports_ended_processes_and_crash_recoveries(tmp_path):
         "LOG:  database system was not properly shut down; automatic recovery in progress"
     )
     assert format_run(add_log_counts(score(make_probes(".."), ["api"], 1, []), tmp_path)) == (
-        "0; failed: none; ended processes: php-fpm 2, node 1; stops: api 1; kernel kills: 1;"
-        " PostgreSQL crash recoveries: 1; 1 s"
+        "0; failed: none; ended processes: php-fpm 2, node 1; stops: api 1; lost keys: 0;"
+        " kernel kills: 1; PostgreSQL crash recoveries: 1; 1 s"
     )
 
 

@@ -1,8 +1,9 @@
 // Usage: node api.js SIZE
-// An HTTP server that holds SIZE MiB, queries PostgreSQL and answers with its name. It leaks at the
-// last rate in MiB/s that it has read from the file /faults/NAME.
+// An HTTP server that holds SIZE MiB, uses Redis and PostgreSQL, and answers with its name. It leaks
+// at the last rate in MiB/s that it has read from the file /faults/NAME.
 const { existsSync, readFileSync } = require("node:fs");
 const { createServer } = require("node:http");
+const { connect } = require("node:net");
 const { Pool } = require("pg");
 
 const MIB = 1 << 20;
@@ -24,13 +25,35 @@ function leak() {
   if (rate && grown < GROWTH_MIB_MAX) memory.push(Buffer.alloc((rate * MIB) / TICKS_PER_SECOND, "x"));
 }
 
+// Increments a counter in Redis, on an idle connection or else a new one.
+const idle = new Set();
+function countRequest() {
+  const [socket = openRedis()] = idle;
+  idle.delete(socket);
+  return new Promise((resolve, reject) => {
+    const fail = () => reject(new Error("Redis did not answer"));
+    socket.once("close", fail).once("data", () => {
+      idle.add(socket.off("close", fail));
+      resolve();
+    });
+    socket.write("INCR requests\r\n");
+  });
+}
+
+function openRedis() {
+  const socket = connect(6379, "redis");
+  return socket.on("error", (error) => console.error(error.message)).on("close", () => idle.delete(socket));
+}
+
 const pool = new Pool({ host: "db", user: "postgres" });
 pool.on("error", (error) => console.error(error.message));
 const server = createServer((_request, response) =>
-  pool.query("SELECT $1::text AS name", [name]).then(
-    (result) => response.end(result.rows[0].name),
-    (error) => response.writeHead(500).end(error.message),
-  ),
+  countRequest()
+    .then(() => pool.query("SELECT $1::text AS name", [name]))
+    .then(
+      (result) => response.end(result.rows[0].name),
+      (error) => response.writeHead(500).end(error.message),
+    ),
 ).listen(8000);
 process.on("SIGTERM", () => server.close(() => process.exit()));
 setInterval(leak, 1000 / TICKS_PER_SECOND);

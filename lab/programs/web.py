@@ -1,10 +1,13 @@
-"""A WSGI application that queries PostgreSQL and answers with its name. Also gunicorn's settings.
+"""A WSGI application that uses Redis and PostgreSQL, and answers with its name.
+
+The module also has gunicorn's settings.
 
 `/grow?N` makes one worker allocate N MiB/s, and `/convert?N` a program that it starts. Every worker
 leaks at the last rate that it has read from the file `/faults/web`.
 """
 
 import os
+import socket
 import subprocess
 import sys
 import threading
@@ -21,6 +24,7 @@ GROWTH_MIB_MAX = 2048
 STARTUP_SECONDS = 10
 TICK_SECONDS = 0.1
 memory: list[bytes] = []
+idle_connections: list[socket.socket] = []
 
 
 def grow(read_rate: Callable[[], float]) -> None:
@@ -42,6 +46,16 @@ def post_fork(_server: object, _worker: object) -> None:
     threading.Thread(target=grow, args=[lambda: float(order.read_text())], daemon=True).start()
 
 
+def count_request() -> None:
+    """Increment a counter in Redis. A broken connection fails one request, and is replaced."""
+    idle = idle_connections
+    connection = idle.pop() if idle else socket.create_connection(("redis", 6379))
+    connection.sendall(b"INCR requests\r\n")
+    if not connection.recv(64).startswith(b":"):
+        raise ConnectionError("Redis did not answer")
+    idle.append(connection)
+
+
 def create_application() -> WSGIApplication:
     time.sleep(STARTUP_SECONDS)
     pool = import_module("psycopg2.pool").SimpleConnectionPool(0, 1, host="db", user="postgres")
@@ -52,6 +66,7 @@ def create_application() -> WSGIApplication:
             grow(lambda: float(request["QUERY_STRING"]))
         elif request["PATH_INFO"] == "/convert":
             subprocess.run([sys.executable, __file__, request["QUERY_STRING"]], check=True)
+        count_request()
         connection = pool.getconn()
         try:
             connection.autocommit = True

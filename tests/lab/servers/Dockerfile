@@ -5,5 +5,5 @@ RUN apt-get update && apt-get install --yes --no-install-recommends -o Dpkg::Opt
       supervisor tini \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb
 RUN apt-get update && apt-get install --yes --no-install-recommends -o Dpkg::Options::=--force-unsafe-io \
-      apache2-bin libapache2-mod-php mariadb-server puma unicorn uwsgi-core uwsgi-plugin-python3 \
+      mariadb-server puma unicorn uwsgi-core uwsgi-plugin-python3 \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb

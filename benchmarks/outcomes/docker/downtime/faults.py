@@ -8,7 +8,8 @@ from pathlib import Path
 
 from benchmarks.outcomes.docker.downtime.incident import FAULT_SECONDS_MAX, Incident
 from benchmarks.outcomes.docker.downtime.project import name_container
-from benchmarks.outcomes.docker.downtime.services import PROXY_PORT, REDIS_PORT
+from benchmarks.outcomes.docker.downtime.services import JOBS, PROXY_PORT
+from benchmarks.outcomes.docker.downtime.store import connect_to_redis
 from benchmarks.outcomes.docker.names import DB, FAULTS
 from benchmarks.outcomes.host import MIB
 from benchmarks.outcomes.runs import run_logged
@@ -67,22 +68,21 @@ def _run_query(incident: Incident, log: str) -> None:
 
 def fill_redis(_incident: Incident, mib: int, mib_per_second: int) -> None:
     """Store `mib` in Redis and then delete them, unless Redis ends before that."""
-    with (
-        socket.create_connection(("127.0.0.1", REDIS_PORT), FAULT_SECONDS_MAX) as connection,
-        connection.makefile("rb") as replies,
-        suppress(ConnectionError),
-    ):
-
-        def call(command: str) -> None:
-            connection.sendall(f"{command}\r\n".encode())
-            if (reply := replies.readline()).startswith(b"-"):
-                raise RuntimeError(f"Redis refused {command}: {reply.decode()}")
-
+    with suppress(ConnectionError), connect_to_redis(FAULT_SECONDS_MAX) as call:
         call(f"SETRANGE item {MIB - 4096} x")
         for number in range(mib):
             due = time.monotonic() + 1 / mib_per_second
             call(f"COPY item item:{number}")
             time.sleep(max(0, due - time.monotonic()))
         time.sleep(PEAK_SECONDS)
-        call("FLUSHALL SYNC")
+        call("FLUSHDB SYNC")
         call("MEMORY PURGE")
+
+
+def run_large_job(incident: Incident, mib: int, seconds: int) -> None:
+    """Run a job that needs `mib` for `seconds`, and note whether it is killed."""
+    script = f"import time; held = b'x' * {mib * MIB}; time.sleep({seconds})"
+    command = ("docker", "exec", name_container(JOBS), "python3", "-c", script)
+    with run_logged(command, incident.directory / "job.log", incident.engine.environment) as job:
+        incident.wait_for_end(lambda: job.poll() is not None)
+        incident.has_lost_job = job.returncode != 0

@@ -26,6 +26,7 @@ class Incident:
     directory: Path
     began_unix_time: float = field(default_factory=time.time)
     warnings: list[str] = field(default_factory=list)
+    has_lost_job: bool = False
 
     def list_stops(self) -> list[str]:
         """Return the service of each container exit so far."""

@@ -3,7 +3,7 @@
 import sys
 import time
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import msgspec
@@ -17,6 +17,7 @@ from benchmarks.outcomes.docker.downtime.project import run_project
 from benchmarks.outcomes.docker.downtime.scenarios import SCENARIOS, Scenario
 from benchmarks.outcomes.docker.downtime.scoring import Result, score
 from benchmarks.outcomes.docker.downtime.services import PROXY_PORT
+from benchmarks.outcomes.docker.downtime.store import count_lost_keys, store_keys
 from benchmarks.outcomes.docker.downtime.template import install_template
 from benchmarks.outcomes.docker.engine import is_running, start_dockerd
 from benchmarks.outcomes.docker.suite import (
@@ -59,6 +60,7 @@ def measure(run: Run) -> None:
         stack.enter_context(run_project(engine, scenario.services, policy, logs))
         client = stack.enter_context(run_client(targets, logs))
         client.wait_until_steady(2)
+        store_keys()
         # The ballast precedes the daemon, which would take it for growth.
         host.leave_available(scenario.available_mib + policy.daemon_mib)
         daemon = stack.enter_context(policy.run_daemon(engine, logs))
@@ -82,7 +84,8 @@ def _play(host: Host, scenario: Scenario, incident: Incident, daemon: int | None
     if daemon is not None and not is_running(daemon):
         incident.warnings.append("the daemon exited")
     probes = [item for item in incident.client.read_through(ended) if began <= item.time < ended]
-    return score(probes, incident.list_stops(), count_oom_kills(), incident.warnings)
+    result = score(probes, incident.list_stops(), count_oom_kills(), incident.warnings)
+    return replace(result, lost_keys=count_lost_keys(), has_lost_job=incident.has_lost_job)
 
 
 if __name__ == "__main__":

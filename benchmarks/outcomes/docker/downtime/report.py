@@ -8,7 +8,10 @@ from benchmarks.outcomes.docker.downtime.scoring import Result
 from benchmarks.outcomes.docker.downtime.services import DATA_STORES
 from benchmarks.outcomes.docker.tables import format_range, format_rows
 
-LEGEND = "Failed requests. `+`: still failing at the end. †: a data store's container was lost."
+LEGEND = (
+    "Failed requests. `+`: still failing at the end. †: Redis lost keys, or a data store's "
+    "container was lost. ‡: the job was killed."
+)
 
 
 def format_run(result: Result) -> str:
@@ -17,6 +20,7 @@ def format_run(result: Result) -> str:
         f"failed: {_format_counts(result.failed)}",
         f"ended processes: {_format_counts(result.ended_processes)}",
         f"stops: {_format_counts(result.stops)}",
+        f"lost keys: {result.lost_keys}",
         f"kernel kills: {result.oom_kills}",
         f"PostgreSQL crash recoveries: {result.crash_recoveries}",
         f"{result.seconds:.0f} s",
@@ -40,8 +44,10 @@ def _format_cell(runs: Sequence[Result]) -> str:
         cell += "+"
     if any(run.misdirected for run in runs):
         cell += f" ({format_range(run.misdirected for run in runs)} misdirected)"
-    if any(service in run.stops for run in runs for service in DATA_STORES):
+    if any(run.lost_keys or run.stops.keys() & DATA_STORES for run in runs):
         cell += " †"
+    if any(run.has_lost_job for run in runs):
+        cell += " ‡"
     return cell
 
 

@@ -7,10 +7,13 @@ from functools import partial
 from benchmarks.outcomes.docker.downtime import faults
 from benchmarks.outcomes.docker.downtime.incident import Incident
 from benchmarks.outcomes.docker.downtime.services import (
+    APACHE,
     API,
     API_YIELDS_FIRST,
     BLOG,
+    JOB_RUNNER,
     LARGE_NEIGHBOR,
+    LARGE_REDIS,
     PHP,
     SERVICES,
     WEB,
@@ -40,28 +43,46 @@ SCENARIOS = {
         partial(faults.send_request, path=f"/{BLOG}/?50"),
         SERVICES | PHP,
     ),
+    "apache-grows": Scenario(
+        "One Apache worker with mod_php grows",
+        partial(faults.send_request, path=f"/{BLOG}/?50"),
+        SERVICES | APACHE,
+    ),
+    "large-job": Scenario(
+        "A job needs 400Mi for 8 s, which the host has",
+        partial(faults.run_large_job, mib=400, seconds=8),
+        SERVICES | JOB_RUNNER,
+        available_mib=800,
+    ),
     "workers-leak": Scenario(
         "All gunicorn workers leak",
         partial(faults.keep_leaking, service=WEB, mib_per_second=4, seconds=50),
         available_mib=700,  # lets each worker outgrow `api`, so that size identifies the cause
     ),
-    "node-leaks": Scenario("Node leaks", partial(faults.leak_once, service=API, mib_per_second=20)),
+    "node-leaks": Scenario(
+        "Node.js leaks", partial(faults.leak_once, service=API, mib_per_second=20)
+    ),
     "larger-neighbor": Scenario(
-        "Node leaks beside a larger, healthy service",
+        "Node.js leaks beside a larger, healthy service",
         partial(faults.leak_once, service=API, mib_per_second=20),
         SERVICES | LARGE_NEIGHBOR,
     ),
     "recurring-leak": Scenario(
-        "Node leaks after every start, for 60 s",
+        "Node.js leaks after every start, for 60 s",
         partial(faults.keep_leaking, service=API, mib_per_second=20, seconds=60),
     ),
     "crash-loop": Scenario(
-        "Node fills the host right after every start, for 30 s",
+        "Node.js fills the host right after every start, for 30 s",
         partial(faults.keep_leaking, service=API, mib_per_second=100, seconds=30),
+    ),
+    "protected-peak": Scenario(
+        "Redis grows until 2% is left, then frees its memory",
+        partial(faults.fill_redis, mib=400, mib_per_second=25),
+        SERVICES | LARGE_REDIS | API_YIELDS_FIRST,
     ),
     # This fits only while both applications are stopped.
     "protected-grows": Scenario(
-        "Redis grows, then frees its memory",
+        "Redis outgrows the host, then frees its memory",
         partial(faults.fill_redis, mib=720, mib_per_second=25),
         SERVICES | API_YIELDS_FIRST,
     ),

@@ -25,6 +25,10 @@ class Result:
     ended_processes: dict[str, int] = field(default_factory=dict)
     """By program. This and `crash_recoveries` are read from the logs, after the run."""
     crash_recoveries: int = 0
+    lost_keys: int = 0
+    """Of those that Redis had before the incident."""
+    has_lost_job: bool = False
+    """A job that the host had room for was killed."""
 
 
 def score(

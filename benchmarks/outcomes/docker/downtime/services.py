@@ -11,6 +11,7 @@ from benchmarks.outcomes.docker.downtime.template import POSTGRES_IMAGE
 from benchmarks.outcomes.docker.names import DB
 
 PROXY, WEB, API, BLOG, SEARCH, REDIS = "proxy", "web", "api", "blog", "search", "redis"
+JOBS = "jobs"
 PROXY_PORT, REDIS_PORT = 8080, 6379
 DATA_STORES = {DB: "postgres", REDIS: "redis-server"}
 """With their process names. `evictd init` protects these and the proxy."""
@@ -53,8 +54,19 @@ SERVICES = {
 }
 """In start order, which is also the order of their addresses."""
 PHP = {BLOG: Service("php-fpm --fpm-config /programs/php-fpm.conf", 350, FASTCGI_PROXY)}
+APACHE = {
+    BLOG: Service(
+        "apache2 -f /programs/apache.conf -DFOREGROUND",
+        350,
+        "proxy_pass http://{name}:8000/{name}.php;",
+    )
+}
+JOB_RUNNER = {JOBS: Service("sleep infinity", 256, keys={"init": True})}
+"""Its limit suits its usual jobs, but not the large one."""
 LARGE_NEIGHBOR = {SEARCH: Service("node api.js 600", 750, PLAIN_PROXY)}
 """Holds more than `api` can reach before the host is full."""
+LARGE_REDIS = {REDIS: replace(SERVICES[REDIS], limit_mib=440)}
+"""Its limit admits a peak that only just fits the host."""
 API_YIELDS_FIRST = {API: replace(SERVICES[API], keys={"labels": {"evictd.priority": "low"}})}
 """Among equals, chance decides. In this order, restoring in reverse would swap the addresses."""
 NGINX = Service("nginx -g 'daemon off;'", 64, keys={"ports": [f"127.0.0.1:{PROXY_PORT}:80"]})
