@@ -85,4 +85,4 @@ POLICIES = {
     "mem-limit": MemLimit("`mem_limit`"),
 }
 DEFAULT_POLICIES = ("evictd", "none", "earlyoom", "mem-limit")
-"""Sparing the data stores matters only where one is the cause, and there fails more requests."""
+"""Sparing the data stores matters only where one of them is the cause."""
