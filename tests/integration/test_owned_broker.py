@@ -430,3 +430,16 @@ async def test_unusable_directory_is_an_error(tmp_path: Path) -> None:
     with pytest.raises(HostError, match="cannot be used"):
         async with OwnedBroker(tmp_path / "file"):
             pass
+
+
+async def test_chosen_port_that_is_taken_before_the_start_is_replaced(
+    directory: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        taken, find = [other.getsockname()[1]], mosquitto.find_free_port
+        monkeypatch.setattr(
+            mosquitto, "find_free_port", lambda port: taken.pop() if taken else find(port)
+        )
+        async with OwnedBroker(directory) as started, client(started.address("operator")):
+            assert started.port != other.getsockname()[1]
+    assert not taken

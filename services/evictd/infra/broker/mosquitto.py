@@ -5,6 +5,7 @@ sends it SIGTERM when its parent dies.
 """
 
 import asyncio
+import errno
 import os
 import re
 import shutil
@@ -48,6 +49,7 @@ LINES_MAX = 20
 """Number of Mosquitto log lines quoted in the error when it fails to start."""
 DATABASE_ERROR = re.compile(r"Couldn't open database|Unable to restore persistent", re.IGNORECASE)
 """What Mosquitto logs before it exits because it cannot load its persistence file."""
+PORT_ERROR = os.strerror(errno.EADDRINUSE)
 SBIN_DIRECTORIES = ("/usr/sbin", "/usr/local/sbin", "/sbin")
 """Directories where packages install Mosquitto, but which may not be on a user's PATH."""
 MISSING_PROGRAM = (
@@ -168,7 +170,7 @@ class OwnedBroker:
         try:
             await in_thread(self._prepare)
             try:
-                await self._start()
+                await self._start_on_free_port()
             except (NoStorageError, PeerError) as error:
                 if self._is_on_disk:
                     raise
@@ -207,6 +209,16 @@ class OwnedBroker:
         self._is_on_disk = file == self._directory.configuration
         options = ("--pdeathsig=TERM", *_setpriv_user_options(account))
         return (setpriv, *options, program, "-c", file.name), file.parent
+
+    async def _start_on_free_port(self) -> None:
+        """Start Mosquitto. If a port that evictd chose has been taken since, choose another."""
+        try:
+            await self._start()
+        except PeerError as error:
+            if self._requested_port or PORT_ERROR not in str(error):
+                raise
+            self.port = find_free_port(None)
+            await self._start()
 
     async def _start(self) -> None:
         """Start Mosquitto. If it rejects its database, discard that and try once more."""
