@@ -1,7 +1,8 @@
 # shellcheck shell=sh
 # Implements --act. If evictd does not confirm the new mode, the file is changed back.
 
-# Edits the file inside the container, which may write it whoever owns it, and keeps its owner.
+# Edits the file from inside the container, which has write access regardless of the file's owner.
+# The edit does not change the owner.
 set_act_mode() {
   docker exec evictd sh -ec 'cd /etc/evictd && cp evictd.yaml /tmp/before-act.yaml
     grep -q "^mode *:" evictd.yaml || printf "\nmode: act\n" >>evictd.yaml

@@ -42,7 +42,7 @@ class EventData(Struct, frozen=True, kw_only=True, rename="camel"):
 
     Every field needs a default, which a consumer sees if the field is missing or malformed. The
     log, `evictd get events` and the dashboard's list show every event, and the class variables
-    decide who else does.
+    select its other consumers.
     """
 
     reason: ClassVar[str]
@@ -124,7 +124,7 @@ class SignalEvent(EventData, frozen=True, kw_only=True):
 class UnknownEvent(SignalEvent, frozen=True, kw_only=True):
     """An event from another program or a later release. `reason` is empty if it has none."""
 
-    reason: str = ""  # type: ignore[misc]  # no class stands for it
+    reason: str = ""  # type: ignore[misc]  # varies, so it is a field here
     offender: IfSet[Offender | None] = None
 
 

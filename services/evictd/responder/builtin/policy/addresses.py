@@ -144,7 +144,7 @@ def list_awaited(state: AddressState) -> dict[str, LastStop]:
 def detect_changes(
     state: AddressState, pods: Sequence[Pod], stopped: Container[str], time: datetime
 ) -> AddressState:
-    """Compare the running workloads with the stopped ones, and record who has each address.
+    """Compare the running workloads with the stopped ones, and record each address's owner.
 
     `stopped` names the workloads that evictd still keeps stopped, unlike a forgotten one.
     """
@@ -253,7 +253,7 @@ def _name_neighbor(pod: Pod) -> str:
 
 
 def _record_neighbors(state: AddressState, pods: Sequence[Pod]) -> AddressState:
-    """Note who has the addresses of stopped workloads, so that each is reported once per stop."""
+    """Record the new owners of stopped workloads' addresses, to report each once per stop."""
     holders = index_addresses((_name_neighbor(pod), pod.addresses) for pod in pods)
     stops = dict(state.stops)
     for name, stop in list_awaited(state).items():
