@@ -81,10 +81,10 @@ def describe_outage(stopped: Sequence[str], restarts: Iterable[RestartSummary]) 
     )
 
 
-def join_names(names: Sequence[str]) -> str:
+def join_names(names: Sequence[str], names_max: int = NAMES_MAX) -> str:
     """Join at least one name, as in "a and b" or "a, b and 5 more"."""
-    if len(names) > NAMES_MAX:
-        names = [*names[: NAMES_MAX - 1], f"{len(names) - NAMES_MAX + 1} more"]
+    if len(names) > names_max:
+        names = [*names[: names_max - 1], f"{len(names) - names_max + 1} more"]
     return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
 
 

@@ -144,9 +144,9 @@ def _describe_stops(node: str, drain: _Drain) -> Wording:
         title=f"Host {'partly ' * bool(running)}drained",
         cause=join_sentences(
             f'{count} stopped for "{drain.reason}"',
-            f"evictd could not stop {join_names(running)}" * bool(running),
+            f"evictd could not stop {join_names(running)}" if running else "",
         ),
-        loss=join_sentences(f"Check {join_names(warned)}" * bool(warned)),
+        loss=join_sentences(f"Check {join_names(warned)}" if warned else ""),
         state=join_sentences(_advise(node) * drain.is_restorable),
         advice=f"The drain stopped {join_names(drain.stopped)}.",
         past_title=ENDED_TITLE,

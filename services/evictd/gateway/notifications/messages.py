@@ -152,14 +152,15 @@ def compose(incidents: Sequence[Incident], situation: Situation, omitted: int = 
     node = main.incident.leader.node
     lines: list[str] = []
     for entry in entries:
-        lead = f"At {entry.delay}" * bool(entry.delay)
+        lead = f"At {entry.delay}" if entry.delay else ""
         if lines or entry is not main:
-            lead = _label(entry, node) + f" (at {entry.delay})" * bool(entry.delay)
+            lead = _label(entry, node) + (f" (at {entry.delay})" if entry.delay else "")
         lines.append(": ".join(filter(None, (lead, entry.text))))
         notices = entry.incident.current
         notes = () if entry.incident.is_urgent else (item.note for item in notices)
         for line in (*(item.wording.advice for item in notices), *notes):
-            lines += [line] * (line not in lines)
+            if line not in lines:
+                lines.append(line)
     if omitted:
         lines.append(f"For {omitted} more, see `evictd get events`.")
     titles = dict.fromkeys(_label(entry, node) for entry in ranked)
@@ -184,7 +185,7 @@ def _rank(entry: _Entry) -> tuple[int, ...]:
 
 def _join_titles(titles: Sequence[str], omitted: int) -> str:
     others = max(0, len(titles) - 2) + omitted
-    return " + ".join((*titles[:2], *[f"{others} more"] * bool(others)))
+    return " + ".join(titles[:2]) + (f" + {others} more" if others else "")
 
 
 def _label(entry: _Entry, main_node: str) -> str:
@@ -211,7 +212,7 @@ def _describe(incident: Incident, situation: Situation) -> _Entry:
     text = " ".join(filter(None, dict.fromkeys((*causes, *losses, state))))
     return _Entry(
         incident=incident,
-        title=title + WORK_LOST * incident.has_loss,
+        title=title + WORK_LOST if incident.has_loss else title,
         text=text,
         delay=_describe_delay(incident.current[0], situation.now),
         has_ended=has_ended,

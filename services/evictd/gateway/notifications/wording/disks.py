@@ -82,18 +82,18 @@ def _describe_cleanup(data: CleanupEvent) -> Wording:
         result += f", which is {'' if data.enough else 'not '}enough"
     cause = join_sentences(
         ", and ".join(filter(None, (describe_shortage(signal), result))),
-        "The logged lines are lost" * bool(logs),
+        "The logged lines are lost" if logs else "",
         *(f"It {text}" for text in others),
         *(f"A step failed: {error}" for error in data.errors or ()),
     )
-    outcome = ", but space is still low" * (data.enough is False)
+    outcome = ", but space is still low" if data.enough is False else ""
     if not logs:
         return Wording(title=f"disk cleaned up{outcome}", cause=cause[:TEXT_LENGTH_MAX])
     return Wording(
         title=f"log of {list_names(logs[:1], len(logs))} truncated{outcome}",
         cause=cause[:TEXT_LENGTH_MAX],
         advice=join_sentences(
-            f"The logs are those of {list_names(logs, len(logs))}" * (len(logs) > 1),
+            f"The logs are those of {list_names(logs, len(logs))}" if len(logs) > 1 else "",
             f"To rotate a log instead, {ROTATION_ADVICE}",
             f"Truncation {TRUNCATION_EFFECTS}",
         ),

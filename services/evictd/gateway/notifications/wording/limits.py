@@ -43,7 +43,7 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
             return Wording(
                 title=f"the kernel keeps killing processes in {subject}",
                 cause=quote_message(data, count if data.remedy else ""),
-                advice=join_sentences(f"To fix it: {data.remedy}" * bool(data.remedy)),
+                advice=join_sentences(f"To fix it: {data.remedy}" if data.remedy else ""),
                 is_urgent=True,
             )
     return None
@@ -81,7 +81,7 @@ def _describe_hang(data: StuckAtLimit, subject: Subject) -> Wording:
         cause=f"At {format_amount(data.signal or '', data.limit)}, it {effect}.",
         state="evictd does not restart it.",
         advice=join_sentences(
-            "Look for zombie processes in it" * is_pids,
+            "Look for zombie processes in it" if is_pids else "",
             f"If it needs more, {suggest_setting(data.offender)}",
         ),
         is_urgent=True,

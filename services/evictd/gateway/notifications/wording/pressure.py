@@ -62,7 +62,7 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
             return Wording(
                 title=f"{subject} could not be evicted",
                 cause=join_sentences(describe_shortage(data.signal or "")),
-                advice=join_sentences(f"The reason: {data.message}" * bool(data.message)),
+                advice=join_sentences(f"The reason: {data.message}" if data.message else ""),
                 state="It still runs, so stop it by hand, or see `evictd status`.",
                 past_state=PRESSURE_ENDED,
                 is_urgent=True,
@@ -109,7 +109,7 @@ def _describe_preview(data: WouldEvict | EvictionRequested, subject: Subject) ->
     return Wording(
         title=title,
         cause=quote_message(data, cause),
-        state=state + " Check the host." * is_pressure,
+        state=state + (" Check the host." if is_pressure else ""),
         past_state=f"{state} {PRESSURE_ENDED}",
         signal=(data.signal or "") * is_pressure,
     )

@@ -6,12 +6,13 @@ from datetime import datetime
 
 from evictd.core.cause_growth import CauseGrowth
 from evictd.core.causes import OUTSIDE_NAME, format_amount, format_period
-from evictd.core.drains import NAMES_MAX, format_names
+from evictd.core.drains import NAMES_MAX
 from evictd.core.events.definition import EventData
 from evictd.core.plain_words import SHORTAGES
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import MEMORY_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded, format_with_unit
+from evictd.views import outages
 
 RUNNING_AGAIN = "It is running again."
 PRESSURE_ENDED = "The pressure has ended since."
@@ -48,15 +49,12 @@ def join_sentences(*clauses: str) -> str:
 def quote_message(data: EventData, preferred: str = "") -> str:
     """Return the `preferred` clause as a sentence, or else the event's message as it is."""
     text = data.message.strip()
-    return join_sentences(preferred) or text + "." * (text[-1:] not in ".!?")
+    return join_sentences(preferred) or text + ("." if text[-1:] not in ".!?" else "")
 
 
 def join_names(names: Iterable[str]) -> str:
     """List the first few names as a sentence does, and count the rest."""
-    unique = sorted(set(names))
-    if not 1 < len(unique) <= NAMES_MAX:
-        return format_names(unique)
-    return f"{', '.join(unique[:-1])} and {unique[-1]}"
+    return outages.join_names(sorted(set(names)), NAMES_MAX)
 
 
 def describe_shortage(signal: str) -> str:

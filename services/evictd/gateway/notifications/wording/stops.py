@@ -85,7 +85,7 @@ def _describe_stop(data: Evicted, subject: Subject) -> Wording:
         loss=join_sentences(*data.warnings),
         past_title=f"{subject} {'was stopped and restored' if is_lasting else 'restarted'}",
         past_state=RUNNING_AGAIN,
-        past_note=f"Its start had to wait, because {data.back_off}." * bool(data.back_off),
+        past_note=f"Its start had to wait, because {data.back_off}." if data.back_off else "",
         role=Role.STOP,
         is_urgent=is_urgent,
         may_return=data.restore in (Outlook.AUTOMATIC, Outlook.BACK_OFF) and not is_lasting,
@@ -106,7 +106,7 @@ def _explain_stop(data: Evicted, subject: Subject) -> str:
     if is_requested(data):
         names = " and ".join(map(_name_requester, data.requesters)) or "by a client"
         reason = data.request_reason.rstrip(".")
-        return f"requested {names}" + f': "{reason}"' * bool(reason)
+        return f"requested {names}" + (f': "{reason}"' if reason else "")
     if LOCAL_STORAGE in data.requesters:
         return "it exceeded its storage limit"
     if data.growth is None and data.note:  # It has only followed the workload that was chosen.
@@ -127,7 +127,8 @@ def _list_consequences(data: Evicted) -> tuple[str, ...]:
         return (
             "Kubernetes replaces it" if data.service else "It has no controller that replaces it",
         )
-    return "Its files remain, so free some space" * has_left_files(data), data.outlook or ""
+    files = "Its files remain, so free some space" if has_left_files(data) else ""
+    return files, data.outlook or ""
 
 
 def _describe_process_failure(data: ProcessEvictionFailed, subject: Subject) -> Wording:
