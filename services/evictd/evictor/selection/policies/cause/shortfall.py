@@ -166,7 +166,10 @@ def _relieve_starvation(
     if candidates:
         return _evict_cause(breach, shortfall, candidates, eligible)
     if cause is None:
-        reason = "no workload that may be stopped for it took a tenth of the memory as this began"
+        reason = (
+            "evictd stops only a workload that grew by 10% of the host's memory as the starvation "
+            "began and is not more important than the starved one, and it found none"
+        )
         return _spare_all(structs.replace(shortfall, consumer=""), Rule.STARVED, reason)
     published = publish_cause(cause)
     reason = describe_cause(breach.signal, published)
