@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from evictd.core.identity import is_pattern, matches_workload, names_deployment
+from evictd.core.identity import find_shortened_name, is_pattern, matches_workload, names_deployment
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration, Workload
 
@@ -32,9 +32,25 @@ def protects_deployment(configuration: Configuration, namespace: str, container:
     )
 
 
+def covers_shortened_name(key: str, entry: Workload, namespace: str) -> bool:
+    """Whether an entry may match a Coolify application by its name without the deployment time.
+
+    A key such as `api` or `*-api` may have been written for other workloads. It therefore counts
+    only if it has the application's UUID, which is the namespace, or if the entry stops nothing.
+    """
+    ends_something = bool(entry.restart_above or entry.evict_processes)
+    return namespace in key or (is_protection(entry) and not ends_something)
+
+
+def matches_entry(key: str, entry: Workload, pod: Pod) -> bool:
+    """Whether an entry matches the workload, even if an earlier entry takes precedence."""
+    is_covered = covers_shortened_name(key, entry, pod.namespace)
+    return matches_workload(key, pod, ignored=None if is_covered else find_shortened_name(pod))
+
+
 def list_entries(configuration: Configuration, pod: Pod) -> Iterator[str]:
     """Yield the `workloads` patterns that match the workload. Only the first applies."""
-    return (pattern for pattern in configuration.workloads if matches_workload(pattern, pod))
+    return (key for key, entry in configuration.workloads.items() if matches_entry(key, entry, pod))
 
 
 def find_entry(configuration: Configuration, pod: Pod) -> str | None:

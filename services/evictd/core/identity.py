@@ -67,6 +67,14 @@ def find_predecessor(pod: Pod) -> str | None:
     return service_key(pod) if is_waiting else None
 
 
+def find_shortened_name(pod: Pod) -> str | None:
+    """Return the `namespace/name` of a Coolify application without the time of its deployment."""
+    if not coolify.is_application(pod.labels):
+        return None
+    name = coolify.remove_deployment_suffix(pod.runtime_name)
+    return service_key(pod) if pod.service == name != pod.runtime_name else None
+
+
 def index_by_name(pods: Iterable[Pod]) -> dict[str, list[Pod]]:
     """Return the pods by `namespace/name`. A first replica is listed under both of its names."""
     index: dict[str, list[Pod]] = {}
@@ -116,10 +124,13 @@ def matches_name(pattern: str, name: str) -> bool:
     return fnmatchcase(name if "/" in pattern else name.partition("/")[2], pattern)
 
 
-def matches_workload(pattern: str, pod: Pod) -> bool:
-    """Whether a pattern of the configuration, such as `shop/worker-*` or `db`, covers the pod."""
+def matches_workload(pattern: str, pod: Pod, *, ignored: str | None = None) -> bool:
+    """Whether a pattern of the configuration, such as `shop/worker-*` or `db`, covers the pod.
+
+    `ignored` is one of the pod's names that does not count.
+    """
     names = list_names(pod) if is_pattern(pattern) else list_exact_names(pod)
-    return any(matches_name(pattern, name) for name in names)
+    return any(matches_name(pattern, name) for name in names if name != ignored)
 
 
 def is_container_name(text: str, pod: Pod) -> bool:

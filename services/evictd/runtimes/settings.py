@@ -5,7 +5,7 @@ MQTT message can trigger them.
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import TypeAlias, TypeVar
 
 import msgspec
@@ -14,9 +14,14 @@ from msgspec import Struct, field
 from evictd.config import bytes_of, seconds_of
 from evictd.config.keep_lists import get_keep_sections
 from evictd.config.profiles import profile_of
-from evictd.config.workload_entries import is_auxiliary, protects_container, protects_deployment
+from evictd.config.workload_entries import (
+    covers_shortened_name,
+    is_auxiliary,
+    protects_container,
+    protects_deployment,
+)
 from evictd.core import coolify, structs
-from evictd.core.identity import is_pattern, list_names, matches_name
+from evictd.core.identity import find_shortened_name, is_pattern, list_names, matches_name
 from evictd.core.keep_entries import keeps_container
 from evictd.core.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
 from evictd.core.protocol.responders import REGISTERED_PRIORITY
@@ -149,7 +154,9 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     `position` is the entry's index, or the number of entries if none matches. `is_pattern` means
     that the entry's key has a wildcard. `protects_container` means that some entry, which need not
     be this one, protects a container with the name that was looked up. `protects_deployment` means
-    the same for any deployment of that container, if it is Coolify's.
+    the same for any deployment of that container, if it is Coolify's. Without
+    `covers_shortened_name`, `fallback` applies instead if the name is that of a Coolify application
+    without its deployment time.
     """
 
     named: bool = True
@@ -157,6 +164,8 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     is_pattern: bool = False
     protects_container: bool = False
     protects_deployment: bool = False
+    covers_shortened_name: bool = True
+    fallback: "WorkloadSettings | None" = None
     priority: int | None = None
     enable: bool | None = None
     protect: bool | None = None
@@ -193,7 +202,12 @@ def find_settings(settings_for: SettingsFor, pod: Pod) -> WorkloadSettings | Non
     An entry for the container's name, or for another deployment of it, adds its protection, and
     nothing else.
     """
-    found = [settings_for(*name.split("/", 1)) for name in list_names(pod)]
+    found, shortened = [], find_shortened_name(pod)
+    for name in list_names(pod):
+        entry = settings_for(*name.split("/", 1))
+        if name == shortened and entry is not None and not entry.covers_shortened_name:
+            entry = entry.fallback
+        found.append(entry)
     if pod.replica_name and (entry := settings_for(pod.namespace, pod.replica_name)):
         found.append(None if entry.is_pattern else entry)
     first = min(filter(None, found), key=lambda item: item.position, default=None)
@@ -282,27 +296,33 @@ def _with_webhooks(pod: Pod, webhooks: tuple[DeclaredResponder, ...]) -> Pod:
 def build_settings_lookup(configuration: Configuration) -> SettingsFor:
     """Return a lookup of a workload's first matching `workloads:` entry and its webhooks."""
 
-    def settings_for(namespace: str, name: str) -> WorkloadSettings | None:
+    def list_matches(namespace: str, name: str) -> Iterator[WorkloadSettings]:
         webhooks = _find_webhooks(configuration, namespace)
         is_protected = protects_deployment(configuration, namespace, name)
         for position, (pattern, workload) in enumerate(configuration.workloads.items()):
             if matches_name(pattern, f"{namespace}/{name}"):
-                settings = _build_settings(workload, namespace, webhooks)
-                return structs.replace(
-                    settings,
+                yield structs.replace(
+                    _build_settings(workload, namespace, webhooks),
                     position=position,
                     is_pattern=is_pattern(pattern),
                     protects_container=protects_container(configuration, name),
                     protects_deployment=is_protected,
+                    covers_shortened_name=covers_shortened_name(pattern, workload, namespace),
                 )
-        if not (webhooks or is_protected):
-            return None
-        return WorkloadSettings(
-            named=False,
-            position=len(configuration.workloads),
-            webhooks=webhooks,
-            protects_deployment=is_protected,
-        )
+        if webhooks or is_protected:
+            yield WorkloadSettings(
+                named=False,
+                position=len(configuration.workloads),
+                webhooks=webhooks,
+                protects_deployment=is_protected,
+            )
+
+    def settings_for(namespace: str, name: str) -> WorkloadSettings | None:
+        matches = list_matches(namespace, name)
+        if (first := next(matches, None)) is None or first.covers_shortened_name:
+            return first
+        fallback = next((item for item in matches if item.covers_shortened_name), None)
+        return structs.replace(first, fallback=fallback)
 
     return settings_for
 

@@ -8,6 +8,7 @@ from tests.evictor.harness import NODE
 from tests.runtimes.docker.test_swarm_and_builders import configure, list_pods
 
 from evictd.config.validation.patterns import match_warnings
+from evictd.config.workload_entries import find_entry
 from evictd.core import structs
 from evictd.core.holds import is_covered
 from evictd.core.identity import is_started_again, refers_to
@@ -112,6 +113,37 @@ async def test_entry_of_an_earlier_deployment_only_protects(double, key, keys, i
     assert [text for _, text in match_warnings(configure(settings), observation)] == [
         f"names one deployment, and others get {note}; write {APP}"
     ] * bool(note)
+
+
+@pytest.mark.parametrize("key", ["shop-api", "*/shop-api", "*-api"])
+@pytest.mark.parametrize("keys", ["priority: low", "protect: true, restartAbove: 1Gi"])
+@pytest.mark.parametrize("later", [None, f"{UUID}/shop-api", f"{UUID}/*"])
+async def test_entry_for_another_workload_does_not_reach_a_shortened_name(double, key, keys, later):
+    deploy(double, "1", "shop-api-231500123456")
+    deploy(double, "2", "shop-api-20260908T141530")
+    deploy(double, "3", "shop-api", project="other", kind=None)
+    settings = f"workloads:\n  '{key}': {{{keys}}}\n"
+    if later:
+        settings += f"  '{later}': {{priority: 7}}"
+    pods = await list_pods(double, settings)
+    assert pods.pop("other/shop-api").labelled
+    assert [
+        (pod.labelled, pod.priority or 0, find_entry(configure(settings), pod))
+        for pod in pods.values()
+    ] == [(True, 7, later) if later else (False, 0, None)] * 2
+    assert not any(pod.restart_above for pod in pods.values())
+
+
+@pytest.mark.parametrize(("keys", "is_applied"), [("protect: true", True), ("priority: 7", False)])
+async def test_shortened_name_without_the_uuid_protects_or_is_reported(double, keys, is_applied):
+    deploy(double, "1", "api-20260908T141530")
+    settings = f"workloads: {{api: {{{keys}}}}}"
+    (pod,) = (await list_pods(double, settings)).values()
+    assert (pod.protected, pod.labelled) == (is_applied, is_applied)
+    observation = Observation(node=NODE, time=NOW, signals={}, pods=(pod,))
+    warnings = [text for _, text in match_warnings(configure(settings), observation)]
+    remedy = f"has no effect without the Coolify application's UUID; write {UUID}/api"
+    assert warnings == ([] if is_applied else [remedy])
 
 
 async def test_init_suggests_one_entry_for_all_deployments(double):

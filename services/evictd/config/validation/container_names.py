@@ -5,10 +5,10 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from evictd.config.errors import Note
-from evictd.config.workload_entries import is_protection
+from evictd.config.workload_entries import is_protection, matches_entry
 from evictd.core.identity import is_container_name, is_deployment_name, matches_workload, name_entry
 from evictd_schemas import Pod
-from evictd_schemas.configuration import Configuration
+from evictd_schemas.configuration import Configuration, Workload
 
 
 def find_meant_workload(text: str, pods: Sequence[Pod]) -> Pod | None:
@@ -37,10 +37,19 @@ def container_name_warnings(configuration: Configuration, pods: Sequence[Pod]) -
             kept = "only its protection" if is_protection(workload) else "none of its settings"
             if others or not is_protection(workload):
                 yield path, f"names one deployment, and others get {kept}; write {name_entry(pod)}"
+        elif name := _find_missed_application(key, workload, pods):
+            yield path, f"has no effect without the Coolify application's UUID; write {name}"
         for index, text in _check_list(workload.depends_on or (), pods):
             yield (*path, "dependsOn", index), text
     for index, text in _check_list(configuration.last_resort_exclude or (), pods):
         yield ("lastResortExclude", index), text
+
+
+def _find_missed_application(key: str, entry: Workload, pods: Sequence[Pod]) -> str | None:
+    """Return the Coolify application whose shortened name fits an entry that matches nothing."""
+    if any(matches_entry(key, entry, pod) for pod in pods):
+        return None
+    return next((name_entry(pod) for pod in pods if matches_workload(key, pod)), None)
 
 
 def _check_list(names: Sequence[str], pods: Sequence[Pod]) -> Iterator[tuple[int, str]]:

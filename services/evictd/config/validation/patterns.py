@@ -17,6 +17,7 @@ from evictd.config.workload_entries import (
     find_hidden_entry,
     is_auxiliary,
     is_protection,
+    matches_entry,
     protects_container,
 )
 from evictd.core.formatting import qualified_name
@@ -69,7 +70,8 @@ def protection_warnings(
     pods, entries = observation.pods or (), configuration.workloads
     for pattern in (key for key, workload in entries.items() if is_protection(workload)):
         path = ("workloads", pattern)
-        for pod in (pod for pod in pods if not pod.protected and matches_workload(pattern, pod)):
+        matched = (pod for pod in pods if matches_entry(pattern, entries[pattern], pod))
+        for pod in (pod for pod in matched if not pod.protected):
             # An entry for all workloads is a default, and the earlier entries are its exceptions.
             if pattern not in ("*", "*/*") and _find_protecting_entry(configuration, pod) is None:
                 name, first = qualified_name(pod), find_entry(configuration, pod)
