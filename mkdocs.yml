@@ -55,6 +55,8 @@ nav:
       - Profiles: concepts/profiles.md
   - Reference:
       - Commands: reference/commands.md
+      - Decision details: reference/decision-details.md
+      - Notification delivery: reference/notification-delivery.md
       - Operations: reference/operations.md
       - Gateway: reference/gateway.md
       - Metrics and entities: reference/metrics-and-entities.md

@@ -2,7 +2,7 @@
 
 The baseline is a peak that the consumer reaches every day, so garbage collection, a daily cycle and
 a nightly job are not growth. Growth that came quickly and then fitted for long is settled, like a
-model that was loaded this morning. docs/development/attribution.md has examples.
+model that was loaded this morning. docs/reference/decision-details.md has examples.
 """
 
 from bisect import bisect_left, bisect_right
