@@ -84,5 +84,7 @@ POLICIES = {
     "earlyoom-avoid": Earlyoom("earlyoom, sparing data stores", *DATA_STORES.values()),
     "mem-limit": MemLimit("`mem_limit`"),
 }
+WITHOUT_DAEMON = ("none", "mem-limit")
+"""These wait for the kernel's kill, before which a host or a container can thrash."""
 DEFAULT_POLICIES = ("evictd", "none", "earlyoom", "mem-limit")
 """Sparing the data stores matters only where one of them is the cause."""
