@@ -7,6 +7,7 @@ from tests.evictor.default_host import DAY, DefaultHost, flat, leak, ramp
 from tests.evictor.harness import NODE
 from tests.runtimes.docker.test_swarm_and_builders import configure, list_pods
 
+from evictd.config import load_text
 from evictd.config.validation.patterns import match_warnings
 from evictd.config.workload_entries import find_entry
 from evictd.core import structs
@@ -144,6 +145,15 @@ async def test_shortened_name_without_the_uuid_protects_or_is_reported(double, k
     warnings = [text for _, text in match_warnings(configure(settings), observation)]
     remedy = f"has no effect without the Coolify application's UUID; write {UUID}/api"
     assert warnings == ([] if is_applied else [remedy])
+
+
+@pytest.mark.parametrize("key", [f"{UUID}/{OLD}", OLD])
+async def test_protection_after_a_wildcard_is_not_called_ineffective(double, key):
+    deploy(double, "1", NEW)
+    settings = f"workloads: {{'*': {{}}, {key}: {{protect: true}}}}"
+    assert (await list_pods(double, settings))[APP].protected
+    (warning,) = load_text(settings, "evictd.yaml").warnings
+    assert warning.text.startswith("protects every deployment if this is a Coolify application")
 
 
 async def test_init_suggests_one_entry_for_all_deployments(double):

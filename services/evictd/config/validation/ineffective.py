@@ -21,8 +21,9 @@ from evictd.config.validation.thresholds import (
     describe_suspicious_reclaim,
     describe_suspicious_threshold,
 )
-from evictd.config.workload_entries import is_auxiliary, protects_container
+from evictd.config.workload_entries import is_auxiliary, is_protection, protects_container
 from evictd.core.compiled_config import LastResort
+from evictd.core.coolify import DEPLOYMENT_SUFFIX
 from evictd.core.identity import is_pattern
 from evictd.core.signals.data_disks import mount_point_of
 from evictd.core.signals.names import (
@@ -58,6 +59,10 @@ SHADOWED_MESSAGE = "never applies because the earlier pattern {!r} always matche
 SHADOWED_PROTECTION_MESSAGE = (
     "only protects a container with exactly this name, because the earlier pattern {!r} matches "
     "workloads first; move this entry above it"
+)
+SHADOWED_DEPLOYMENT_MESSAGE = (
+    "protects every deployment if this is a Coolify application, but the earlier pattern {!r} "
+    "otherwise takes precedence; move this entry above it"
 )
 HIDING_MESSAGE = (
     "sets only restartAbove or reloadCommand, but matches first, so the later entry {later!r} "
@@ -155,14 +160,20 @@ def warn_about_disabled_defaults(
         )
 
 
+def _describe_shadowed(configuration: Configuration, key: str, wider: str) -> str:
+    """Say what is left of an entry that follows a wider pattern."""
+    if DEPLOYMENT_SUFFIX.search(key) and is_protection(configuration.workloads[key]):
+        return SHADOWED_DEPLOYMENT_MESSAGE.format(wider)
+    if protects_container(configuration, key):
+        return SHADOWED_PROTECTION_MESSAGE.format(wider)
+    return SHADOWED_MESSAGE.format(wider)
+
+
 def warn_about_global_settings(configuration: Configuration) -> Iterator[Note]:
     """Warn about settings that have no effect, or not the one intended."""
     names = list(configuration.workloads)
     for index, wider in find_shadowed_patterns(names):
-        text = SHADOWED_MESSAGE.format(wider)
-        if protects_container(configuration, names[index]):
-            text = SHADOWED_PROTECTION_MESSAGE.format(wider)
-        yield ("workloads", names[index]), text
+        yield ("workloads", names[index]), _describe_shadowed(configuration, names[index], wider)
     yield from _check_hiding_entries(configuration.workloads)
     for index, wider in find_shadowed_patterns([entry.match for entry in configuration.nodes]):
         yield ("nodes", index, "match"), SHADOWED_MESSAGE.format(wider)
