@@ -6,7 +6,7 @@ from evictd.core.causes import format_amount
 from evictd.core.events.pressure import GrowthAccelerated
 from evictd.core.formatting import qualified_name
 
-CAVEAT = "rising traffic looks the same, so evictd does not start anything early"
+CAVEAT = "rising traffic looks the same, so evictd leaves that decision to you"
 
 
 def compare_rates(data: GrowthAccelerated) -> str:

@@ -70,7 +70,8 @@ def check_coverage(workloads: Sequence[Coverage]) -> Iterator[Finding]:
             CHECK,
             f"this command cannot read the processes of {names}",
             means="it is unknown whether evictProcesses finds a worker to end there",
-            remedy="run `evictd doctor` as root, on the host or in the collector's container",
+            remedy="run `evictd doctor` as root, on the host or in the collector's container; "
+            "a container that keeps crashing must first stay running",
         )
 
 
