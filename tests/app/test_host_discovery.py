@@ -185,7 +185,9 @@ def test_first_matching_workload_pattern_applies() -> None:
     assert settings_for("shop", "web") == WorkloadSettings(
         position=1, is_pattern=True, priority=5, restore="never", requests={"memory": 1024}
     )
-    assert settings_for("anywhere", "batch") == WorkloadSettings(position=2, priority=-5)
+    assert settings_for("anywhere", "batch") == WorkloadSettings(
+        position=2, priority=-5, covers_shortened_name=False
+    )
     assert settings_for("other", "web") is None
 
 
