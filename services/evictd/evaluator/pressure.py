@@ -66,8 +66,9 @@ def build_pressure(
 
     `state` is the state before that evaluation.
     """
+    comparator = evaluation.evidence.apply_to(comparator_for(rules))
     statuses = tuple(
-        _build_threshold_status(rules, evaluation, threshold) for threshold in evaluation.thresholds
+        _build_threshold_status(comparator, evaluation, item) for item in evaluation.thresholds
     )
     return Pressure(
         node=rules.node,
@@ -284,11 +285,10 @@ def _describe_transition_period(rules: Rules, kind: ConditionType) -> str:
 
 
 def _build_threshold_status(
-    rules: Rules, evaluation: Evaluation, threshold: Threshold
+    comparator: ThresholdComparator, evaluation: Evaluation, threshold: Threshold
 ) -> ThresholdStatus:
     key = threshold_key(threshold)
     reading = evaluation.readings.get(threshold.signal)
-    comparator = evaluation.evidence.apply_to(comparator_for(rules))
     due = key in evaluation.due
     return ThresholdStatus(
         signal=threshold.signal,

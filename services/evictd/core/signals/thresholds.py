@@ -5,6 +5,7 @@ Comparisons are stateless. The evaluator tracks grace periods and node condition
 
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from fractions import Fraction
+from functools import lru_cache
 from math import isnan
 from typing import TypeAlias
 
@@ -134,15 +135,7 @@ class ThresholdComparator(Struct, frozen=True, kw_only=True):
 
     def absolute(self, value: Value, capacity: Number) -> int | Fraction:
         """Resolve a threshold value to the signal's unit. Percentages are truncated toward zero."""
-        match value:
-            case Amount(quantity=quantity):
-                return quantity
-            case Largest(of=parts):
-                return max(self.absolute(part, capacity) for part in parts)
-            case Smallest(of=parts):
-                return min(self.absolute(part, capacity) for part in parts)
-            case Share():
-                return self._resolve_share(value, capacity)
+        return _resolve(value, capacity, single_precision=self.single_precision)
 
     def below(self, value: Value, reading: SignalReading, reclaim: Value | None = None) -> bool:
         """Whether the reading is strictly below the value plus the minimum reclaim, if any."""
@@ -206,12 +199,21 @@ class ThresholdComparator(Struct, frozen=True, kw_only=True):
             if self.meets(threshold, readings, reclaim=reclaim)
         )
 
-    def _resolve_share(self, share: Share, capacity: Number) -> int:
-        if isnan(share.fraction):
-            return NEVER_MET_AMOUNT
-        if self.single_precision or share.percent is None:
-            return int(float(capacity) * share.fraction)
-        return int(float(capacity) * share.percent / 100)
+
+@lru_cache(maxsize=256)  # Each sample resolves the same few values many times.
+def _resolve(value: Value, capacity: Number, *, single_precision: bool) -> int | Fraction:
+    match value:
+        case Amount(quantity=quantity):
+            return quantity
+        case Largest(of=parts) | Smallest(of=parts):
+            amounts = (_resolve(p, capacity, single_precision=single_precision) for p in parts)
+            return max(amounts) if isinstance(value, Largest) else min(amounts)
+        case Share(fraction=fraction, percent=percent):
+            if isnan(fraction):
+                return NEVER_MET_AMOUNT
+            if single_precision or percent is None:
+                return int(float(capacity) * fraction)
+            return int(float(capacity) * percent / 100)
 
 
 def threshold_identity(threshold: Threshold) -> Hashable:

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from functools import cached_property
 from itertools import accumulate, pairwise
 from math import inf
+from operator import sub
 from statistics import median_low
 
 from msgspec import Struct
@@ -93,14 +94,16 @@ class Growth(Struct, frozen=True, kw_only=True, dict=True):
         reached = start + (end - start) * (level - low) / (high - low) if high > low else start
         return min(self.seconds, (self.times[-1] - reached) / (1 - DRIFT_FRACTION))
 
-    @property
+    @cached_property
     def largest_step(self) -> float:
         """The largest rise between two samples, or in `STEP_SECONDS` that ended as long ago."""
         latest = self.times[-1] - STEP_SECONDS
-        return max(
-            self._level_at(max(end, min(start + STEP_SECONDS, latest))) - level
+        longer = (
+            self._level_at(min(start + STEP_SECONDS, latest)) - level
             for (start, end), level in zip(pairwise(self.times), self.levels, strict=False)
+            if end < start + STEP_SECONDS and end < latest
         )
+        return float(max((*map(sub, self.levels[1:], self.levels), *longer)))
 
     def find_plateau(self, below: float) -> float | None:
         """Return the highest level under `below` that has lasted for much of the rise."""
@@ -251,8 +254,10 @@ class Timeline:
         return self._trace(start, before, times[-1] - times[start], -inf)
 
     def _trace(self, start: int, before: float, seconds: float, fitted_until: float) -> Growth:
-        peaks = accumulate(self.usage[start + 1 :], max, initial=before)
-        levels = [min(peak, float(self.usage[-1])) for peak in peaks]
+        peaks = list(accumulate(self.usage[start + 1 :], max, initial=before))
+        current = float(self.usage[-1])
+        reached = bisect_right(peaks, current)
+        levels = peaks[:reached] + [current] * (len(peaks) - reached)
         return Growth(
             times=self.times[start:], levels=levels, seconds=seconds, fitted_until=fitted_until
         )

@@ -32,24 +32,28 @@ def find_steady_start(times: Sequence[float], levels: Sequence[float], parts: in
 
 def is_steady(times: Sequence[float], levels: Sequence[float], parts: int, slices: int) -> bool:
     """Return whether a whole rise is steady and under way. More `slices` show its end sooner."""
-    if not (_rises_in_each_part(times, levels, parts) and 0 in _list_starts(levels, parts)):
+    if not _rises_in_each_part(times, levels, parts):
+        return False
+    steps = [later - earlier for earlier, later in pairwise(levels) if later > earlier]
+    if len(steps) < parts or not _is_more_than_a_jump(levels[-1] - levels[0], max(steps), parts):
         return False
     *earlier, latest = _measure_slices(times, levels, slices)
     return latest <= PAUSE_RATIO * max(earlier)
 
 
 def _list_starts(levels: Sequence[float], parts: int) -> Iterator[int]:
-    """Yield each index at which a steady rise may have begun, latest first.
-
-    A rise between two samples may have been a jump, so the others must supply the other shares.
-    """
+    """Yield each index at which a steady rise may have begun, latest first."""
     rises, jump = 0, 0.0
     for index in reversed(range(len(levels) - 1)):
         if (step := levels[index + 1] - levels[index]) > 0:
             rises, jump = rises + 1, max(jump, step)
-        amount = levels[-1] - levels[index]
-        if rises >= parts and 0 < amount * STEADY_SHARE * (parts - 1) <= amount - jump:
+        if rises >= parts and _is_more_than_a_jump(levels[-1] - levels[index], jump, parts):
             yield index
+
+
+def _is_more_than_a_jump(amount: float, jump: float, parts: int) -> bool:
+    """A rise between two samples may have been a jump, so the rest must supply the other shares."""
+    return 0 < amount * STEADY_SHARE * (parts - 1) <= amount - jump
 
 
 def _rises_in_each_part(times: Sequence[float], levels: Sequence[float], parts: int) -> bool:
@@ -65,10 +69,11 @@ def _rises_in_each_part(times: Sequence[float], levels: Sequence[float], parts: 
 
 def _measure_slices(times: Sequence[float], levels: Sequence[float], slices: int) -> list[float]:
     """Return the seconds that each equal slice of a rise took, from its first tenth up to now."""
-    reached = []
+    reached, amount = [], levels[-1] - levels[0]
     for number in range(slices // PAUSE_SLICES, slices):
-        level = levels[0] + (levels[-1] - levels[0]) * number / slices
-        index = max(1, bisect_left(levels, level))
-        fraction = (level - levels[index - 1]) / (levels[index] - levels[index - 1] or 1)
-        reached.append(times[index - 1] + (times[index] - times[index - 1]) * fraction)
+        level = levels[0] + amount * number / slices
+        index = bisect_left(levels, level) or 1
+        low, began = levels[index - 1], times[index - 1]
+        fraction = (level - low) / (levels[index] - low or 1)
+        reached.append(began + (times[index] - began) * fraction)
     return [end - start for start, end in pairwise((*reached, times[-1]))]
