@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
@@ -12,7 +12,7 @@ from uuid import NAMESPACE_URL, uuid5
 import anyio
 import msgspec
 import pytest
-from blockbuster import blockbuster_ctx
+from blockbuster import BlockBuster
 
 from evictd.collector.service import Collector
 from evictd.core.effects import StartOutcome, StopOutcome
@@ -33,14 +33,14 @@ MIB = 1 << 20
 NODE = "edge"
 
 
-@pytest.fixture(autouse=True)
-def forbid_blocking_calls() -> Iterator[None]:
-    """Forbid blocking calls on the event loop, except in `inline` and for fake host files."""
-    with blockbuster_ctx() as guard:
-        for function in guard.functions.values():
-            function.can_block_in("evictd/infra/concurrency.py", "inline")
-            function.can_block_in("collector/conftest.py", "write")
-        yield
+@pytest.fixture(scope="session")
+def blocking_call_detector() -> BlockBuster:
+    """Allow blocking calls on the event loop in `inline`, and for fake host files."""
+    detector = BlockBuster()
+    for function in detector.functions.values():
+        function.can_block_in("evictd/infra/concurrency.py", "inline")
+        function.can_block_in("collector/conftest.py", "write")
+    return detector
 
 
 class NoPsiTrigger:

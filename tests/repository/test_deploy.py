@@ -21,7 +21,7 @@ WORKERS = ("collector", "evaluator", "evictor", "controller", "responder", "gate
 
 def services(file: str) -> dict[str, dict[str, Any]]:
     """The services of a Compose file, anchors resolved."""
-    return dict(yaml.safe_load((ROOT / file).read_text())["services"])
+    return dict(yaml.load((ROOT / file).read_text(), yaml.CSafeLoader)["services"])
 
 
 def engine_users(file: str) -> set[str]:
