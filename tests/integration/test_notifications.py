@@ -1,6 +1,7 @@
 """Notifications through real Apprise to a local webhook."""
 
 import re
+import subprocess
 from datetime import UTC, datetime
 
 import msgspec
@@ -140,6 +141,17 @@ def test_stop_under_a_hold_says_how_to_end_the_hold(tmp_path, options):
     assert "To start it, run `evictd hold --end pods/job`." in messages[0]["message"]
 
 
+def restart_after_delivery(deployment):
+    """The webhook has a message before its sender exits, and a stop in between may repeat it."""
+    process, epoch = deployment.processes["up"], deployment.status("up")["epoch"]
+    search = ["pgrep", "--parent", str(process.pid), "--full", "apprise_process.py"]
+    until("the sender has exited", lambda: subprocess.call(search) == 1)
+    process.terminate()
+    process.wait()
+    deployment.start("up")
+    deployment.await_ready("up", after_epoch=epoch)
+
+
 def test_restart_does_not_repeat_a_notification(tmp_path):
     with (
         run_webhook() as (url, messages),
@@ -149,11 +161,7 @@ def test_restart_does_not_repeat_a_notification(tmp_path):
         node.cause_eviction()
         until("the notification arrives", lambda: messages, seconds=60)
         (event,) = deployment.subscriber.events(LOCAL_NODE, "Evicted")
-        epoch = deployment.status("up")["epoch"]
-        deployment.processes["up"].terminate()
-        deployment.processes["up"].wait()
-        deployment.start("up")
-        deployment.await_ready("up", after_epoch=epoch)
+        restart_after_delivery(deployment)
 
         # The controller has repeated its last events by now, so they would be sent before this one.
         later = {**event, "id": "later", "subject": "pods/other"}
@@ -185,11 +193,7 @@ def test_permanent_limitation_is_reported_once_despite_a_restart(tmp_path):
 
         report("1", "first limitation")
         until("the notification arrives", lambda: count("first limitation"), seconds=60)
-        epoch = deployment.status("up")["epoch"]
-        deployment.processes["up"].terminate()
-        deployment.processes["up"].wait()
-        deployment.start("up")
-        deployment.await_ready("up", after_epoch=epoch)
+        restart_after_delivery(deployment)
         report("2", "first limitation")
         report("3", "second limitation")
         until("the next notification arrives", lambda: count("second limitation"), seconds=60)
