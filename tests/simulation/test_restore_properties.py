@@ -92,6 +92,21 @@ async def test_workloads_that_yielded_return_at_once_with_their_addresses(random
     assert host.addresses == addresses
 
 
+@pytest.mark.parametrize("kept", [0.05, 0.2, 0.3])
+@pytest.mark.parametrize("order", [("web", "api"), ("api", "web")], ids="-".join)
+async def test_partial_release_keeps_the_addresses_of_all_that_yielded(order, kept):
+    """A fifth of the cause's final growth is over a quarter of its growth at the first stop."""
+    host = ReactiveHost()
+    for name in order:
+        host.deploy(name, 600, priority=-1_000 if name == "api" else 0)
+    async with fill(host, THRESHOLD + 1_000):
+        addresses = dict(host.addresses)
+        await make_yield(host, 2)
+        host.keep_growth("db", kept)
+        await host.run_until(host.is_running, within=2 * STEP_SECONDS if kept < 0.25 else 20)
+    assert host.addresses == addresses
+
+
 @pytest.mark.parametrize(("returned", "starts"), [(1_500, ["api", "web"]), (500, ["web"])])
 async def test_victim_of_a_full_host_is_overtaken_only_if_both_fit(returned, starts):
     host = ReactiveHost()

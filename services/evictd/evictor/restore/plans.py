@@ -28,6 +28,7 @@ from evictd.evictor.restore.headroom import WARM_UP_SECONDS
 from evictd.evictor.selection.groups import list_leaders
 from evictd.evictor.selection.policies.common import Selection
 from evictd.evictor.state import EvictorState
+from evictd.evictor.state.restores import RestoreState
 from evictd.evictor.usage.lookup import find_cause_measurement, find_measurement, has_cause_ended
 from evictd_schemas import Cause, Pod
 from evictd_schemas.decision import CauseRate, RestorePlan, YieldedTo
@@ -48,7 +49,25 @@ def plan_restores(
     for plan in _plan_unit(context, state, choice, signal):
         if plan.pod.uid not in requested:
             restores = restores.with_parts(qualified_name(plan.pod), plan=plan)
+            if plan.yielded_to is not None:
+                restores = _update_earlier_yields(restores, plan.yielded_to.cause, signal)
     return structs.replace(state, restores=restores)
+
+
+def _update_earlier_yields(restores: RestoreState, cause: Cause, signal: str) -> RestoreState:
+    """Give the cause's latest growth to the workloads that are already stopped for it.
+
+    They then all return at the same usage. Otherwise, a partial release would start the latest
+    victim first, which could take another's address.
+    """
+    for name, workload in restores.absent.items():
+        plan = restores.plan_of(name)
+        if plan is None or plan.yielded_to is None or plan.yielded_to.cause.pod != cause.pod:
+            continue
+        if gauge_of(workload.stopped.signal or "") == gauge_of(signal):
+            yielded_to = structs.replace(plan.yielded_to, cause=cause)
+            restores = restores.with_parts(name, plan=structs.replace(plan, yielded_to=yielded_to))
+    return restores
 
 
 def age_plans(state: EvictorState, now: Now) -> EvictorState:
