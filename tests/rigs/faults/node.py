@@ -106,9 +106,9 @@ class Node:
         if self.broker is not None:
             return self.broker.pid
         # broker-record.json is out of date after a restart on a full disk.
-        for file in Path("/proc").glob("[0-9]*/cmdline"):
-            if bytes(self.state_directory / "broker") in _read_or_empty(file):
-                return int(file.parent.name)
+        for process in Path("/proc").glob("[0-9]*"):
+            if _is_broker_in(process, self.deployment.directory):
+                return int(process.name)
         return 0
 
     @contextmanager
@@ -163,10 +163,12 @@ class Node:
             journal.close()
 
 
-def _read_or_empty(file: Path) -> bytes:
+def _is_broker_in(process: Path, directory: Path) -> bool:
+    """The broker's arguments are relative paths, so only its working directory identifies it."""
     with suppress(OSError):  # the process has exited
-        return file.read_bytes()
-    return b""
+        is_inside = (process / "cwd").readlink().is_relative_to(directory.resolve())
+        return is_inside and (process / "comm").read_text() == "mosquitto\n"
+    return False
 
 
 def _run(*command: str) -> None:
