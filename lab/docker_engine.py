@@ -14,7 +14,7 @@ from typing import IO
 ENGINE_SCRIPT = Path(__file__).parent / "engine" / "engine.sh"
 # Downloads and images persist here between runs.
 ENGINE_CACHE = Path(os.environ.get("ENGINE_CACHE", "/var/tmp/evictd-engine"))  # noqa: S108  # owned by root
-ENGINE_SLOTS = 4  # concurrent engines per host: one for each of three modules, and a second for one
+ENGINE_SLOTS = 6  # concurrent engines per host: three modules run at once, and each can need two
 PREPARATION_SECONDS = 900  # packages and base file system from a slow mirror
 
 
