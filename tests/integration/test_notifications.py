@@ -1,8 +1,9 @@
 """Notifications through real Apprise to a local webhook."""
 
 import re
-import subprocess
+from contextlib import suppress
 from datetime import UTC, datetime
+from pathlib import Path
 
 import msgspec
 import pytest
@@ -141,11 +142,20 @@ def test_stop_under_a_hold_says_how_to_end_the_hold(tmp_path, options):
     assert "To start it, run `evictd hold --end pods/job`." in messages[0]["message"]
 
 
+def is_sending(pid):
+    """Return whether a child of this process is delivering a notification."""
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):  # the process has exited
+            is_child = b"\nPPid:\t%d\n" % pid in (process / "status").read_bytes()
+            if is_child and b"apprise_process.py" in (process / "cmdline").read_bytes():
+                return True
+    return False
+
+
 def restart_after_delivery(deployment):
     """The webhook has a message before its sender exits, and a stop in between may repeat it."""
     process, epoch = deployment.processes["up"], deployment.status("up")["epoch"]
-    search = ["pgrep", "--parent", str(process.pid), "--full", "apprise_process.py"]
-    until("the sender has exited", lambda: subprocess.call(search) == 1)
+    until("the sender has exited", lambda: not is_sending(process.pid))
     process.terminate()
     process.wait()
     deployment.start("up")
