@@ -21,7 +21,8 @@ class MonitoredNode:
     port: int
 
     def cause_eviction(self) -> None:
-        self.workload.set_usage(950)
+        # Below half of the threshold, evictd would end the grace period and send SIGKILL.
+        self.workload.set_usage(900)
         events = self.deployment.subscriber.events
         until("the workload is evicted", lambda: events(LOCAL_NODE, "Evicted"))
 
