@@ -187,6 +187,17 @@ def test_bystander_yields_in_time_if_a_protected_process_ignores_sigterm(rate):
     assert list_outcomes(host) == ["StillRunning"]
 
 
+@pytest.mark.parametrize(("delay", "victims"), [(6, [WORKER]), (8, [WORKER, "web"])])
+def test_server_may_replace_its_worker_after_a_health_check_has_timed_out(delay, victims):
+    host = PoolHost(ONE_GROWS)
+    host.successor = None
+    assert host.run(104) == [WORKER]
+    if host.run(104 + delay) == [WORKER]:
+        host.add_worker(flat(100))
+        host.run(130)
+    assert host.victims == victims
+
+
 @pytest.mark.parametrize("restarts", [False, True])
 def test_unreplaced_worker_gets_the_workload_evicted_without_pressure(restarts):
     host = PoolHost(ONE_GROWS)

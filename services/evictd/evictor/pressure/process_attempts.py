@@ -18,8 +18,12 @@ from evictd.evictor.state.records import EXPIRY_SECONDS
 from evictd_schemas import ThresholdStatus
 from evictd_schemas.relief import ProcessEviction
 
-REPLACEMENT_SECONDS = 5.0
-"""gunicorn, php-fpm, nginx and Celery replace a worker within about three seconds."""
+REPLACEMENT_SECONDS = 7.0
+"""gunicorn, php-fpm, nginx and Celery replace a worker within about three seconds.
+
+uvicorn first waits five seconds if the worker exits during its health check. The successor then
+has to start, and the scan that a sample reports can be a second old.
+"""
 UNVERIFIED_SECONDS = 30.0
 """A replacement that the collector cannot confirm for this long counts as missing."""
 RETRY_SECONDS = 60.0
