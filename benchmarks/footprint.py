@@ -18,7 +18,7 @@ from benchmarks.reaction import compose
 from benchmarks.workloads import Launcher
 
 SETTLE_SECONDS = 20.0
-"""Delay that excludes start-up from the measurement."""
+"""Delay that excludes start-up, and the processes that end with it, from the measurement."""
 FIRST_BROKER_PORT = 18830
 MEMORY_FIELDS = ("Pss", "Rss", "Anonymous", "Locked")
 DAEMONS = ("dockerd", "containerd")
@@ -87,7 +87,6 @@ def sum_cpu_seconds(pids: Iterable[int]) -> float:
 
 def measure(groups: Mapping[str, list[int]], seconds: float) -> dict[str, Usage]:
     """Print and return the usage of named groups of processes."""
-    time.sleep(SETTLE_SECONDS)
     before = {name: sum_cpu_seconds(pids) for name, pids in groups.items()}
     time.sleep(seconds)
     usage = {}
@@ -120,6 +119,7 @@ def measure_stack(launcher: Launcher, options: argparse.Namespace) -> dict[str, 
         entries = {name: {"priority": "low", "restartAbove": RESTART_ABOVE} for name in names}
         settings = {"mode": "act", "workloads": entries, **settings}
     with compose.run_stack(engine, options, settings) as deployment:
+        time.sleep(SETTLE_SECONDS)
         groups: dict[str, list[int]] = {}
         for service, state in sorted(deployment.stack.containers().items()):
             if state.startswith("Up"):
@@ -134,6 +134,7 @@ def measure_stack(launcher: Launcher, options: argparse.Namespace) -> dict[str, 
 
 def measure_processes(launcher: Launcher, options: argparse.Namespace) -> dict[str, Usage]:
     with run_evictd(launcher, options) as evictd:
+        time.sleep(SETTLE_SECONDS)
         groups = {name: [item.pid] for name, item in evictd.processes.items()}
         groups |= {"broker": find_pids("mosquitto"), ENGINE: find_pids(*DAEMONS)}
         return measure(groups, options.seconds)
@@ -147,6 +148,7 @@ def compare_checkouts(launcher: Launcher, options: argparse.Namespace) -> None:
             broker = f"owned:{FIRST_BROKER_PORT + number}"
             evictd = run_evictd(launcher, options, is_baseline=name == BASELINE, broker=broker)
             groups[f"{number + 1}. {name}"] = [stack.enter_context(evictd).processes["up"].pid]
+        time.sleep(SETTLE_SECONDS)
         usage = measure(groups, options.seconds)
     shares = dict.fromkeys(ORDER, 0.0)
     for name, part in zip(ORDER, usage.values(), strict=True):
@@ -158,6 +160,7 @@ def subtract_idle_engine(usage: Usage, seconds: float) -> Usage:
     """Return what the engine's daemons used beyond their usage now that evictd has stopped."""
     if not (daemons := find_pids(*DAEMONS)):
         return usage
+    time.sleep(SETTLE_SECONDS)
     (idle,) = measure({"daemons without evictd": daemons}, seconds).values()
     return Usage(max(0.0, usage.share - idle.share), max(0.0, usage.mebibytes - idle.mebibytes))
 
