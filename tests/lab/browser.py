@@ -75,7 +75,8 @@ def page(browser: Browser, expected_errors: list[str]) -> Iterator[Page]:
             "console", lambda entry: errors.append(entry.text) if entry.type == "error" else None
         )
         yield tab
-    assert [error for error in errors if not any(text in error for text in expected_errors)] == []
+    unexpected = [error for error in errors if not any(text in error for text in expected_errors)]
+    assert not unexpected, unexpected
 
 
 def panel(page: Page, title: str) -> Locator:

@@ -129,10 +129,36 @@ def test_try_it_evicts_and_so_does_the_shown_command(page: Page, evictd: WorkerP
     page.get_by_role("link", name="2 nodes").click()
     expect(page.get_by_role("row").filter(has_text="demo-try")).to_contain_text("Recovering")
     page.go_back()
-    click(page, "Remove demo node")
-    expect(page.get_by_role("heading", level=1)).not_to_have_text("demo-try")
+    expect(page.get_by_role("heading", level=1)).to_have_text("demo-try")
+
+
+def test_demo_node_is_removed_while_the_page_fetches_it(
+    page: Page, evictd: WorkerProcesses, expected_errors: list[str]
+) -> None:
+    expected_errors.append("404")
+    visit(page, evictd)
+    click(page, "Try it")
+    publish_example(page, "Report low memory", "memory-pressure.json")
+    expect(panel(page, "History")).to_contain_text(re.compile("shop/web.*Evicted"))
     url = urljoin(page.url, "api/v1/nodes/demo-try")
-    until("the observation is cleared", lambda: not page.request.get(url).json().get("signals"))
+    delayed: list[Route] = []
+
+    def delay(route: Route) -> None:
+        delayed.append(route)
+
+    page.route(url, delay)
+    publish_example(page, "Report recovery", "memory-recovered.json")
+    until("the page fetches the node", lambda: page.request.get(url).ok and delayed)
+
+    click(page, "Remove demo node")
+    until("the node is gone", lambda: page.request.get(url).status == 404)
+    with page.expect_response(url) as response:
+        delayed[0].continue_()
+
+    assert response.value.status == 404
+    expect(page.get_by_role("heading", level=1)).to_have_text("host-1")
+    expect(panel(page, "Workloads")).to_contain_text("No workloads found")
+    expect(page.get_by_role("main")).not_to_contain_text("demo-try")
 
 
 def test_try_it_follows_the_responder_chain(
