@@ -118,6 +118,18 @@ def test_peak_that_filled_the_disk_does_not_delay_the_next_stop(disk, size):
     assert host.free > 10
 
 
+@pytest.mark.parametrize("shared", [False, True], ids=["private", "shared"])
+@pytest.mark.parametrize("peak", range(123, 150, 3))
+def test_writer_that_passes_a_peak_near_the_capacity_is_stopped_in_time(peak, shared):
+    writer = Writer(rate=lambda seconds: peak / 75 * (5 <= seconds < 80), protected=True)
+    host = data_host({"db": writer}, 156, 159, settings=THRESHOLD)
+    host.shared = shared
+    assert host.run(105).free == pytest.approx(156 - peak)
+    host.writers["db"] = Writer(rate=1.9)
+    assert [name for _, name in host.run(120).stops] == ["db"]
+    assert host.free > 10
+
+
 def test_reclaimed_space_counts_only_for_its_own_disk():
     steps = [StepOutcome(step="buildCache", freed_bytes=9, freed_inodes=2)]
     tracker = record_reclaim(GrowthTracker(), LAYOUT, "imagefs.available", steps)

@@ -198,7 +198,7 @@ def test_database_is_named_in_time_and_stopped_only_with_a_threshold(
         shop.evictd("reload")
         engine.docker("exec", "--detach", "shop-db-2", "python3", "-c", DATABASE)
         shop.until("it is stopped", lambda: "db-2 was evicted" in shop.read_log(), seconds=150)
-        assert not (disk.files / "failed").exists()
+        assert not (disk.files / "failed").exists(), shop.read_log()
         assert json.loads(engine.docker("inspect", "shop-db-1"))[0]["State"]["Running"]
         assert has_dangling_image()
         ranked_by = panel(page, "Workloads").get_by_role("button", pressed=True)

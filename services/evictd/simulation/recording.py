@@ -28,7 +28,7 @@ T = TypeVar("T")
 
 FORMAT_VERSION = 1
 """Increment this whenever the recording format changes."""
-RULES_REVISION = 6
+RULES_REVISION = 7
 """Increment this whenever the same configuration and inputs can lead to different decisions."""
 CLEARED = Raw(b"null")
 """Represents an empty MQTT payload, which clears a retained topic."""

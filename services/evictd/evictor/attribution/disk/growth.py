@@ -52,6 +52,8 @@ EXITED_RETENTION_SECONDS = 2 * WINDOW_SECONDS
 EXPLAINED_SHARE = 0.5
 """Fraction of the drop in free space that workloads must have written to be its cause."""
 LOGGING_SHARE = 0.9
+PEAK_MARGIN_SCANS = 2
+"""It takes one scan interval to notice that a pod has passed its peak, and another to stop it."""
 READINGS_MAX = 40
 """Readings of free space kept for a scan that is under way: 10 s at the fastest sampling rate."""
 SCAN_AGE_SECONDS_MAX = 120.0
@@ -497,11 +499,15 @@ def _update_sparse_growth(
 
 
 def _fit_peaks(growing: Iterable[DiskGrowth]) -> Iterator[DiskGrowth]:
-    """Clear `until_peak` of the pods with the farthest peaks, until the others fit together."""
+    """Clear `until_peak` of the pods with the farthest peaks, until the others fit together.
+
+    A pod may also pass its peak, so what it writes until it is then stopped has to fit as well.
+    """
     needed = 0
     for growth in sorted(growing, key=lambda growth: growth.until_peak or 0):
         needed += growth.until_peak or 0
-        yield growth if needed < growth.left else structs.replace(growth, until_peak=None)
+        margin = PEAK_MARGIN_SCANS * growth.latest_seconds * max(0.0, growth.latest_per_second)
+        yield growth if needed + margin < growth.left else structs.replace(growth, until_peak=None)
 
 
 def _compute_growth(track: GrowthWindow, signal: str) -> DiskGrowth | None:
