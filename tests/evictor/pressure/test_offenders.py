@@ -1,10 +1,14 @@
 """The figures from which advice on the cause of memory pressure is made."""
 
+from array import array
+
 import pytest
 from tests.evictor.default_host import DAY, HOUR, MIB, DefaultHost, flat, leak, ramp, started
 from tests.evictor.pool_host import PoolHost
 
 from evictd.core.advice import advise, find_annotated_offender
+from evictd.core.usage_history import Series, UsageHistory
+from evictd.evictor.attribution.growth import Timeline
 
 
 def find_offender(host):
@@ -46,6 +50,26 @@ def test_next_instances_inherit_only_a_usage_that_was_steady(steady_seconds, nor
         host.run(host.harness.seconds + 20, 5)
         host.restart_evictor()
         host.redeploy("app", leak(200, 200, host.harness.seconds, 1))
+
+
+@pytest.mark.parametrize("rate", [2, 7])
+def test_leak_below_an_inherited_baseline_is_not_steady(rate):
+    host = DefaultHost(3_600, {"app": leak(200, rate, 0, 1), "db": flat(4_000)})
+    for count in range(1, 4):
+        assert len(host.run(host.harness.seconds + 4_000 / rate, 10)) == count
+        assert find_offender(host).normal is None
+        host.run(host.harness.seconds + 2, 1)
+        host.redeploy("app", leak(200, rate, host.harness.seconds, 1))
+
+
+@pytest.mark.parametrize("exit_usage", [(), (380,), (500, 250), (3,)])
+@pytest.mark.parametrize(("pause_seconds", "normal"), [(0, None), (600, 300)])
+def test_samples_during_the_exit_do_not_change_the_steady_usage(exit_usage, pause_seconds, normal):
+    usage = array("f", [*range(50, 300), *[300] * pause_seconds, *range(300, 570), *exit_usage])
+    series = Series(uid="app", usage=usage, since_seconds=0, initial=60)
+    history = UsageHistory(times=tuple(range(len(usage))), series={"app": series})
+    steady = Timeline(history, "app").find_steady(below=510)
+    assert steady == (normal and pytest.approx(normal, rel=0.15))
 
 
 def test_pool_that_adds_workers_is_no_runaway_process():

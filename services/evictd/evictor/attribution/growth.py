@@ -7,11 +7,13 @@ model that was loaded this morning. docs/reference/decision-details.md has examp
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
+from copy import copy
 from functools import cached_property
 from itertools import accumulate, pairwise
 from math import inf
 from operator import sub
 from statistics import median_low
+from typing import Self
 
 from msgspec import Struct
 
@@ -152,7 +154,7 @@ class Timeline:
             self.times = (started, *self.times)
             self.usage.insert(0, series.initial)
         self._initial, self._inherited_steady = series.initial, series.steady
-        self._fitted_until = history.times[-1] - shortage_seconds
+        self.fitted_until = history.times[-1] - shortage_seconds
 
     def _find_peak(self, start: float, end: float) -> float:
         """Return the highest usage in a period, or the last one before it if it has no sample."""
@@ -166,7 +168,7 @@ class Timeline:
         One that was inherited from an instance that was cut short applies until two days are known.
         The start of the next instance is no guide, because it may be leaking already.
         """
-        start, end = self.times[0], self._fitted_until
+        start, end = self.times[0], self.fitted_until
         days = (end - number * DAY_SECONDS for number in range(1, BASELINE_DAYS + 1))
         known = [day for day in days if day - start >= DAY_SECONDS / 2]
         if self._initial and len(known) < 2:
@@ -182,7 +184,7 @@ class Timeline:
     def usual(self) -> float:
         """The median usage, over the whole history."""
         start = self.times[0]
-        step = (self._fitted_until - start) / MEDIAN_SAMPLES
+        step = (self.fitted_until - start) / MEDIAN_SAMPLES
         times = (start + step * (number + 0.5) for number in range(MEDIAN_SAMPLES))
         return float(median_low(self.usage[max(0, bisect_right(self.times, t) - 1)] for t in times))
 
@@ -193,16 +195,18 @@ class Timeline:
         present growth counts only if it is under `below`.
         """
         baseline = self.baseline
-        growth = self.measure_growth(baseline)
-        if growth is not None and (plateau := growth.find_plateau(below)) is not None:
+        rise = self._end_at_final_peak().measure_growth(baseline)
+        if rise is not None and (plateau := rise.find_plateau(below)) is not None:
             return plateau
+        growth = self.measure_growth(baseline)
         start = self.times[0]
-        end = min(self._fitted_until, inf if growth is None else growth.times[0])
+        end = min(self.fitted_until, inf if growth is None else growth.times[0])
         if end - start < STEADY_SECONDS:
             return self._inherited_steady
         # The first half covers a warm-up, and the last quarter the beginning of the growth.
+        # The value at `start` is left out, because it can be an inherited baseline.
         quarter = (end - start) / 4
-        earlier, later = (self._find_peak(-inf, end - count * quarter) for count in (2, 1))
+        earlier, later = (self._find_peak(start, end - count * quarter) for count in (2, 1))
         rate = 0 if growth is None else growth.amount / growth.seconds
         if later - earlier > max(rate * quarter * STEADY_FRACTION, later * DRIFT_FRACTION):
             return self._inherited_steady
@@ -210,29 +214,37 @@ class Timeline:
             return baseline or None
         return max(min(baseline, later), self._inherited_steady or 0) or None
 
+    def _end_at_final_peak(self) -> Self:
+        """Drop the samples of an exit. Growth is capped at the last one, which would look level."""
+        count = len(self.usage) - self.usage[::-1].index(self.final_peak)
+        result = copy(self)
+        result.times, result.usage = self.times[:count], self.usage[:count]
+        result.fitted_until = min(self.fitted_until, result.times[-1])
+        return result
+
     @property
     def final_peak(self) -> float:
         """The usage of an instance before its exit, which can take several samples."""
-        return self._find_peak(self._fitted_until - HORIZON_SECONDS, inf)
+        return self._find_peak(self.fitted_until - HORIZON_SECONDS, inf)
 
     @property
     def is_new(self) -> bool:
         """Whether the consumer was added to the host within the last day."""
-        return self._initial == 0 and self._fitted_until - self.times[0] < DAY_SECONDS
+        return self._initial == 0 and self.fitted_until - self.times[0] < DAY_SECONDS
 
     def measure_growth(self, before: float) -> Growth | None:
         """Return the growth above a level, or None if the usage is within it."""
         times, usage, current = self.times, self.usage, float(self.usage[-1])
         if current <= before or len(times) < 2:
             return None
-        first = max(0, bisect_right(times, self._fitted_until - WINDOW_SECONDS) - 1)
+        first = max(0, bisect_right(times, self.fitted_until - WINDOW_SECONDS) - 1)
         start = next((i for i in range(len(times) - 2, first, -1) if usage[i] <= before), first)
         seconds = times[-1] - times[start]
         # A level that was reached before is settled, unless that was briefer than the present rise.
         earlier = (times[i] - times[i - 1] for i in range(first + 1, start) if usage[i] > before)
         if sum(earlier) >= seconds:
             start = first
-        return self._trace(start, before, seconds, self._fitted_until)
+        return self._trace(start, before, seconds, self.fitted_until)
 
     def measure_drift(self) -> Growth | None:
         """Return the growth since the history's first day, which the baseline follows if slow."""
@@ -241,12 +253,12 @@ class Timeline:
         if self.usage[-1] <= before:
             return None
         start = bisect_right(list(accumulate(self.usage, max)), before) - 1
-        return self._trace(start, before, self.times[-1] - self.times[start], self._fitted_until)
+        return self._trace(start, before, self.times[-1] - self.times[start], self.fitted_until)
 
     def measure_build(self) -> Growth | None:
         """Return a build's growth. That earlier builds have fitted makes none of it usual."""
         times, usage = self.times, self.usage
-        first = min(bisect_left(times, self._fitted_until - BUILD_SECONDS), len(times) - 1)
+        first = min(bisect_left(times, self.fitted_until - BUILD_SECONDS), len(times) - 1)
         before = 0 if first == 0 and self._initial is not None else min(usage[first:])
         if usage[-1] <= before or len(times) < 2:
             return None
