@@ -115,6 +115,12 @@ async def test_cleanup_is_a_repeat_unless_it_deletes_another_kind_of_data_or_ano
         assert bool(select("ReclaimFinished", seconds, steps=steps)) is is_news, seconds
 
 
+async def test_repeated_truncation_suggests_rotation_once(select):
+    steps = [{"step": "truncateLogs", "taken": [API]}]
+    for seconds in (0, 4_000):
+        assert send(select("ReclaimFinished", seconds, steps=steps)).body.count("json-file") == 1
+
+
 async def test_long_list_of_deleted_images_does_not_displace_the_effects_of_a_truncation(select):
     steps = [
         {"step": "unusedImages", "taken": ["x" * 500] * 10},

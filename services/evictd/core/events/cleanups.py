@@ -37,6 +37,7 @@ class ReclaimFinished(CleanupEvent, frozen=True, kw_only=True):
     """The cleanup under disk pressure has ended. A dry run has only `signal` and `steps`."""
 
     title = "Disk cleanup"
+    has_advice = True
     incident_nouns = ("log truncation", "log truncations")
 
     freed_inodes: int | None = None
