@@ -62,7 +62,8 @@ class ComposeStack:
             with self._logs_on_failure():
                 self.start()
             self.wait_until_healthy()
-            yield self
+            with self._logs_on_failure(subprocess.TimeoutExpired):
+                yield self
         finally:
             self._remove()
 
@@ -99,12 +100,15 @@ class ComposeStack:
             until(what, condition, seconds, poll_seconds=0.2)  # each poll starts subprocesses
 
     @contextmanager
-    def _logs_on_failure(self) -> Iterator[None]:
-        """Attach the container logs to a failed assertion before teardown deletes them."""
+    def _logs_on_failure(self, kind: type[Exception] = AssertionError) -> Iterator[None]:
+        """Attach the containers' logs and states to a failure before teardown deletes them."""
         try:
             yield
-        except AssertionError as failure:
+        except kind as failure:
             failure.add_note(self.compose("logs", "--no-color", "--tail=30"))
+            identities = [status.split()[-1] for status in self.containers().values()]
+            state = "--format={{.Name}} {{.State.Status}} {{.State.ExitCode}} {{.State.Error}}"
+            failure.add_note(self.attempt("docker", "inspect", state, *identities).stdout)
             raise
 
     def containers(self) -> dict[str, str]:
