@@ -109,4 +109,4 @@ async def test_monitor_reports_a_proxy_that_is_gone(monkeypatch):
         async with connection_monitor.monitor_connection(address) as explain:
             while not explain():  # noqa: ASYNC110 - the monitor has no event
                 await anyio.sleep(0.01)
-            assert "restart its socket proxy" in explain()
+            assert "recreate its socket proxy" in explain()

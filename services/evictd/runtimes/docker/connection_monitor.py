@@ -48,7 +48,7 @@ async def _find_problem(engine: Engine) -> str:
             await engine.containers(limit=1)
     except PeerError as error:
         if not isinstance(error.__cause__, TimeoutError):
-            remedy = "" if engine.is_local else "; if it is running, restart its socket proxy"
+            remedy = "" if engine.is_local else "; if it is running, recreate its socket proxy"
             return f"cannot reach the engine: {error}{remedy}"
     return ""
 
