@@ -158,6 +158,7 @@ services:
       node-name: {condition: service_started} # builds the image
     volumes:
       - *socket
+      - *host-root
 
   evictd:
     <<: *engine-client

@@ -175,6 +175,7 @@ services:
       node-name: {condition: service_started} # builds the image
     volumes:
       - *socket
+      - *host-root
 
   collector:
     <<: *engine-client

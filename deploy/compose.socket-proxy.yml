@@ -4,7 +4,6 @@
 #
 # There are two proxies, so that only the responder can stop containers. Neither allows create or
 # exec, which are equivalent to root on the host. Workers log any request that a proxy refuses.
-# A proxy's watchdog ends it when the engine has replaced its socket; the restart mounts the new one.
 
 x-proxy: &proxy
   image: wollomatic/socket-proxy:1.10.0
@@ -43,12 +42,15 @@ services:
   bus-init:
     environment: {STATE_OWNER: "10001:0"}
 
+  # Restarts the proxies once the engine has replaced its socket. Their own watchdog would end them
+  # while the engine is still restarting, and Docker 20.10 may then be unable to start them again.
+  oom-guard:
+    environment: {SOCKET_PROXIES: engine-to-read engine-to-stop}
+
   engine-to-read:
     <<: *proxy
     command:
       - -listenip=0.0.0.0
-      - -watchdoginterval=5
-      - -stoponwatchdog
       # Names are resolved in order for every request, and those of exited containers are forwarded
       # to upstream DNS, so the long-running client comes first.
       - -allowfrom=collector,node-name
@@ -58,8 +60,6 @@ services:
     <<: *proxy
     command:
       - -listenip=0.0.0.0
-      - -watchdoginterval=5
-      - -stoponwatchdog
       - -allowfrom=responder
       - -allowGET=(/v1\.[0-9]+)?/(_ping|version|info|events|system/df|containers/json|containers/[^/]+/json|images/json|images/.+/json|exec/[^/]+/json|tasks/[^/]+|services/[^/]+)
       - -allowPOST=(/v1\.[0-9]+)?/(containers/[^/]+/(stop|start)|images/prune|build/prune)

@@ -11,27 +11,39 @@ needs the same capability, so that unprivileged workers can lock their memory.
 
 With `--own-container`, it protects only the container in which it runs, and exits.
 
-Only the standard library is imported, to keep the process small.
+An engine with live-restore replaces its socket under running containers, and Docker 20.10 may never
+restart a container that exits at that moment. This program therefore exits only once the engine
+answers again. Its next run has the new socket, and restarts the services named in SOCKET_PROXIES
+that still have the old one.
+
+Only the standard library is imported while the engine runs, to keep the process small.
 """
 
 import http.client
 import json
 import logging
+import os
 import re
 import signal
+import site
 import socket
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
 PROJECT_LABEL = "com.docker.compose.project"
+SERVICE_LABEL = "com.docker.compose.service"
 REQUEST_TIMEOUT_SECONDS = 30.0
 ENGINE_SOCKET = Path("/var/run/docker.sock")
-ENGINE_RESTART_SECONDS = 30.0
+ENGINE_RESTART_SECONDS = 300.0
+"""The longest wait for a new socket, which may be at a path that this container cannot see."""
+ENGINE_POLL_SECONDS = 0.5
+MOUNT_TABLE = Path("/proc/self/mountinfo")
+REMOVED_SOCKET_MOUNT = re.compile(r"//deleted (/var)?/run/docker\.sock ")
 OWN_MOUNT = re.compile(r"\b([0-9a-f]{64})\S*/(?:hostname|hosts) /etc/host")
 """Matches a file that the engine mounts from a directory named after the container's ID."""
 SCRIPT = 'prlimit --memlock=unlimited --pid "$3"; echo "$1" > "$2"'
@@ -53,7 +65,7 @@ class OomGuard:
         self._score = score
         self._outcome = ""
 
-    def run(self) -> None:
+    def run(self, proxies: Sequence[str] = ()) -> None:
         """Protect the running services, then each one that starts, until the engine stops."""
         own = self._call(f"/containers/{self._own_container}/json")
         labels = [
@@ -64,8 +76,11 @@ class OomGuard:
         starts = _encode_filters(type=["container"], event=["start"], label=labels)
         # Subscribe before listing, so that no start is missed.
         with self._request(f"/events?{starts}", timeout=None) as events:
-            for container in self._call(f"/containers/json?{_encode_filters(label=labels)}"):
-                self._protect(container["Id"])
+            for service in proxies:
+                for container_id in self._list_containers([*labels, f"{SERVICE_LABEL}={service}"]):
+                    self._reconnect_proxy(service, container_id)
+            for container_id in self._list_containers(labels):
+                self._protect(container_id)
             for line in events:
                 self._protect(json.loads(line)["Actor"]["ID"])
 
@@ -75,10 +90,28 @@ class OomGuard:
             response.read()
         self._protect(self._own_container)
 
+    def _list_containers(self, labels: list[str]) -> list[str]:
+        containers = self._call(f"/containers/json?{_encode_filters(label=labels)}")
+        return [container["Id"] for container in containers]
+
+    def _fetch_pid(self, container_id: str) -> str:
+        return str(self._call(f"/containers/{container_id}/json")["State"]["Pid"])
+
+    def _reconnect_proxy(self, service: str, container_id: str) -> None:
+        """Restart a proxy if its socket was removed, so that the engine mounts the new one."""
+        try:
+            mounts = self._proc / self._fetch_pid(container_id) / "mountinfo"
+            if REMOVED_SOCKET_MOUNT.search(mounts.read_text(errors="replace")):
+                with self._request(f"/containers/{container_id}/restart?t=1", {}):
+                    log.info("restarted %s, because the engine has replaced its socket", service)
+        except (FileNotFoundError, ProcessLookupError):
+            log.debug("%s has already exited", container_id)
+        except EngineError as error:
+            log.warning("cannot reconnect %s to the engine: %s; recreate it", service, error)
+
     def _protect(self, container_id: str) -> None:
         try:
-            container = self._call(f"/containers/{container_id}/json")
-            self._protect_process(str(container["State"]["Pid"]))
+            self._protect_process(self._fetch_pid(container_id))
         except (FileNotFoundError, ProcessLookupError):
             log.debug("%s has already exited", container_id)
         except EngineError as error:
@@ -160,27 +193,38 @@ def find_own_container(mountinfo: str) -> str:
     return match[1] if match else socket.gethostname()
 
 
-def outlast_engine_restart() -> None:
-    """Wait if the engine has removed its socket: it may not restart what exits at that moment."""
-    with suppress(OSError):
-        if ENGINE_SOCKET.stat().st_nlink == 0:
-            time.sleep(ENGINE_RESTART_SECONDS)
+def outlast_engine_restart() -> bool:
+    """If the engine has removed its socket, wait for a new one. Return whether that one answers."""
+    if not REMOVED_SOCKET_MOUNT.search(MOUNT_TABLE.read_text(errors="replace")):
+        return False
+    log.info("the engine has removed its socket; waiting for it to restart")
+    site.main()  # `python3 -S` leaves installed packages off the search path.
+    from evictd.runtimes.engine_socket import SocketLostError, find_successor  # noqa: PLC0415
+
+    deadline = time.monotonic() + ENGINE_RESTART_SECONDS
+    while time.monotonic() < deadline:
+        with suppress(SocketLostError):
+            find_successor(str(ENGINE_SOCKET))
+            return True
+        time.sleep(ENGINE_POLL_SECONDS)
+    return False
 
 
 def main() -> None:
     """Run until the engine connection is lost; the restart policy then reconnects."""
     logging.basicConfig(level=logging.INFO, format="%(message)s")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
-    own_container = find_own_container(Path("/proc/self/mountinfo").read_text(errors="replace"))
+    own_container = find_own_container(MOUNT_TABLE.read_text(errors="replace"))
     guard = OomGuard(ENGINE_SOCKET, Path("/proc"), own_container, int(sys.argv[1]))
     try:
         if sys.argv[2:] == ["--own-container"]:
             guard.protect_own_container()
         else:
-            guard.run()
+            guard.run(os.environ.get("SOCKET_PROXIES", "").split())
             outlast_engine_restart()
     except (OSError, http.client.HTTPException, EngineError) as error:
-        outlast_engine_restart()
+        if outlast_engine_restart():
+            sys.exit("the connection was lost because the engine restarted")
         sys.exit(f"cannot use the container engine: {error}; check DOCKER_SOCKET")
 
 

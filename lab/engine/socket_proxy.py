@@ -4,13 +4,11 @@ Forwards a request if its whole path matches the pattern for its method, and ret
 Keep-alive is disabled, because only the first request of a connection is checked.
 """
 
-import os
 import re
 import signal
 import socket
 import sys
 import threading
-import time
 from contextlib import suppress
 from pathlib import Path
 
@@ -29,21 +27,10 @@ def main() -> None:
         for name, expression in flags.items()
         if name.removeprefix("allow").isupper()
     }
-    if "stoponwatchdog" in flags:
-        threading.Thread(target=watch, args=(int(flags["watchdoginterval"]),), daemon=True).start()
     with socket.create_server((flags["listenip"], PORT)) as server:
         while True:
             client, _ = server.accept()
             threading.Thread(target=serve, args=(client, allowed, ENGINE), daemon=True).start()
-
-
-def watch(interval_seconds: int) -> None:
-    """End the process once the engine's socket refuses a connection."""
-    while True:
-        time.sleep(interval_seconds)
-        with socket.socket(socket.AF_UNIX) as engine:
-            if engine.connect_ex(ENGINE):
-                os._exit(10)
 
 
 def serve(client: socket.socket, allowed: dict[str, re.Pattern[str]], upstream: str) -> None:

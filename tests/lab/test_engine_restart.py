@@ -109,6 +109,11 @@ def test_stack_reconnects(built: ComposeStack, tmp_path: Path, files: tuple[str,
             "the guard runs with the new socket",
             lambda: stack.attempt(*stack.command, *links).stdout == "1\n",
         )
+        if files == WITH_PROXY:
+            # Docker 20.10 can lose a container that exits by itself during the engine's restart.
+            for proxy in ("engine-to-read", "engine-to-stop"):
+                assert stack.inspect(proxy)["RestartCount"] == 0
+                assert stack.compose("logs", "oom-guard").count(f"restarted {proxy},") == 2
 
 
 def test_another_engine_at_the_same_path_is_refused_and_reported(

@@ -24,10 +24,16 @@ class MockEngine(socketserver.UnixStreamServer):
         self.directory = directory
         self.permits_privileges = True
         self.commands: list[list[str]] = []
+        self.restart_status = 204
+        self.restarts: list[str] = []
 
-    def run_guard(self, score: int) -> list[int]:
+    def mount_socket(self, root: str, point: str = "/var/run/docker.sock") -> None:
+        mounts = self.directory / f"{PIDS['running']}/mountinfo"
+        mounts.write_text(f"8 6 0:25 {root} {point} rw - tmpfs tmpfs rw\n")
+
+    def run_guard(self, score: int, *proxies: str) -> list[int]:
         """Return the resulting scores of the two services and the child process."""
-        OomGuard(self.directory / "sock", self.directory, "guard", score).run()
+        OomGuard(self.directory / "sock", self.directory, "guard", score).run(proxies)
         return [int(file.read_text()) for file in self.directory.glob("*/oom_score_adj")]
 
 
@@ -44,7 +50,8 @@ class Handler(BaseHTTPRequestHandler):
         elif url.path == "/events":
             self.reply({"Actor": {"ID": "exited"}}, {"Actor": {"ID": "restarted"}})
         elif url.path == "/containers/json":
-            self.reply([{"Id": "running"}])
+            services = {label.partition(".service=")[2] for label in filters["label"]}
+            self.reply([{"Id": "running"}] if services <= {"", "proxy"} else [])
         else:
             name = url.path.split("/")[2]
             config = {"Labels": {"com.docker.compose.project": "stack"}}
@@ -52,7 +59,10 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        if self.path != "/exec/1/start":
+        if urlsplit(self.path).path.endswith("/restart"):
+            self.server.restarts.append(self.path.split("/")[2])
+            self.reply(status=self.server.restart_status)
+        elif self.path != "/exec/1/start":
             assert (self.path, body["Privileged"]) == ("/containers/guard/exec", True)
             self.server.commands.append(body["Cmd"])
             self.reply({"Id": "1"})
@@ -63,9 +73,9 @@ class Handler(BaseHTTPRequestHandler):
         else:
             self.reply("unable to apply caps")
 
-    def reply(self, *documents: object) -> None:
+    def reply(self, *documents: object, status: int = 200) -> None:
         body = "".join(f"{json.dumps(document)}\n" for document in documents)
-        self.wfile.write(f"HTTP/1.0 200 OK\r\n\r\n{body}".encode())
+        self.wfile.write(f"HTTP/1.0 {status}\r\n\r\n{body}".encode())
 
 
 @pytest.fixture
@@ -98,6 +108,33 @@ def test_reports_a_refusal_once(engine: MockEngine, caplog: pytest.LogCaptureFix
 def test_uses_no_privileges_if_the_engine_already_set_the_score(engine: MockEngine) -> None:
     engine.run_guard(0)
     assert engine.commands == []
+
+
+@pytest.mark.parametrize(
+    ("service", "root", "point", "restarts"),
+    [
+        ("proxy", "/docker.sock//deleted", "/var/run/docker.sock", ["running"]),
+        ("proxy", "/podman.sock//deleted", "/run/docker.sock", ["running"]),
+        ("proxy", "/docker.sock", "/var/run/docker.sock", []),
+        ("proxy", "/resolv.conf//deleted", "/etc/resolv.conf", []),
+        ("another", "/docker.sock//deleted", "/var/run/docker.sock", []),
+    ],
+)
+def test_restarts_only_a_named_proxy_whose_socket_was_removed(
+    engine: MockEngine, service: str, root: str, point: str, restarts: list[str]
+) -> None:
+    engine.mount_socket(root, point)
+    engine.run_guard(0, service)
+    assert engine.restarts == restarts
+
+
+def test_reports_a_failed_restart_and_still_protects_the_services(
+    engine: MockEngine, caplog: pytest.LogCaptureFixture
+) -> None:
+    engine.mount_socket("/docker.sock//deleted")
+    engine.restart_status = 500
+    assert engine.run_guard(-900, "proxy") == [-900] * 3
+    assert "cannot reconnect proxy to the engine" in caplog.text
 
 
 def test_protects_only_its_own_container_on_request(engine: MockEngine) -> None:
