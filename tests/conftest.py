@@ -116,11 +116,13 @@ class RealIoGuard:
 
     def __init__(self) -> None:
         self.on = False
-        sys.addaudithook(self._audit)
 
-    def _audit(self, event: str, arguments: tuple[Any, ...]) -> None:
-        if self.on and event in REAL_IO_EVENTS:
-            raise AssertionError(f"{event} under looptime: {arguments!r}")
+        # Python calls the hook for every audit event, and a bound method makes that slower.
+        def audit(event: str, arguments: tuple[Any, ...]) -> None:
+            if self.on and event in REAL_IO_EVENTS:
+                raise AssertionError(f"{event} under looptime: {arguments!r}")
+
+        sys.addaudithook(audit)
 
 
 GUARD = RealIoGuard()
@@ -149,6 +151,15 @@ def pytest_configure(config: pytest.Config) -> None:
     """Seed pytest-randomly. An entry in `addopts` would fail wherever the plugin is disabled."""
     if config.getoption("randomly_seed", None) == "default":
         config.option.randomly_seed = ORDER_SEED
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Advance virtual time as soon as no task is ready to run.
+
+    By default, looptime first polls for I/O 42 times. These tests use no sockets or threads.
+    """
+    if item.get_closest_marker("looptime") is not None:
+        item.add_marker(pytest.mark.looptime(noop_cycles=0))
 
 
 @pytest.hookimpl(trylast=True)

@@ -239,7 +239,7 @@ async def send_drain(*events):
 
 
 def run(work):
-    with closing(looptime.new_event_loop()) as loop:
+    with closing(looptime.new_event_loop(noop_cycles=0)) as loop:
         return loop.run_until_complete(work)
 
 
