@@ -9,7 +9,8 @@ V = TypeVar("V")
 
 def keep_newest(entries: Mapping[K, V], limit: int) -> dict[K, V]:
     """Return a copy with the last `limit` entries."""
-    return dict(list(entries.items())[max(0, len(entries) - limit) :])
+    excess = len(entries) - limit
+    return dict(list(entries.items())[excess:]) if excess > 0 else dict(entries)
 
 
 def drop_oldest(entries: MutableMapping[K, V], limit: int) -> None:

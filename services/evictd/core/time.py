@@ -99,5 +99,7 @@ def elapsed_seconds(earlier: Moment, later: Moment) -> float:
     if is_same_boot(earlier, later):
         assert earlier.uptime_seconds is not None  # noqa: S101 - checked by is_same_boot
         assert later.uptime_seconds is not None  # noqa: S101 - checked by is_same_boot
-        return max(0.0, later.uptime_seconds - earlier.uptime_seconds)
-    return max(0.0, (later.time - earlier.time).total_seconds())
+        seconds = later.uptime_seconds - earlier.uptime_seconds
+    else:
+        seconds = (later.time - earlier.time).total_seconds()
+    return seconds if seconds > 0 else 0.0

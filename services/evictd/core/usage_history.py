@@ -123,7 +123,7 @@ def _find_least_useful(times: Sequence[float]) -> int:
     """
     now = times[-1]
     costs = [
-        (end - start) / min(now - end, DAY_SECONDS)
+        (end - start) / (age if (age := now - end) < DAY_SECONDS else DAY_SECONDS)
         for start, end in zip(times, times[2:-1], strict=False)
     ]
     return costs.index(min(costs)) + 1

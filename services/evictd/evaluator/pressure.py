@@ -123,7 +123,7 @@ def record_conditions(
     """Return the node condition state to keep after publishing a Pressure message."""
     conditions: dict[ConditionType, ConditionMemory] = {}
     for condition in pressure.conditions:
-        if condition.type not in set(ConditionType):
+        if condition.type not in CONDITION_EVENTS:
             continue  # A retained message from another publisher may have unknown types.
         kind = ConditionType(condition.type)
         earlier = state.conditions.get(kind)

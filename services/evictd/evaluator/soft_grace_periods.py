@@ -51,6 +51,8 @@ def carry_over_timers(
 
     A reboot resets all of them. A sampling gap resets those that must be met for a period of time.
     """
+    if not state.first_observed and not state.unresolved:
+        return {}, ()
     if state.last is not None and has_rebooted(observation_moment(state.last), now):
         return {}, ()
     unresolved = tuple(item for item in thresholds if threshold_key(item) in state.unresolved)

@@ -42,15 +42,18 @@ def attach_state(
     decision = state.decision
     if decision is None or not any(_is_decision(effect) for effect in effects):
         return state, effects
+    stored = _with_persistent_state(rules, state, decision, now)
+
+    def complete(message: Decision) -> Decision:
+        return stored if message is decision else _with_persistent_state(rules, state, message, now)
+
     completed = tuple(
-        structs.replace(effect, message=_with_persistent_state(rules, state, effect.message, now))
+        structs.replace(effect, message=complete(effect.message))
         if isinstance(effect, Publish) and isinstance(effect.message, Decision)
         else effect
         for effect in effects
     )
-    return structs.replace(
-        state, decision=_with_persistent_state(rules, state, decision, now)
-    ), completed
+    return structs.replace(state, decision=stored), completed
 
 
 def _recover_records(rules: Rules, state: EvictorState, decision: Decision, now: Now) -> Step:

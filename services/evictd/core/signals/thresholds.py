@@ -25,14 +25,14 @@ A node that declines this far during termination is not going to recover by wait
 """
 
 
-class Amount(Struct, frozen=True, kw_only=True, tag=True):
+class Amount(Struct, frozen=True, kw_only=True, tag=True, cache_hash=True):
     """An absolute threshold value in bytes, inodes or PIDs. `text` is its configured spelling."""
 
     quantity: int | Fraction
     text: str = ""
 
 
-class Share(Struct, frozen=True, kw_only=True, tag=True):
+class Share(Struct, frozen=True, kw_only=True, tag=True, cache_hash=True):
     """A threshold value given as a percentage of capacity.
 
     `fraction` is the 32-bit float that the kubelet stores. `percent` is the configured number in
@@ -44,14 +44,14 @@ class Share(Struct, frozen=True, kw_only=True, tag=True):
     percent: float | None = None
 
 
-class Largest(Struct, frozen=True, kw_only=True, tag=True):
+class Largest(Struct, frozen=True, kw_only=True, tag=True, cache_hash=True):
     """A threshold value that is the largest of several, such as `max(5%,100Mi)`."""
 
     of: "tuple[Value, ...]"
     text: str = ""
 
 
-class Smallest(Struct, frozen=True, kw_only=True, tag=True):
+class Smallest(Struct, frozen=True, kw_only=True, tag=True, cache_hash=True):
     """A threshold value that is the smallest of several, such as `min(10%,20Gi)`."""
 
     of: "tuple[Value, ...]"
