@@ -25,7 +25,7 @@ TEST_SECONDS = 180  # the default test timeout, applied without fixture time
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Exclude engine setup from the timeout of its tests."""
     for item in items:
-        wants_engine = "docker_engine" in getattr(item, "fixturenames", ())
+        wants_engine = {"docker_engine", "recent_engine"} & set(getattr(item, "fixturenames", ()))
         if wants_engine and item.get_closest_marker("timeout") is None:
             item.add_marker(pytest.mark.timeout(TEST_SECONDS, func_only=True))
 
@@ -37,8 +37,19 @@ def until(condition: Callable[[], object], seconds: float = 10.0) -> None:
 
 @pytest.fixture(scope="module")
 def docker_engine() -> Iterator[DockerEngine]:
+    """Run the host's version of Docker Engine."""
+    yield from _run_clean_engine()
+
+
+@pytest.fixture(scope="module")
+def recent_engine() -> Iterator[DockerEngine]:
+    """Run Docker 28.5 or later, with the containerd image store."""
+    yield from _run_clean_engine(ENGINE_CONTAINERD_STORE="1")
+
+
+def _run_clean_engine(**options: str) -> Iterator[DockerEngine]:
     """Run a network-isolated Docker Engine that holds the base images and nothing else."""
-    with make_engine() as engine:
+    with make_engine(**options) as engine:
         for step in ("images", "reset"):
             engine.run(str(ENGINE_SCRIPT), step, seconds=PREPARATION_SECONDS)
         yield engine

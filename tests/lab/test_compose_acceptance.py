@@ -49,8 +49,8 @@ pytestmark = pytest.mark.timeout(300, func_only=True)
 
 
 @pytest.fixture(scope="module")
-def stack(docker_engine: Any, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ComposeStack]:
-    with run_stack(docker_engine, tmp_path_factory) as system:
+def stack(recent_engine: Any, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ComposeStack]:
+    with run_stack(recent_engine, tmp_path_factory) as system:
         yield system
 
 

@@ -23,10 +23,10 @@ SETTINGS = "mode: dry-run\nlastResort: none\n"
 
 
 @pytest.fixture
-def stack(docker_engine: Any, tmp_path: Path) -> Iterator[ComposeStack]:
+def stack(recent_engine: Any, tmp_path: Path) -> Iterator[ComposeStack]:
     shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
     shutil.copy(ROOT / FULL[0], tmp_path)
-    system = replace(build_stack(docker_engine), checkout=tmp_path)
+    system = replace(build_stack(recent_engine), checkout=tmp_path)
     try:
         yield system
     finally:

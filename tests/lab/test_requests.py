@@ -10,7 +10,6 @@ from tests.lab.notification_receiver import receive_notifications
 from tests.lab.single_container import run_single_container
 
 from lab.compose_stack import build_stack
-from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 
@@ -65,11 +64,8 @@ PAUSE = "cd /shared; echo pause >>log; until [ -e done ]; do sleep 0.2; done; ec
 
 
 @pytest.fixture(scope="module")
-def built():
-    with make_engine(ENGINE_CONTAINERD_STORE="1") as engine:
-        for step in ("images", "reset"):
-            engine.run(str(ENGINE_SCRIPT), step, seconds=PREPARATION_SECONDS)
-        yield build_stack(engine)
+def built(recent_engine):
+    return build_stack(recent_engine)
 
 
 class Shop:

@@ -15,7 +15,7 @@ from tests.lab.compose_checkout import (
     start_workload,
     wait_until_observed,
 )
-from tests.lab.conftest import docker_engine  # noqa: F401  # for the fixture
+from tests.lab.conftest import recent_engine  # noqa: F401  # for the fixture
 
 from lab.compose_stack import build_stack, load_release
 from lab.paths import ROOT
@@ -51,15 +51,15 @@ def enable_evictions(stack):
 
 
 @pytest.fixture(autouse=True)
-def remove_workloads(docker_engine):  # noqa: F811
+def remove_workloads(recent_engine):  # noqa: F811
     yield
-    if ids := docker_engine.docker("ps", "-aq", "--filter=label=test-workload").split():
-        docker_engine.docker("rm", "--force", *ids)
+    if ids := recent_engine.docker("ps", "-aq", "--filter=label=test-workload").split():
+        recent_engine.docker("rm", "--force", *ids)
 
 
 @pytest.mark.parametrize("commit", RELEASES)
-def test_upgrade_keeps_settings_and_records_and_survives_a_typo(docker_engine, tmp_path, commit):  # noqa: F811
-    built = build_stack(docker_engine)
+def test_upgrade_keeps_settings_and_records_and_survives_a_typo(recent_engine, tmp_path, commit):  # noqa: F811
+    built = build_stack(recent_engine)
     released = install_release(built, tmp_path / "checkout", commit)
     current = replace(built, checkout=released.checkout)
     tracked, local = (current.checkout / f"deploy/evictd{part}.yaml" for part in ("", ".local"))
