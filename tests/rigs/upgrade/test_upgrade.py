@@ -3,6 +3,7 @@
 The checkout needs its Git history, and only committed changes are tested.
 """
 
+import json
 import subprocess
 from dataclasses import replace
 
@@ -80,12 +81,15 @@ def test_upgrade_keeps_settings_and_records_and_survives_a_typo(recent_engine, t
         run_cli(current, "init", "deploy/evictd.local.yaml", "--update")
         before, after = (yaml.safe_load(file.read_text()) for file in (tracked, local))
         assert before["workloads"].items() < after["workloads"].items()
+        served = before.pop("serve")  # `init` omits it, because the stack's default is the same
         assert after | {"workloads": None} == before | {"workloads": None}
         assert COMMENT in local.read_text()
         available = host_observation(current)["signals"]["memory.available"]["available"]
         # A restore needs a tenth of the threshold above it, which is up to 140Mi here.
         local.write_text(local.read_text().replace("50Mi", str(available - (180 << 20))))
         assert "leak" in run_cli(current, "reload")
+        shown = json.loads(run_cli(current, "config", "show", "--output=json"))
+        assert [json.loads(row["value"]) for row in shown if row["path"] == "serve"] == [served]
 
         local.write_text(local.read_text().replace("priority: -100", "priorty: -100"))
         refused = current.attempt(*current.command, "run", "--rm", "-T", "cli", "reload")
