@@ -1041,6 +1041,9 @@ components:
         unhealthy:
           type: boolean
           default: false
+        restarting:
+          type: boolean
+          default: false
       required:
       - namespace
       - name
@@ -1482,18 +1485,14 @@ components:
       - uid
     OomKill:
       title: OomKill
-      description: 'The kernel killed `killed` processes of one workload or host process
-        at about `time`.
-
-
-        - `pod`: the victim, or None if it is unknown. `likely` means that it is inferred,
-        not counted.
-
-        - `ended`: the victim has ended. Otherwise it survived the loss of these processes.
-
-        - `limit`: `workload` for its own limit of `limitBytes`, `host`, or `unknown`.
-
-        - `times`: how often this has happened to that name, without a day''s pause.'
+      description: "The kernel killed `killed` processes of one workload or host process
+        at about `time`.\n\n- `pod`: the victim, or None if it is unknown. `likely`
+        means that it is inferred, not counted.\n- `ended`: the victim has ended.
+        Otherwise it survived the loss of these processes.\n- `limit`: `workload`
+        for its own limit of `limitBytes`, `host`, or `unknown`.\n- `times`: how often
+        this has happened to that name, without a day's pause.\n- `listed`: the victim
+        is a service that is opted in or protected. Only then are `runtime`,\n  `runtimeId`
+        and `runtimeName` set, as in its pod."
       type: object
       properties:
         pod:
@@ -1526,6 +1525,18 @@ components:
         times:
           type: integer
           default: 1
+        listed:
+          type: boolean
+          default: false
+        runtime:
+          type: string
+          default: ''
+        runtimeId:
+          type: string
+          default: ''
+        runtimeName:
+          type: string
+          default: ''
       required:
       - pod
       - time
@@ -4176,7 +4187,8 @@ components:
 
         `features` lists what older releases would silently ignore, such as `restart`.
 
-        `unreadyRestarts` is empty unless the process runs the responder.'
+        `unreadyRestarts`, `outages` and `staleProxies` are empty unless the process
+        runs the responder.'
       type: object
       properties:
         worker:
@@ -4245,6 +4257,16 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/UnreadyRestart'
+          default: []
+        outages:
+          type: array
+          items:
+            $ref: '#/components/schemas/Outage'
+          default: []
+        staleProxies:
+          type: array
+          items:
+            $ref: '#/components/schemas/StaleProxy'
           default: []
       required:
       - worker
@@ -4325,7 +4347,32 @@ components:
         error:
           type: string
           default: ''
+        deliveryFailures:
+          type: array
+          items:
+            $ref: '#/components/schemas/DeliveryFailure'
+          default: []
       required: []
+    DeliveryFailure:
+      title: DeliveryFailure
+      description: 'A notification URL to which every delivery has failed, from `since`
+        until now.
+
+
+        `target` names it without its credentials, and `error` is the latest reason.'
+      type: object
+      properties:
+        target:
+          type: string
+        since:
+          type: string
+          format: date-time
+        error:
+          type: string
+          default: ''
+      required:
+      - target
+      - since
     UnreadyRestart:
       title: UnreadyRestart
       description: 'A workload that evictd restarted at `time`, and that has not become
@@ -4355,6 +4402,97 @@ components:
       required:
       - pod
       - time
+    Outage:
+      title: Outage
+      description: 'A workload that should run, but has been found down at `since`.
+
+
+        `cause` is what happened at `time`, and `pod` is the instance that had ended
+        by then:
+
+
+        - `Start`: evictd started the workload.
+
+        - `OomKill`: the kernel killed it.
+
+        - `Stop`: evictd stopped it, and meant to restore it. The `failure` is then
+        `Removed`.
+
+
+        `recovering` means that it is ready again, but has not been so for long enough.
+        `runtime` and
+
+        `runtimeName` are as in its pod, or empty if unknown.'
+      type: object
+      properties:
+        pod:
+          $ref: '#/components/schemas/PodReference'
+        cause:
+          enum:
+          - Start
+          - OomKill
+          - Stop
+          type: string
+        failure:
+          enum:
+          - Crashing
+          - Exited
+          - Unhealthy
+          - Removed
+          type: string
+        time:
+          type: string
+          format: date-time
+        since:
+          type: string
+          format: date-time
+        recovering:
+          type: boolean
+          default: false
+        runtime:
+          type: string
+          default: ''
+        runtimeName:
+          type: string
+          default: ''
+      required:
+      - pod
+      - cause
+      - failure
+      - time
+      - since
+    StaleProxy:
+      title: StaleProxy
+      description: 'A running proxy that may still use the former addresses of the
+        workloads in `upstreams`.
+
+
+        `command` is a shell command for the host that makes the proxy resolve their
+        names again.
+
+        `reloadError` says why its `reloadCommand` has failed, and is empty if it
+        has none.'
+      type: object
+      properties:
+        pod:
+          $ref: '#/components/schemas/PodReference'
+        since:
+          type: string
+          format: date-time
+        upstreams:
+          type: array
+          items:
+            type: string
+          default: []
+        command:
+          type: string
+          default: ''
+        reloadError:
+          type: string
+          default: ''
+      required:
+      - pod
+      - since
     ReloadRequest:
       title: ReloadRequest
       description: 'Asks every worker of a node to read its configuration file again.

@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from evictd_schemas.common import PodReference, Presence, Timestamp
 from evictd_schemas.orders import Wish
+from evictd_schemas.outages import Outage, StaleProxy
 from evictd_schemas.reload import ConfigurationStatus
 
 
@@ -26,6 +27,17 @@ class Event(Struct, frozen=True, kw_only=True):
     specversion: str = "1.0"
 
 
+class DeliveryFailure(Struct, frozen=True, kw_only=True, rename="camel"):
+    """A notification URL to which every delivery has failed, from `since` until now.
+
+    `target` names it without its credentials, and `error` is the latest reason.
+    """
+
+    target: str
+    since: Timestamp
+    error: str = ""
+
+
 class GatewayStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     """Whether a gateway serves HTTP, and why it cannot do that or send notifications.
 
@@ -34,6 +46,7 @@ class GatewayStatus(Struct, frozen=True, kw_only=True, rename="camel"):
 
     serving: bool = False
     error: str = ""
+    delivery_failures: tuple[DeliveryFailure, ...] = ()
 
 
 class UnreadyRestart(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -57,7 +70,7 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     node's hold file, and is null unless the process runs the responder and has read that file.
     `configuration` is null if the process cannot reload it, and `gateway` if it runs none.
     `features` lists what older releases would silently ignore, such as `restart`.
-    `unreadyRestarts` is empty unless the process runs the responder.
+    `unreadyRestarts`, `outages` and `staleProxies` are empty unless the process runs the responder.
     """
 
     worker: str
@@ -75,3 +88,5 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     gateway: GatewayStatus | None = None
     features: tuple[str, ...] = ()
     unready_restarts: tuple[UnreadyRestart, ...] = ()
+    outages: tuple[Outage, ...] = ()
+    stale_proxies: tuple[StaleProxy, ...] = ()

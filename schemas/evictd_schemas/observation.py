@@ -259,6 +259,8 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """
     unhealthy: bool = False
     """True if its health check has failed for good, as opposed to not having passed yet."""
+    restarting: bool = False
+    """True if it has exited, and waits for its restart policy to start it again."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -12,6 +12,8 @@ class OomKill(Struct, frozen=True, kw_only=True, rename="camel"):
     - `ended`: the victim has ended. Otherwise it survived the loss of these processes.
     - `limit`: `workload` for its own limit of `limit_bytes`, `host`, or `unknown`.
     - `times`: how often this has happened to that name, without a day's pause.
+    - `listed`: the victim is a service that is opted in or protected. Only then are `runtime`,
+      `runtime_id` and `runtime_name` set, as in its pod.
     """
 
     pod: PodReference | None
@@ -23,3 +25,7 @@ class OomKill(Struct, frozen=True, kw_only=True, rename="camel"):
     limit: str = "unknown"
     limit_bytes: int | None = None
     times: int = 1
+    listed: bool = False
+    runtime: str = ""
+    runtime_id: str = ""
+    runtime_name: str = ""

@@ -16,11 +16,11 @@ from evictd.config.workload_entries import (
 )
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import group_by_service, matches_name, name_entry, service_key
+from evictd.core.image_roles import describe_image, guess_reload_command, is_postgresql
 from evictd.core.pods import OWN_COMPONENTS, is_active, is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.workload_kinds import is_build
-from evictd.views.image_roles import describe_image, guess_reload_command, is_postgresql
 from evictd.views.workloads import memory_used
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration

@@ -1,4 +1,4 @@
-"""Recognize the images of data stores, message brokers and proxies, for `evictd init`."""
+"""Recognize the images of data stores, message brokers and proxies."""
 
 import re
 

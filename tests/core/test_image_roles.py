@@ -2,7 +2,7 @@
 
 import pytest
 
-from evictd.views.image_roles import describe_image
+from evictd.core.image_roles import describe_image
 
 DIGEST = "sha256:" + "0" * 64
 
