@@ -19,7 +19,7 @@ fail() {
   fail "the volume is not empty; to replace its state, run \`docker volume rm evictd-state\` first"
 [ -s /auth/operator.password ] || fail "found no state; run this in the stack's own Compose project"
 if evictd get workers --timeout 2s >/dev/null 2>&1; then
-  fail "the stack is still running; run \`docker compose stop\` first"
+  fail "the stack is still running; run \`docker compose -p NAME stop\` with its name from \`docker compose ls\`"
 fi
 
 # docker-compose.yml has a volume for each worker, and compose.small.yml has one for all. The saved

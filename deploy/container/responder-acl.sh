@@ -35,7 +35,7 @@ if grep -q bridge "$CONFIG"; then # saves starting Python once more
   }
 fi
 
-# Each is replaced only when complete, because `docker compose restart` runs bus-init at the same
+# Each is replaced only when complete, because a restart of the stack runs bus-init at the same
 # time. On a full or read-only disk, the broker starts with the previous one.
 for name in acl bridge; do
   diff -r "/tmp/$name" "/logins/$name" >/dev/null 2>&1 && continue

@@ -39,9 +39,9 @@ refuse_second_evictd() {
   other=$(docker ps --no-trunc --format '{{.Names}} {{.Command}}' |
     sed -nE '/^evictd /d; s/^([^ ]+) .*evictd (up|run responder)[ "].*/\1/p' | head -n 1)
   [ -n "$other" ] || return 0
-  project=$(docker inspect --format '{{index .Config.Labels "com.docker.compose.project.working_dir"}}' "$other")
+  project=$(docker inspect --format '{{index .Config.Labels "com.docker.compose.project"}}' "$other")
   remedy="'docker stop $other'"
-  [ -z "$project" ] || remedy="'docker compose down' in $project. To keep its history, see \
+  [ -z "$project" ] || remedy="'docker compose -p $project down'. To keep its history, see \
 \"Move from a Compose stack\" in $MANUAL"
   fail "evictd already runs in the container '$other'. $advice $remedy."
 }

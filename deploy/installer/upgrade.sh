@@ -67,7 +67,7 @@ roll_back() {
   elif [ -n "$previous" ]; then
     say "This host may be unprotected. See 'docker logs evictd'." >&2
   else
-    [ -z "$is_replacing" ] || docker compose rm --stop --force evictd >/dev/null 2>&1
+    [ -z "$is_replacing" ] || docker compose --project-directory "$directory" rm --stop --force evictd >/dev/null 2>&1
     say "evictd is not running, so this host is not protected." >&2
   fi
   exit "$status"

@@ -86,7 +86,7 @@ for volume in /state/* /worker-state/*; do
   prepare_volume "$volume" 0770 "$WORKER"
 done
 
-# For workers that cannot read a private file. It comes first, because `docker compose restart` does
+# For workers that cannot read a private file. It comes first, because a restart of the stack does
 # not wait for this script. The modification time lets the workers detect an outdated copy.
 copy_config() { # FILE
   [ -f "$1" ] && replace_file "$COPY" 0444 0:0 <"$1" && touch -r "$1" "$COPY" 2>/dev/null

@@ -46,7 +46,7 @@ class ExaminedHost(SingleContainerHost):
 
     def install(self) -> None:
         super().install()
-        guide = (ROOT / "docs/operating/protect-your-first-host.md").read_text()
+        guide = (ROOT / "docs/deployments/the-single-container.md").read_text()
         (doctor,) = re.findall(r"^docker exec .* doctor$", guide, re.MULTILINE)
         self.shell("docker exec evictd evictd wait")
         self.diagnosis = self.shell(f"{doctor} -o wide 2>&1 || echo exit code $?")

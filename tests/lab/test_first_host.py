@@ -121,8 +121,8 @@ def test_guide_sets_up_upgrades_and_removes_a_host(reader: Reader, tmp_path: Pat
         assert operator.inspect("{{.Config.Labels.release}}") == "2"
         assert (operator.describe_state(), operator.read_files()) == (state, files)
 
-        reader.run(">state.tar.gz")
-        reader.run("<state.tar.gz")
+        reader.run(">~/evictd-state")
+        reader.run("<~/evictd-state")
         assert operator.describe_state() == state
         assert running_workloads(host) == SHOP - {"shop-worker-1"}
 

@@ -61,7 +61,7 @@ def test_another_evictd_is_left_running(operator: Operator) -> None:
     stack = f"COMPOSE_PROJECT_NAME=quick DOCKER_SOCKET={operator.host.engine.socket} docker compose"
     operator.run(f"EVICTD_IMAGE={BUILT_IMAGE} {stack} up --detach --no-build")
     output = operator.run_failing("./install")
-    assert f"after 'docker compose down' in {operator.clone}" in output
+    assert "after 'docker compose -p quick down'" in output
     assert operator.inspect("{{.State.Running}}", "quick-responder-1") == "true"
     operator.run(f"{stack} down --volumes")
 

@@ -240,7 +240,8 @@ def test_moving_from_a_stack_keeps_history_stopped_workloads_and_logins(
     }
     stack = replace(built, files=files, checkout=checkout, variables=variables)
     write_configuration(stack)
-    export = re.findall(r"^docker compose run .*export-state.sh$", MANUAL, re.MULTILINE)[0]
+    export = re.findall(r"^docker compose .*export-state.sh$", MANUAL, re.MULTILINE)[0]
+    export = export.replace("/path/to/evictd", str(checkout))
     start_workload(stack, "stopped")
     try:
         with stack.up():
