@@ -1,6 +1,6 @@
 """The one holder of a process's configuration, which a reload replaces."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import lru_cache, partial
 
 from evictd.config import rules_for, rules_of
@@ -26,20 +26,19 @@ class LiveConfiguration:
 
     def __init__(self, configuration: Configuration, home: str) -> None:
         self.home = home
-        self._listeners: list[Callable[[], None]] = []
+        self._listeners: list[Callable[[], Iterable[str] | None]] = []
         self.replace(configuration)
 
-    def replace(self, configuration: Configuration) -> None:
-        """Switch to another configuration, and then call the listeners."""
+    def replace(self, configuration: Configuration) -> list[str]:
+        """Switch to another configuration, call the listeners, and return their remarks."""
         self.current = configuration
         self._served = lru_cache(RULES_CACHE_MAX)(partial(rules_for, configuration, self.home))
         self._displayed = lru_cache(DISPLAYED_RULES_CACHE_MAX)(partial(rules_of, configuration))
         self._settings_for = build_settings_lookup(configuration)
-        for listener in self._listeners:
-            listener()
+        return [remark for listener in self._listeners for remark in listener() or ()]
 
-    def subscribe(self, listener: Callable[[], None]) -> None:
-        """Call `listener` after each replacement. It must not block."""
+    def subscribe(self, listener: Callable[[], Iterable[str] | None]) -> None:
+        """Call `listener` after each replacement. It must not block, and may say what it did."""
         self._listeners.append(listener)
 
     def subscribe_runtime(self, runtime: Runtime) -> None:

@@ -85,11 +85,12 @@ class ConfigReloader:
                 self.status, reload_uid=request.uid, error=problem, changes=()
             )
             return
-        self._live.replace(updated)
+        remarks = self._live.replace(updated)
         self._text, self._contents = text, usable.contents
         changes = [*describe_changes(running, updated)]
         if len(changes) > CHANGES_MAX:
             changes[CHANGES_MAX:] = [f"and {len(changes) - CHANGES_MAX} more"]
+        changes += remarks
         pending = list_pending_keys(updated, loaded)
         log.info("reloaded the configuration", changes=changes, needs_restart=pending)
         self.status = ConfigurationStatus(

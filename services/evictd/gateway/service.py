@@ -90,9 +90,12 @@ class Gateway:
             self._tasks.append(Publisher(self.state).run)
 
     def get_gateway_status(self) -> GatewayStatus:
-        if self._status.error:
-            return self._status
-        return GatewayStatus(serving=self._status.serving, error=self._notifier.problem)
+        deliveries = self._notifier.deliveries
+        return GatewayStatus(
+            serving=self._status.serving,
+            error=self._status.error or deliveries.problem,
+            delivery_failures=deliveries.list_failures(),
+        )
 
     async def run(self) -> None:
         await self._load_history()

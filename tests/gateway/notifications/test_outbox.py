@@ -180,12 +180,12 @@ async def test_delivery_that_ends_during_the_shutdown_is_not_repeated(tmp_path):
     assert (len(first.sent), len(second.sent)) == (1, 0)
 
 
-async def test_saved_message_does_not_go_to_another_url(tmp_path):
+async def test_saved_message_goes_to_the_url_that_replaces_its_own(tmp_path):
     async with Gateway(tmp_path).running() as first:
         first.add(kill(0))
     async with Gateway(tmp_path, url="json://elsewhere").running() as second:
         await asyncio.sleep(60)
-    assert second.sent == []
+    assert [item.title for item in second.sent] == ["The kernel killed shop/db (vps)"]
 
 
 async def test_damaged_file_and_full_disk_do_not_keep_a_message_from_being_sent(

@@ -18,9 +18,8 @@ from evictd.infra.apprise_installation import NOT_INSTALLED, is_installed
 
 TIMEOUT_SECONDS = 60.0
 REASON_LENGTH_MAX = 300
-PRIORITY_SCHEMES = ("ntfy", "ntfys", "gotify", "gotifys")
+PRIORITY_URL = re.compile(r"(ntfys?|gotifys?|pover)://|https?://ntfy\.sh[/:]", re.IGNORECASE)
 """Apprise shows the notification type only as an icon, so these services also get a priority."""
-PRIORITY_PARAMETER = re.compile(r"(?:^|[&;])priority=", re.IGNORECASE)
 URL_PART = re.compile(r"[^/:@?&=#]{4,}")
 """Shorter parts are no secrets, and could match a status code."""
 
@@ -56,10 +55,13 @@ async def deliver(
 
 def _raise_priority(url: str) -> str:
     """Ask a push service to alert more strongly, unless the URL sets a priority of its own."""
-    scheme, query = url.partition("://")[0].lower(), url.partition("?")[2]
-    if scheme not in PRIORITY_SCHEMES or PRIORITY_PARAMETER.search(query):
+    if not PRIORITY_URL.match(url) or _has_parameter(url, "priority"):
         return url
     return f"{url}{'&' if '?' in url else '?'}priority=high"
+
+
+def _has_parameter(url: str, name: str) -> bool:
+    return re.search(f"(?:^|[&;]){name}=", url.partition("?")[2], re.IGNORECASE) is not None
 
 
 def _hide_url(reason: str, url: str) -> str:
@@ -79,6 +81,9 @@ def _main() -> int | str:
     targets = apprise.Apprise()
     if not targets.add(url):
         return "Apprise does not accept this URL; compare it with the syntax for the service"
+    if not _has_parameter(url, "overflow"):  # By default, Apprise ignores a service's size limit.
+        for target in targets:
+            target.overflow_mode = apprise.OverflowMode.SPLIT
     # Logging starts only now, because Apprise's parse errors quote the URL.
     logging.basicConfig(format="%(message)s", level=logging.WARNING)
     is_sent = targets.notify(

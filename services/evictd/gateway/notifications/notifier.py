@@ -1,39 +1,29 @@
-"""Follow the gateway's events and node health, and pass notices to one outbox per URL."""
+"""Follow the gateway's events and node health, and pass notices to `Deliveries`."""
 
 import asyncio
-from functools import partial
 from pathlib import Path
 from uuid import uuid4
 
 import anyio
-import structlog
 
 from evictd.client import Change
-from evictd.core import structs
 from evictd.core.drains import record_drain
 from evictd.core.events.envelope import read_data
 from evictd.core.events.workers import ProtectionDegraded
-from evictd.gateway.notifications import apprise_process
+from evictd.gateway.notifications.delivery import Deliveries
 from evictd.gateway.notifications.drains import DrainSummaries
 from evictd.gateway.notifications.limitations import Limitations
 from evictd.gateway.notifications.live_situation import LiveSituation
-from evictd.gateway.notifications.messages import Message
 from evictd.gateway.notifications.notices import Notice
-from evictd.gateway.notifications.outbox import Backlog, Outbox
-from evictd.gateway.notifications.saved_notices import SavedNotices
 from evictd.gateway.notifications.selection import DEMO_KEYS, NoticeSelector
 from evictd.gateway.notifications.wording.pressure import describe_health_problem
 from evictd.gateway.state import GatewayState
-from evictd.infra import apprise_installation
-from evictd.infra.concurrency import in_thread
 from evictd.views.evictions import end_time
 from evictd_schemas import topics
 
 DRAIN_CHECK_SECONDS = 0.5
 HEALTH_CHECK_SECONDS = 20.0
 """A node must fail two checks in a row, so that restarting a worker notifies no one."""
-
-log = structlog.get_logger(__name__)
 
 
 class Notifier:
@@ -46,86 +36,35 @@ class Notifier:
         self._state = state
         self._situation = LiveSituation(state)
         self._selector = NoticeSelector(state.configuration.notifications, self._situation)
-        self._saved = SavedNotices(directory, self._list_backlogs)
-        self._limitations = Limitations(directory, self._add)
+        self.deliveries = Deliveries(directory, self._situation, self._list_unfinished_drains)
+        self._limitations = Limitations(directory, self.deliveries.add)
         self._drains = DrainSummaries()
         self._drain_began = asyncio.Event()
-        self._sending = {True: anyio.Lock(), False: anyio.Lock()}
-        """One urgent and one routine child process at a time, since memory may be scarce."""
-        self._outboxes: dict[str, Outbox] = {}
-        self._reconfigured = asyncio.Event()
-        self.problem = ""
-        """Why no notification can be sent, or empty."""
         state.subscribe(self._handle_change)
         self.configure()
 
-    def configure(self) -> None:
-        """Apply the current settings. A URL that stays keeps its waiting notices and rate limit."""
+    def configure(self) -> list[str]:
+        """Apply the current settings, and say what becomes of the waiting messages."""
         settings = self._state.configuration.notifications
         self._selector.configure(settings)
-        previous, self._outboxes = self._outboxes, {}
-        for index, url in enumerate(settings.urls):
-            name = apprise_process.describe_target(index, url)
-            self._outboxes[url] = previous.get(url) or Outbox(
-                name, partial(self._deliver, url), self._situation, self._saved.mark_changed
-            )
-            self._outboxes[url].name = name
-        self._reconfigured.set()
+        return self.deliveries.configure(settings.urls)
 
     async def run(self) -> None:
         try:
             async with anyio.create_task_group() as tasks:
-                tasks.start_soon(self._saved.run, self._resume, self._situation.now)
                 tasks.start_soon(self._limitations.run)
-                tasks.start_soon(self._run_outboxes)
+                tasks.start_soon(self.deliveries.run)
                 tasks.start_soon(self._summarize_drains)
                 await self._watch_health()
         finally:
             self._state.cache.flush()  # The last result of a drain may have only just arrived.
-            await self._saved.close()
+            await self.deliveries.saved.close()
 
-    async def _run_outboxes(self) -> None:
-        """Run each outbox for as long as its URL is configured."""
-        scopes: dict[Outbox, anyio.CancelScope] = {}
-        async with anyio.create_task_group() as tasks:
-            while True:
-                self._reconfigured.clear()
-                for outbox in scopes.keys() - self._outboxes.values():
-                    scopes.pop(outbox).cancel()
-                for outbox in self._outboxes.values():
-                    if outbox not in scopes:
-                        scopes[outbox] = anyio.CancelScope()
-                        tasks.start_soon(_run_in_scope, outbox, scopes[outbox])
-                await self._check_installation()
-                await self._reconfigured.wait()
-
-    async def _check_installation(self) -> None:
-        if not self._outboxes or await in_thread(apprise_installation.is_installed):
-            self.problem = ""
-        else:
-            self.problem = f"cannot send notifications: {apprise_installation.NOT_INSTALLED}"
-            log.error("cannot send notifications", problem=apprise_installation.NOT_INSTALLED)
-
-    async def _deliver(self, url: str, message: Message) -> str | None:
-        async with self._sending[message.is_urgent]:
-            return await apprise_process.deliver(
-                url, message.title, message.body, message.severity, is_urgent=message.is_urgent
-            )
-
-    def _list_backlogs(self) -> dict[str, Backlog]:
-        """Return what each URL has yet to get, including the results of an unfinished drain."""
-        drains = [item for item in self._drains.list_pending() if item.kind in self._selector.kinds]
-        backlogs = {url: outbox.backlog for url, outbox in self._outboxes.items()}
-        return {
-            url: structs.replace(backlog, notices=(*backlog.notices, *drains))
-            for url, backlog in backlogs.items()
-        }
-
-    def _resume(self, url: str, backlog: Backlog) -> None:
-        self._outboxes[url].resume(backlog)
+    def _list_unfinished_drains(self) -> list[Notice]:
+        return [item for item in self._drains.list_pending() if item.kind in self._selector.kinds]
 
     def _handle_change(self, change: Change) -> None:
-        if not self._outboxes:
+        if not self.deliveries:
             return
         if change.place.kind is topics.OBSERVATION and change.found is not None:
             self._selector.observe(change.place.node, change.found.message.pods or ())
@@ -134,7 +73,7 @@ class Notifier:
         node, event, now_seconds = change.place.node, change.found.message, anyio.current_time()
         if self._drains.collect(node, event, self._situation.now, now_seconds):
             self._drain_began.set()
-            self._saved.mark_changed()
+            self.deliveries.saved.mark_changed()
             return
         notice = self._selector.select(node, event, now_seconds, is_demo=self._state.is_demo(node))
         if notice is None:
@@ -142,7 +81,7 @@ class Notifier:
         if isinstance(data := read_data(event), ProtectionDegraded) and data.permanent:
             self._limitations.add(data.message, notice)
         else:
-            self._add(notice)
+            self.deliveries.add(notice)
 
     async def _summarize_drains(self) -> None:
         while await self._drain_began.wait():
@@ -153,10 +92,10 @@ class Notifier:
             ):
                 keys = DEMO_KEYS if self._state.is_demo(notice.node) else (notice.id,)
                 if self._selector.accept(notice, keys, now_seconds):
-                    self._add(notice)
+                    self.deliveries.add(notice)
             if not self._drains:
                 self._drain_began.clear()
-                self._saved.mark_changed()
+                self.deliveries.saved.mark_changed()
 
     def _is_draining(self, node: str) -> bool:
         statuses = (
@@ -173,7 +112,7 @@ class Notifier:
         failed_checks: dict[tuple[str, str], int] = {}
         while True:
             await anyio.sleep(HEALTH_CHECK_SECONDS)
-            problems = self._situation.list_problems() if self._outboxes else ()
+            problems = self._situation.list_problems() if self.deliveries else ()
             failed_checks = {key: failed_checks.get(key, 0) + 1 for key in problems}
             for (node, problem), count in failed_checks.items():
                 if count == 2:
@@ -183,13 +122,4 @@ class Notifier:
         wording, now = describe_health_problem(problem), self._situation.now
         notice = Notice(id=uuid4().hex, node=node, kind="degraded", time=now, wording=wording)
         if self._selector.accept(notice, (problem,), anyio.current_time()):
-            self._add(notice)
-
-    def _add(self, notice: Notice) -> None:
-        for outbox in self._outboxes.values():
-            outbox.add(notice)
-
-
-async def _run_in_scope(outbox: Outbox, scope: anyio.CancelScope) -> None:
-    with scope:
-        await outbox.run()
+            self.deliveries.add(notice)

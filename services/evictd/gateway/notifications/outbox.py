@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from evictd.core.backoff import BackOff
 from evictd.core.redaction import redact
+from evictd.gateway.notifications.attempts import FULL_PROBES, build_substitute, fill_message
 from evictd.gateway.notifications.messages import (
     Incident,
     Message,
@@ -22,6 +23,7 @@ from evictd.gateway.notifications.messages import (
 )
 from evictd.gateway.notifications.notices import Notice
 from evictd.gateway.notifications.situation import Situation
+from evictd_schemas.events import DeliveryFailure
 
 log = structlog.get_logger(__name__)
 
@@ -54,6 +56,10 @@ class Backlog(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=T
     notices: tuple[Notice, ...] = ()
     omitted_urgent: int = 0
     omitted_routine: int = 0
+    failure: DeliveryFailure | None = None
+
+    def count_incidents(self) -> int:
+        return len(group_notices(self.notices)) + self.omitted_urgent + self.omitted_routine
 
 
 class Outbox:
@@ -74,6 +80,10 @@ class Outbox:
         self._sending: set[str] = set()
         self._omitted = {True: 0, False: 0}
         self._added = {True: asyncio.Event(), False: asyncio.Event()}
+        self._probes: dict[str, int] = {}
+        """How often each incident has been probed, by its first notice."""
+        self.failure: DeliveryFailure | None = None
+        """None unless the latest delivery has failed. It is stored, so it names no target."""
 
     @property
     def backlog(self) -> Backlog:
@@ -81,6 +91,7 @@ class Outbox:
             notices=tuple(self._notices.values()),
             omitted_urgent=self._omitted[True],
             omitted_routine=self._omitted[False],
+            failure=self.failure,
         )
 
     def add(self, notice: Notice) -> None:
@@ -90,11 +101,17 @@ class Outbox:
             self._announce()
 
     def resume(self, backlog: Backlog) -> None:
-        """Put what an earlier gateway has not delivered before the present notices."""
+        """Put what an earlier outbox has not delivered before the present notices."""
         self._notices = {_identify(notice): notice for notice in backlog.notices} | self._notices
         self._omitted[True] += backlog.omitted_urgent
         self._omitted[False] += backlog.omitted_routine
+        self.failure = backlog.failure or self.failure
         self._announce()
+
+    def wake(self) -> None:
+        """End the senders' long pauses between retries."""
+        for added in self._added.values():
+            added.set()
 
     async def run(self) -> None:
         async with anyio.create_task_group() as tasks:
@@ -104,8 +121,10 @@ class Outbox:
     async def _run_sender(self, is_urgent: bool) -> None:
         added, refilled_seconds = self._added[is_urgent], anyio.current_time()
         back_off = BackOff(RETRY_SECONDS_MIN, RETRY_SECONDS_MAX)
+        batch_max, is_retry = INCIDENTS_MAX, False
         while True:
             while not self._list_waiting(is_urgent=is_urgent):
+                batch_max, is_retry = INCIDENTS_MAX, False
                 added.clear()
                 await added.wait()
             # A whole burst is allowed again at `refilled_seconds`.
@@ -114,11 +133,16 @@ class Outbox:
             added.clear()
             if not (incidents := self._list_waiting(is_urgent=is_urgent)):
                 continue
-            if await self._send(incidents, is_urgent=is_urgent):
+            batch = fill_message(incidents[:batch_max], self._situation)
+            is_sent = await self._send(batch, is_urgent=is_urgent)
+            if not is_sent and is_retry and await self._probe(batch, is_urgent=is_urgent):
+                batch_max, is_sent = max(1, len(batch) // 2), True
+            if is_sent:
                 refilled_seconds = max(refilled_seconds, anyio.current_time()) + INTERVAL_SECONDS
                 back_off = BackOff(RETRY_SECONDS_MIN, RETRY_SECONDS_MAX)
                 self._added[not is_urgent].set()  # The service works, so the other need not pause.
                 continue
+            is_retry = True
             await anyio.sleep(RETRY_SECONDS_MIN)
             with anyio.move_on_after(back_off.pause_seconds() - RETRY_SECONDS_MIN):
                 await added.wait()  # News does not wait for a long pause to end.
@@ -140,14 +164,42 @@ class Outbox:
                 if not is_expecting():
                     return
 
+    async def _probe(self, failed: Sequence[Incident], *, is_urgent: bool) -> bool:
+        """Try the newest of the least probed incidents alone. Return whether the service works."""
+        waiting = {_identify(i.notices[0]): i for i in self._list_waiting(is_urgent=is_urgent)}
+        if not waiting:
+            return False
+        key = min(reversed(waiting), key=lambda key: self._probes.get(key, 0))
+        alone, probes = [waiting[key]], self._probes.get(key, 0)
+        self._probes[key] = probes + 1
+        if probes < FULL_PROBES:
+            return alone != failed and await self._send(alone, is_urgent=is_urgent)
+        node = waiting[key].leader.node
+        if not await self._attempt(build_substitute(compose(alone, self._situation), node, probes)):
+            return False
+        if not await self._send(alone, is_urgent=is_urgent):  # An outage may have only just ended.
+            self.failure = None
+            self._remove(_list_keys(alone))
+        return True
+
+    async def _attempt(self, message: Message) -> bool:
+        """Pass a message to the service, and record whether deliveries fail."""
+        if (problem := await self._deliver(message)) is None:
+            self.failure = None
+            return True
+        log.warning("failed to send a notification", to=self.name, problem=redact(problem))
+        since = self.failure.since if self.failure else self._situation.now
+        self.failure = DeliveryFailure(target="", since=since, error=redact(problem))
+        self._on_change()
+        return False
+
     async def _send(self, incidents: Sequence[Incident], *, is_urgent: bool) -> bool:
         """Send one message, and return whether it was delivered. Otherwise its notices stay."""
         omitted, keys = self._omitted[is_urgent], _list_keys(incidents)
         message = compose(incidents, self._situation, omitted)
 
         async def deliver() -> bool:
-            if (problem := await self._deliver(message)) is not None:
-                log.warning("failed to send a notification", to=self.name, problem=redact(problem))
+            if not await self._attempt(message):
                 return False
             self._omitted[is_urgent] -= omitted
             self._remove(keys)
@@ -186,6 +238,7 @@ class Outbox:
         kept = (item for key, item in self._notices.items() if key not in keys)
         remaining = _list_keys(group_notices(kept))
         self._notices = {key: item for key, item in self._notices.items() if key in remaining}
+        self._probes = {key: count for key, count in self._probes.items() if key in remaining}
         self._on_change()
 
 

@@ -6,7 +6,7 @@ disk that is full or hangs does not hold them up.
 
 import asyncio
 import hashlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
@@ -44,9 +44,10 @@ class SavedNotices:
         if not self._is_loaded:
             saved = await self._file.read(msgspec.json.Decoder(dict[str, Backlog]).decode) or {}
             self._is_loaded = True
-            for url in self._list_backlogs():
-                if backlog := saved.get(_digest(url)):
-                    resume(url, _drop_expired(backlog, now))
+            urls = {_digest(url): url for url in self._list_backlogs()}
+            for old, new in find_successors(saved, list(urls)).items():
+                backlog = saved[old] if old == new else structs.replace(saved[old], failure=None)
+                resume(urls[new], _drop_expired(backlog, now))
         while await self._changed.wait():
             await anyio.sleep(DELAY_SECONDS)
             await self._save()
@@ -65,6 +66,19 @@ class SavedNotices:
         except anyio.get_cancelled_exc_class():
             self._changed.set()
             raise
+
+
+def find_successors(before: Mapping[str, Backlog], after: Sequence[str]) -> dict[str, str]:
+    """Return the URL that takes over each earlier one's backlog. All may be given as digests.
+
+    A URL that stays keeps its own. The new ones replace the removed ones in order. If they are too
+    few, those with waiting messages come first.
+    """
+    added = [url for url in dict.fromkeys(after) if url not in before]
+    removed = [url for url in before if url not in after]
+    if len(added) < len(removed):
+        removed.sort(key=lambda url: not before[url].notices)
+    return {url: url for url in before if url in after} | dict(zip(removed, added, strict=False))
 
 
 def _digest(url: str) -> str:
