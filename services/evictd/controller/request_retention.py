@@ -56,6 +56,12 @@ class _Digests:
     """Messages to retain as soon as they are accepted."""
     in_flight: list[bytes] = field(default_factory=list)
     """The controller's copies that have not come back from the broker."""
+    stored: bytes | None = None
+    """The last message with the retain flag, from any publisher."""
+    unverified: int = 0
+    """The number of copies written in the last `ECHO_SECONDS`."""
+    successor: bytes | None = None
+    """The payload of the last message that was accepted while a copy was unverified."""
 
 
 class RequestRetention:
@@ -117,7 +123,9 @@ class RequestRetention:
         if delivery.listed:
             self._confirm_own_copy(topic)
         else:
-            self._track(topic).accepted = _digest(delivery.payload)
+            digests = self._track(topic)
+            digests.accepted = _digest(delivery.payload)
+            digests.successor = delivery.payload if digests.unverified else None
             self._compare(topic, delivery.payload)
         return True
 
@@ -152,7 +160,12 @@ class RequestRetention:
         if _is_exempt(topic):
             return
         digests, digest = self._track(topic), _digest(payload)
-        if digest in digests.in_flight:
+        if is_retained:
+            digests.stored = digest
+        elif digests.in_flight[-1:] == [digest]:
+            digests.unretained = []  # The last copy in flight already retains the same content.
+            return
+        if is_retained and digest in digests.in_flight:
             del digests.in_flight[: digests.in_flight.index(digest) + 1]
             if digest == digests.accepted:
                 self._confirm_own_copy(topic)
@@ -218,13 +231,29 @@ class RequestRetention:
             self._context.bus.relay(topic, payload, retain=True)
         finally:
             self.writing_topic = None
-        asyncio.get_running_loop().call_later(ECHO_SECONDS, self._report_refusal, topic, digest)
+        digests.unverified += 1
+        asyncio.get_running_loop().call_later(ECHO_SECONDS, self._verify_copy, topic, digest)
 
-    def _report_refusal(self, topic: str, digest: bytes) -> None:
-        digests = self._topics.get(topic)
-        if digests is None or digest not in digests.in_flight:
+    def _verify_copy(self, topic: str, digest: bytes) -> None:
+        """Report a copy that the broker has refused, or undo one that replaced a newer message.
+
+        The latter happens if a publisher's identical retained message was taken for the copy.
+        """
+        if (digests := self._topics.get(topic)) is None:
             return
-        digests.in_flight.remove(digest)
+        digests.unverified = max(0, digests.unverified - 1)
+        successor = digests.successor
+        if not digests.unverified:
+            digests.successor = None
+        if digest in digests.in_flight:
+            digests.in_flight.remove(digest)
+            self._report_refusal(topic)
+            return
+        is_outdated = digests.stored == digest != digests.accepted and not digests.in_flight
+        if is_outdated and successor is not None and _digest(successor) == digests.accepted:
+            self._write(topic, successor)
+
+    def _report_refusal(self, topic: str) -> None:
         explanation = (
             f"the message applies, but the broker did not let the controller retain it; {_USE_FLAG}"
         )
