@@ -1,6 +1,9 @@
-"""Which requesters an Eviction lists when there are more than the limit."""
+"""Which requesters an Eviction lists and how their withdrawals are announced."""
 
 from datetime import UTC, datetime, timedelta
+
+import pytest
+from tests.controller.harness import MOVER, TargetHarness
 
 from evictd.core.protocol.conditions import REQUESTERS_MAX, merge_requesters
 from evictd.core.protocol.constants import NODE_PRESSURE
@@ -33,3 +36,21 @@ def test_newest_requester_is_dropped_from_full_list() -> None:
     others = [request(f"acme.io/mover-{number}", number) for number in range(4)]
     merged, _ = merge_requesters((), others, limit=3)
     assert [item.name for item in merged] == [f"acme.io/mover-{number}" for number in range(3)]
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_withdrawal_is_announced_only_while_another_requester_remains(*, is_deleted: bool) -> None:
+    target = TargetHarness()
+    target.request()
+    target.request("upgrade", "acme.io/upgrader")
+    target.reasons.clear()
+    if is_deleted:
+        target.withdraw()
+    else:
+        target.request(intent="Withdrawn")
+    target.advance(5)
+    target.withdraw("upgrade", "acme.io/upgrader")
+    assert target.reasons == ["RequesterWithdrew", "EvictionCanceled"]
+    assert target.messages["RequesterWithdrew"] == (
+        f"{MOVER} no longer requests the eviction of shop/web, which continues for acme.io/upgrader"
+    )

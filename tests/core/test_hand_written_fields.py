@@ -76,7 +76,7 @@ def test_unknown_field_is_accepted_with_its_remedy(
                 apiVersion="v1",
                 kind="Pod",
                 metadata=METADATA,
-                spec={"nodeName": "a", "priorityClassName": "gold"},
+                spec={"nodeName": "a", "priorityClassName": "gold", "priority": 7},
                 status={"podIP": "10.0.0.1"},
                 containers=[{"name": "web", "image": "nginx", "ports": [], "env": []}],
                 volumes=[{"name": "data", "emptyDir": {}}],

@@ -81,3 +81,30 @@ def test_impossible_reading_is_reported_where_it_is_dropped() -> None:
     signals = {"memory.available": {"available": "400Mi", "capacity": 4}}
     assert "memory.available is not evaluated" in explain(HOST, signals=signals)["InvalidValue"]
     assert explain(KUBELET, signals=signals) == {}
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_reported"),
+    [
+        ({"limits": {"memory": "3Gi"}}, True),
+        ({"limits": {"ephemeral-storage": "3Gi"}, "requests": {"memory": 1}}, True),
+        ({"qosClass": "Guaranteed"}, True),
+        ({"spec": {"containers": [{"resources": {"limits": {"memory": "3Gi"}}}]}}, True),
+        ({"spec": {"resources": {"limits": {"memory": "3Gi"}}}}, True),
+        ({"limits": {"memory": "3Gi"}, "requests": {"memory": 0}}, False),
+        ({"qosClass": "Guaranteed", "containers": [{"requests": {"memory": 1}}]}, False),
+        ({"limits": {"cpu": 1}}, False),
+    ],
+)
+def test_missing_request_is_reported(fields: dict[str, Any], is_reported: bool) -> None:
+    pods = [{"namespace": "shop", "name": "web", **fields}]
+    assert list(explain(DEMO, pods=pods)) == ["MissingRequest"] * is_reported
+    assert explain(DEMO, pods=pods, bootId="boot") == {}
+
+
+@pytest.mark.parametrize("unit", ["available", "inodesFree"])
+def test_different_capacities_without_a_layout_are_reported(unit: str) -> None:
+    signals = {f"nodefs.{unit}": READING, f"imagefs.{unit}": READING | {"capacity": 4}}
+    assert '"layout": {"dedicatedImageFs": true}' in explain(DEMO, signals=signals)["MissingLayout"]
+    assert explain(DEMO, signals=signals, layout={}) == {}
+    assert explain(DEMO, signals=dict.fromkeys(signals, READING)) == {}

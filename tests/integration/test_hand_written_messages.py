@@ -288,3 +288,33 @@ def test_nodes_of_a_shared_broker_report_a_message_once(
             1,
             1,
         ]
+
+
+def test_pod_manifest_gets_its_responders(deployment: Deployment) -> None:
+    user = NodeClient(deployment=deployment)
+    pod = {
+        "metadata": {"namespace": "shop", "name": "web", "uid": uid("web")},
+        "spec": {"evictionResponders": [{"name": "acme.io/drain", "priority": 10000}]},
+    }
+    user.observe(pod)
+    user.await_decision()
+    user.request("move")
+    assert await_event(deployment, user.node, "ResponderActive")["responder"] == "acme.io/drain"
+    assert not deployment.subscriber.events(user.node, "MessageIgnored")
+
+
+def test_identical_heartbeat_gets_a_notice(deployment: Deployment) -> None:
+    user, eviction = start_eviction(deployment)
+    topic = user.topic("evictions/shop/pod-1-web")
+    report = {"evictionUid": eviction["metadata"]["uid"], "message": "draining"}
+    deployment.publish(f"{topic}/responders/acme.io/drain", report)
+    until("the report is shown", lambda: "draining" in str(deployment.subscriber.latest(topic)))
+    assert not deployment.subscriber.events(user.node, "MessageIgnored")
+    deployment.publish(f"{topic}/responders/acme.io/drain", report)
+    assert await_event(deployment, user.node, "MessageIgnored")["cause"] == "RepeatedReport"
+
+
+def test_observation_whose_complete_form_is_too_large_is_rejected(deployment: Deployment) -> None:
+    pods = [WEB | {"name": f"web-{number}"} for number in range(9000)]
+    deployment.publish("evictd/v1/demo-crowd/observation", SHORTHAND | {"pods": pods})
+    assert "list fewer pods" in await_event(deployment, "demo-crowd", "MessageRejected")["message"]

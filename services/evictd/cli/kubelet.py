@@ -19,11 +19,11 @@ from evictd.config.loader import load_kubelet_thresholds
 from evictd.core import structs
 from evictd.core.errors import InputError, NotFoundError, PeerError
 from evictd.core.formatting import qualified_name, sanitize_text
+from evictd.core.kubernetes_pods import PodList, convert_pod, normalize_uid
 from evictd.core.pods import is_active, is_critical
 from evictd.evictor.selection.explanation import NodeSnapshot
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import DECODE_ERRORS
-from evictd.runtimes.kubernetes.pods import PodList, convert_pod, normalize_uid
 from evictd.views.formatting import Output
 from evictd.views.kubelet_ranking import format_kubelet_ranking, predict_decision
 from evictd.views.node_snapshot import parse_signal

@@ -28,6 +28,7 @@ from evictd.core.events.evictions import (
     EvictionRequested,
     EvictionResult,
     ProcessEvicted,
+    RequesterWithdrew,
     ResponderActive,
     ResponderCompleted,
     ResponderEvent,
@@ -190,6 +191,8 @@ def _transition_events(
     target: TargetState,
     now: Now,
 ) -> Iterator[Emit]:
+    if before is not None and not _is_finished(eviction):
+        yield from _withdrawal_events(rules, before, eviction, now)
     states = {} if before is None else _responder_states(before)
     for name, state in _responder_states(eviction).items():
         if state != states.get(name) and state in RESPONDER_EVENTS:
@@ -204,6 +207,28 @@ def _transition_events(
     cause = failure_reason(conditions)
     if cause is not None and failure_reason(previous) is None:
         yield _failed_event(rules, eviction, cause, now)
+
+
+def _withdrawal_events(
+    rules: ControllerRules, before: Eviction, eviction: Eviction, now: Now
+) -> Iterator[Emit]:
+    """Announce each requester that has withdrawn while another still wants the eviction."""
+    earlier, remaining = _list_active_requesters(before), _list_active_requesters(eviction)
+    for requester in eviction.status.requesters if remaining else ():
+        if requester.intent == Intent.WITHDRAWN and requester.name in earlier:
+            others = name_participants(remaining)[:EXPLANATION_LENGTH_MAX]
+            data = RequesterWithdrew(
+                message=f"{name_participant(requester.name)} no longer requests the eviction of"
+                f" {_subject(eviction)}, which continues for {others}",
+                requester=requester.name,
+                requesters=tuple(remaining),
+            )
+            transition = f"{requester.name} {now.utc.isoformat()}"
+            yield _eviction_event(rules, eviction, data, now, transition=transition)
+
+
+def _list_active_requesters(eviction: Eviction) -> list[str]:
+    return [item.name for item in eviction.status.requesters if item.intent == Intent.EVICTION]
 
 
 def _is_finished(eviction: Eviction) -> bool:
@@ -312,7 +337,7 @@ def _evicted_event(
     workload = target.departed or target.pod
     gone_time = transition_time(status.conditions, _EVICTED)
     duration = gone_time - (eviction.metadata.creation_timestamp or gone_time)
-    requesters = [item.name for item in status.requesters if item.intent == Intent.EVICTION]
+    requesters = _list_active_requesters(eviction)
     restarting, warnings = is_restarting(status), list_warnings(status)
     cause = cause_annotations(status.reason).get(CAUSE_ANNOTATION, "")
     own_reason, explanation = _split_reason(eviction)
@@ -511,7 +536,7 @@ def _subject(message: Eviction | EvictionRequest) -> str:
 def _eviction_event(
     rules: ControllerRules,
     eviction: Eviction,
-    data: ResponderEvent | EvictionResult,
+    data: RequesterWithdrew | ResponderEvent | EvictionResult,
     now: Now,
     *,
     transition: str,

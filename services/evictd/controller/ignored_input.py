@@ -33,6 +33,15 @@ def describe_unused_results(responder: str, report: Report) -> Iterator[str]:
             yield f"{name} counts only from the built-in responder; to finish, set completionTime"
 
 
+def explain_repeated_report(report: Report) -> str:
+    """Explain a report that cannot be told from a second delivery of the previous one."""
+    alternative = ", or change message" if report.heartbeat_time is None else ""
+    return (
+        "the report is identical to the previous one, so it is not a heartbeat;"
+        f" set heartbeatTime to the current time{alternative}"
+    )
+
+
 def explain_missed_withdrawal(active_topics: list[str]) -> str:
     """Explain a withdrawal on a topic without a request, given the requests that continue."""
     listed = " and ".join(active_topics[:LISTED_REQUESTS_MAX])

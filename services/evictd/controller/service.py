@@ -20,6 +20,7 @@ from evictd.controller.ignored_input import (
     describe_unused_results,
     describe_unused_terms,
     explain_missed_withdrawal,
+    explain_repeated_report,
 )
 from evictd.controller.message_routing import InboxEntry, MessageRouter, parse_key, target_key
 from evictd.controller.progress_report_merging import ReportDisposition
@@ -388,6 +389,15 @@ class Controller:
             if active:
                 self.notices.publish(topic, "UnknownRequest", explain_missed_withdrawal(active))
 
+    def _explain_report(self, topic: str, decoded: DecodedMessage, state: TargetState) -> None:
+        """Say why an accepted, hand-written report does less than it seems to."""
+        responder, report = decoded.parsed_topic.participant, decoded.message
+        self.notices.publish_all(topic, "InvalidValue", describe_unused_results(responder, report))
+        is_repeated = state.run.reports.get(responder) == without_revision(report)
+        if is_repeated and not decoded.has_ignored_fields:  # Those have their own notice.
+            explanation = explain_repeated_report(report)
+            self.notices.publish(topic, "RepeatedReport", explanation, variant=report.eviction_uid)
+
     def _handle_report(self, delivery: Delivery, decoded: DecodedMessage) -> None:
         """Queue, ignore or reject a responder's report.
 
@@ -404,8 +414,7 @@ class Controller:
         if disposition is ReportDisposition.ACCEPTED:
             self._queue.add((entry,))
             if not decoded.listed and is_hand_written(parsed, decoded.message):
-                unused = describe_unused_results(parsed.participant, decoded.message)
-                self.notices.publish_all(delivery.topic, "InvalidValue", unused)
+                self._explain_report(delivery.topic, decoded, self.cases[entry.key])
         elif disposition is ReportDisposition.IGNORED or not self._startup.complete:
             self.ignored += 1
             eviction = None if decoded.listed else self._router.eviction(parsed)

@@ -5,7 +5,7 @@ from itertools import islice
 
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
-from evictd.core.pods import FINAL_PHASES, MEMORY, STORAGE
+from evictd.core.pods import FINAL_PHASES, MEMORY, STORAGE, effective_request
 from evictd.core.restart_level import RestartLevelError, parse_restart_level
 from evictd.core.signals.filesystems import with_containerfs
 from evictd.core.signals.names import SIGNALS
@@ -14,7 +14,7 @@ from evictd.core.validation.hand_published_samples import describe_unknown_signa
 from evictd.core.validation.misspelled_fields import find_similar
 from evictd.core.workload_policy import EvictionAction, RestorePolicy
 from evictd.evaluator.reading_plausibility import effective_readings
-from evictd_schemas import MemoryStatistics, Observation, Pod
+from evictd_schemas import MemoryStatistics, Observation, Pod, PodResources
 
 EXPLANATIONS_MAX = 10
 """Explanations per cause."""
@@ -27,15 +27,22 @@ CHOICES: Mapping[str, Sequence[str]] = {
 }
 
 
-def explain_ignored_input(rules: Rules, observation: Observation) -> Iterator[tuple[str, str]]:
+def explain_ignored_input(
+    rules: Rules, observation: Observation, previous: Observation | None = None
+) -> Iterator[tuple[str, str]]:
     """Yield each cause for a `MessageIgnored` event with its explanation.
 
     Only the signal names are checked in a collector's observation, which repeats every few seconds.
+    `previous` is the node's view before this observation, whose layout still applies.
     """
     causes = {"UnknownSignal": describe_unknown_signals(observation)}
     if rules.simulated or is_hand_published(observation):
         causes["NoThreshold"] = _describe_unused_signals(rules, observation)
         causes["InvalidValue"] = _describe_invalid_values(rules, observation)
+    if is_hand_published(observation):
+        causes["MissingRequest"] = _describe_missing_requests(observation)
+        if observation.layout is None and (previous is None or previous.layout is None):
+            causes["MissingLayout"] = _describe_missing_layout(observation)
     for cause, explanations in causes.items():
         if text := "; ".join(islice(explanations, EXPLANATIONS_MAX)):
             yield cause, text
@@ -64,6 +71,54 @@ def _describe_invalid_values(rules: Rules, observation: Observation) -> Iterator
         unranked = _check_usage(pod) if is_hand_published(observation) else ()
         for field, problem in (*_check_pod(pod), *unranked):
             yield f"{field} of {qualified_name(pod)} has no effect: {problem}"
+
+
+def _describe_missing_layout(observation: Observation) -> Iterator[str]:
+    """Name the file systems whose capacities show that they are separate."""
+    capacities = {name: reading.capacity for name, reading in observation.signals.items()}
+
+    def are_separate(*file_systems: str) -> bool:
+        return any(
+            len({capacities.get(f"{name}.{unit}") for name in file_systems} - {None}) > 1
+            for unit in ("available", "inodesFree")
+        )
+
+    if are_separate("imagefs", "containerfs"):
+        other, layout = "containerfs", '{"dedicatedImageFs": true, "dedicatedContainerFs": true}'
+    elif are_separate("imagefs", "nodefs"):
+        other, layout = "nodefs", '{"dedicatedImageFs": true}'
+    else:
+        return
+    yield (
+        f"imagefs and {other} have different capacities, but pods are ranked as if they were one"
+        f' file system; add "layout": {layout}'
+    )
+
+
+def _describe_missing_requests(observation: Observation) -> Iterator[str]:
+    """Name the pods that would have a request in a cluster, whose API server fills it in."""
+    for pod in (observation.pods or ())[:PODS_MAX]:
+        name = qualified_name(pod)
+        resources = [item for item in (MEMORY, STORAGE) if _has_limit_without_request(pod, item)]
+        for resource in resources:
+            yield (
+                f"{name} has limits.{resource} without a request, and the ranking does not use"
+                f" limits; set requests.{resource}"
+            )
+        if pod.qos_class == "Guaranteed" and not (resources or effective_request(pod, MEMORY)):
+            yield (
+                f"{name} is Guaranteed without a request, and the ranking does not use qosClass;"
+                f" set requests.{MEMORY}"
+            )
+
+
+def _has_limit_without_request(pod: Pod, resource: str) -> bool:
+    level, containers = pod.pod_resources or PodResources(), (*pod.containers, *pod.init_containers)
+    if resource in pod.requests or resource in level.requests:
+        return False
+    if any(resource in item.limits and resource not in item.requests for item in containers):
+        return True
+    return resource in pod.limits | level.limits and not effective_request(pod, resource)
 
 
 def _check_usage(pod: Pod) -> Iterator[tuple[str, str]]:

@@ -18,6 +18,7 @@ from msgspec import UNSET, Raw, UnsetType
 
 from evictd.client import Cache, Change
 from evictd.core.compiled_config import ControllerRules
+from evictd.core.kubernetes_pods import PodObject
 from evictd.core.protocol.conditions import apply_verdict, failure
 from evictd.core.protocol.constants import KUBERNETES_REQUEST_PREFIX, ConditionReason, Intent
 from evictd.core.protocol.metadata import merge_labels
@@ -31,7 +32,6 @@ from evictd.kubernetes_adapter.resources import API_VERSION, NODE_LABEL, Resourc
 from evictd.runtimes.kubernetes.client import ApiError, api_path
 from evictd.runtimes.kubernetes.informer import Informer
 from evictd.runtimes.kubernetes.nodes import read_node
-from evictd.runtimes.kubernetes.pods import PodObject
 from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
 from evictd_schemas import Eviction, EvictionRequest, RequestStatus, topics
 

@@ -34,6 +34,20 @@ class EvictionRequested(SignalEvent, frozen=True, kw_only=True):
         return self.notification if self.dry_run and self.signal is not None else None
 
 
+class RequesterWithdrew(EventData, frozen=True, kw_only=True):
+    """A `requester` no longer wants an eviction, which continues for the other `requesters`."""
+
+    title = "Requester withdrew"
+
+    node: str = ""
+    eviction: str = ""
+    dry_run: bool = False
+    drain: IfSet[str | None] = None
+    """The reason of the drain that the eviction is part of."""
+    requester: str = ""
+    requesters: tuple[str, ...] = ()
+
+
 class ResponderEvent(EventData, frozen=True, kw_only=True):
     """An event about one `responder` of the Eviction with the name `eviction`."""
 

@@ -16,12 +16,14 @@ from uuid import NAMESPACE_URL, uuid5
 import msgspec
 from msgspec import inspect
 
+from evictd.core.kubernetes_pods import KubernetesModel, PodObject
 from evictd.core.signals import quantities
 from evictd.core.signals.quantities import fractional_bytes_problem
 from evictd.core.type_info import type_info
+from evictd.core.validation import pod_manifests
 from evictd.core.validation.authorship import is_hand_published
 from evictd.core.validation.json_syntax import explain_other_format
-from evictd.core.validation.kubernetes_fields import is_kubernetes_field
+from evictd.core.validation.kubernetes_fields import is_kubernetes_field, without_unused_fields
 from evictd.core.validation.misspelled_fields import suggest_field
 from evictd.core.validation.misspelled_safety_fields import explain_near_miss, explain_other_target
 from evictd.core.validation.protection_hints import CLASS_FIELD, LABEL_MARKER, apply_hints
@@ -174,7 +176,7 @@ class _Walker:
         self.near_misses: list[str] = []
         self.unknown_fields: list[str] = []
         self.has_hints = False
-        """A pod's priority class or labels have changed its fields."""
+        """A pod's manifest, priority class or labels have changed its fields."""
         self._reads_hints = False
         self._noted: set[tuple[type, str]] = set()
         self._lacks_target = False
@@ -228,12 +230,14 @@ class _Walker:
         return self._message_type is Observation and not _NOT_AN_AMOUNT.search(path)
 
     def _visit_struct(self, expected: inspect.StructType, value: dict[str, Any], path: str) -> Any:
-        remaining = value | self._defaults(expected.cls, value, path)
         if expected.cls is Observation:  # as in `is_hand_published`
             self._reads_hints = value.get("bootId") is None and value.get("intervalSeconds") is None
         elif expected.cls is Pod and self._reads_hints:
-            remaining |= self._read_hints(value, path)
-            remaining.pop(CLASS_FIELD, None)
+            value = self._read_manifest(value | self._read_hints(value, path), path)
+            value.pop(CLASS_FIELD, None)
+        elif issubclass(expected.cls, KubernetesModel):
+            value = without_unused_fields(expected, pod_manifests.without_nulls(value))
+        remaining = value | self._defaults(expected.cls, value, path)
         result = {}
         for field in expected.fields:
             name = field.encode_name
@@ -248,6 +252,14 @@ class _Walker:
         for key in remaining:
             self._note_unknown(expected, value, key, path)
         return result
+
+    def _read_manifest(self, pod: dict[str, Any], path: str) -> dict[str, Any]:
+        if not (sections := pod_manifests.find_sections(pod)):
+            return pod
+        self.has_hints = True
+        self.is_shorthand |= any(pod.get(name) is None for name in pod_manifests.IDENTITY_FIELDS)
+        manifest = self.visit(type_info(PodObject), pod_manifests.complete_manifest(sections), path)
+        return pod_manifests.merge_manifest(manifest, pod)
 
     def _read_hints(self, pod: dict[str, Any], path: str) -> dict[str, Any]:
         changes, notes = apply_hints(pod)
@@ -308,7 +320,7 @@ class _Walker:
 
 
 def _unwrap(expected: inspect.Type) -> inspect.Type:
-    """Strip annotations and `| None`. The only other union, `int | float`, becomes `float`."""
+    """Strip annotations and `| None`. Any other union is an amount, and becomes `float`."""
     if isinstance(expected, inspect.Metadata):
         return _unwrap(expected.type)
     if isinstance(expected, inspect.UnionType):

@@ -9,6 +9,8 @@ from datetime import datetime, timedelta
 from difflib import get_close_matches
 from uuid import NAMESPACE_URL, uuid5
 
+import msgspec
+
 from evictd.core import structs
 from evictd.core.observations import sequence_of
 from evictd.core.signals.names import SIGNALS, find_signal
@@ -57,6 +59,16 @@ def check_time(observation: Observation, now: datetime) -> Iterator[Problem]:
         direction = "old" if observation.time < now else "in the future"
         reason = f"more than 90 minutes {direction}; omit it to use the current time"
         yield Problem(field="time", reason=reason)
+
+
+def check_size(observation: Observation, bytes_max: int) -> Iterator[Problem]:
+    """Reject a completed observation that has become too large to publish."""
+    if (size := len(msgspec.json.encode(observation))) > bytes_max:
+        reason = (
+            f"with its {len(observation.pods or ())} pods, the complete form has {size} bytes;"
+            f" the limit is {bytes_max}, so list fewer pods"
+        )
+        yield Problem(field="pods", reason=reason)
 
 
 def describe_unknown_signals(observation: Observation) -> Iterator[str]:

@@ -11,6 +11,7 @@ from typing import Any
 from evictd.core.label_values import BOOLEANS, NEAR_PREFIX, unquote
 from evictd.core.pods import PRIORITY_SYSTEM_CRITICAL
 from evictd.core.validation.misspelled_safety_fields import normalize_key
+from evictd.core.validation.pod_manifests import find_sections
 from evictd.core.workload_policy import PRIORITIES, parse_priority
 
 CLASS_FIELD = "priorityClassName"
@@ -60,11 +61,11 @@ def apply_hints(pod: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
 
 
 def _apply_class(pod: Mapping[str, Any], changes: dict[str, Any]) -> Iterator[str]:
-    spec = pod.get("spec")
-    name = pod.get(CLASS_FIELD) or (spec.get(CLASS_FIELD) if isinstance(spec, dict) else None)
+    spec = find_sections(pod).get("spec", {})
+    name = pod.get(CLASS_FIELD) or spec.get(CLASS_FIELD)
     priority, explicit = CLASS_PRIORITIES.get(str(name)), pod.get("priority")
     if priority is None:
-        if pod.get(CLASS_FIELD) and explicit is None:
+        if name and explicit is None and spec.get("priority") is None:
             yield f"{CLASS_FIELD} {str(name)[:80]!r} is ignored; set priority to its value"
     elif "critical" in pod:
         if not pod["critical"]:
@@ -94,8 +95,8 @@ def _apply_protection(
         return
     if pod.get("protected") is False:
         # The complete form omits a false field, so the label would take effect there.
-        if PROTECT_LABEL in _read_map(pod, "labels"):
-            changes["labels"] = pod["labels"] | {PROTECT_LABEL: "false"}
+        if isinstance(labels := pod.get("labels") or {}, dict):
+            changes["labels"] = labels | {PROTECT_LABEL: "false"}
         yield f"label {PROTECT_LABEL} is ignored, because protected is false"
     elif "protected" not in pod:
         changes["protected"] = True

@@ -6,6 +6,7 @@ from itertools import islice
 
 from msgspec import inspect
 
+from evictd.core.kubernetes_pods import ContainerSpec, PodSpec, PodStatus
 from evictd.core.validation.misspelled_fields import KEY_LENGTH_MAX
 from evictd.core.validation.misspelled_safety_fields import explain_near_miss, normalize_key
 from evictd_schemas import EvictionRequest, EvictionRequestSpec, Observation, Pod, Report
@@ -25,6 +26,7 @@ _REQUEST = {
     r"namespace|node(name)?": "the topic names the node and the namespace",
 }
 _MEMORY = {r"mem.+|mem|ram.*|rss|workingset.*": "use stats.memory.workingSetBytes"}
+_STATISTICS = {r"stats|statistics|usage": "put stats beside the pod's spec"}
 _REMEDIES: Mapping[type, Mapping[str, str]] = {
     EvictionRequest: _REQUEST,
     EvictionRequestSpec: _REQUEST,
@@ -39,6 +41,9 @@ _REMEDIES: Mapping[type, Mapping[str, str]] = {
         " memory.available"
     },
     Pod: _MEMORY,
+    PodSpec: _STATISTICS | {r"template": "list the pod itself, not its controller"},
+    PodStatus: _STATISTICS,
+    ContainerSpec: _STATISTICS,
     PodStatistics: _MEMORY,
     MemoryStatistics: {r"bytes|used.*|current|value": "use workingSetBytes"},
 }

@@ -22,7 +22,7 @@ from evictd.core.validation.authorship import (
     is_hand_written_output,
 )
 from evictd.core.validation.decoding import PROBLEMS_MAX, Decoded
-from evictd.core.validation.hand_published_samples import check_time
+from evictd.core.validation.hand_published_samples import check_size, check_time
 from evictd.core.validation.topic_advice import explain_output_topic
 from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery
@@ -123,6 +123,7 @@ class DecodedMessage:
     message: Any
     listed: bool
     is_shorthand: bool = False
+    has_ignored_fields: bool = False
 
 
 class MessageDecoder:
@@ -185,6 +186,7 @@ class MessageDecoder:
             message=message,
             listed=delivery.listed,
             is_shorthand=decoded.is_shorthand,
+            has_ignored_fields=bool(decoded.near_misses or decoded.unknown_fields),
         )
 
     def reject(
@@ -258,6 +260,7 @@ class MessageDecoder:
             if self._complete is None:
                 return Decoded(problems=decoded.problems)
             decoded = self._complete(decoded)
+            problems += check_size(decoded.message, PAYLOAD_BYTES_MAX)
         problems += self._validate(parsed_topic, decoded.message)
         problems = [
             entry

@@ -15,13 +15,14 @@ from evictd.core.effects import (
     StopResult,
 )
 from evictd.core.errors import PeerError
+from evictd.core.kubernetes_pods import PodObject
 from evictd.core.pods import KUBERNETES_RUNTIME, is_active, is_never_evicted
 from evictd.core.protocol.constants import RetryCause
 from evictd.core.restart_level import is_stop_forbidden
 from evictd.runtimes.interface import Change, ChangeKind, Listing, Workload
 from evictd.runtimes.kubernetes.client import ApiError, KubeletClient, Status, api_path, connect
 from evictd.runtimes.kubernetes.informer import Informer
-from evictd.runtimes.kubernetes.pods import ConfiguredPod, PodObject, configure_pod
+from evictd.runtimes.kubernetes.pods import ConfiguredPod, configure_pod
 from evictd.runtimes.settings import SettingsFor, no_settings
 from evictd_schemas import PodReference
 from evictd_schemas.sources import KubernetesSource
