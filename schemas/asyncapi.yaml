@@ -4263,6 +4263,12 @@ components:
           items:
             $ref: '#/components/schemas/Outage'
           default: []
+        messageTime:
+          anyOf:
+          - type: string
+            format: date-time
+          - type: 'null'
+          default: null
         staleProxies:
           type: array
           items:

@@ -89,4 +89,6 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     features: tuple[str, ...] = ()
     unready_restarts: tuple[UnreadyRestart, ...] = ()
     outages: tuple[Outage, ...] = ()
+    message_time: Timestamp | None = None
+    """Since when `message` has not been empty."""
     stale_proxies: tuple[StaleProxy, ...] = ()

@@ -192,7 +192,7 @@ class Application:
             from evictd.responder.builtin import address_monitor, steering
             from evictd.responder.builtin.disk_reclaim import Disks
             from evictd.responder.builtin.hold_file import HOLD_FILE_NAME
-            from evictd.responder.builtin.policy import restart_readiness
+            from evictd.responder.builtin.policy import outages
             from evictd.responder.builtin.policy.state import ResponderEffect, StopState
             from evictd.responder.builtin.service import DefaultResponder
             from evictd.runtimes.process_runtime import ProcessRuntime
@@ -211,7 +211,7 @@ class Application:
                     ),
                     scores_file=directory / steering.FILE_NAME,
                     addresses_file=directory / address_monitor.FILE_NAME,
-                    restarts_file=directory / restart_readiness.FILE_NAME,
+                    restarts_file=directory / outages.FILE_NAME,
                 ),
                 state=StopState,
                 effects=ResponderEffect,

@@ -19,6 +19,7 @@ from evictd.evictor.mode import find_configured_mode
 from evictd.operations.name_lookup import (
     NO_STOPPED_WORKLOADS,
     find_stopped_pod,
+    list_reported_pods,
     list_stopped_pods,
     resolve_name,
 )
@@ -50,14 +51,16 @@ RESTORE_PENDING = "the restore is still pending (cancel it with `evictd restore 
 def forget_command(bus: BusOptions, *, pod: str, output: str) -> None:
     """Stop tracking POD, which evictd stopped, so that evictd never restores it.
 
-    The stopped container is not removed.
+    The stopped container is not removed. This also ends the open problem about a POD that has
+    crashed, was killed or was removed, or about a proxy that you have reloaded by hand.
     """
     sys.exit(run_async(_forget(bus, pod, output)))
 
 
 async def _forget(bus: BusOptions, pod: str, output: str) -> int:
     async with bus.connect(writable=True) as cache:
-        stopped = [entry for entry in list_stopped_pods(cache) if bus.node in (None, entry[0])]
+        known = (*list_reported_pods(cache), *list_stopped_pods(cache))
+        stopped = [entry for entry in known if bus.node in (None, entry[0])]
         node, workload = find_stopped_pod(stopped, resolve_name(cache, pod))
         target = qualified_name(workload)
         until = utc_now() + timedelta(seconds=FORGET_EXPIRY_SECONDS)

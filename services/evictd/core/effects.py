@@ -94,6 +94,8 @@ class StartOutcome(Struct, frozen=True, kw_only=True):
     why: str = ""
     addresses: dict[str, str] = {}
     """As in the new instance's pod, if the runtime knows them already."""
+    replacement_id: str = ""
+    """The runtime ID, if the workload was recreated while it was stopped."""
 
     @property
     def runs(self) -> bool:

@@ -1,9 +1,13 @@
-"""The values of an `Outage`. Its other failures are those of `RestartFailure`."""
+"""The values of an `Outage`, and a runtime's account of a workload that should run."""
 
 from enum import StrEnum
 
+from msgspec import Struct
+
+from evictd_schemas import PodReference, WorkerStatus
+
 REMOVED = "Removed"
-"""The failure of a stopped workload that no longer exists, and so cannot be restored."""
+"""The failure of a stopped workload that no longer exists. The others are in `RestartFailure`."""
 
 
 class OutageCause(StrEnum):
@@ -12,3 +16,32 @@ class OutageCause(StrEnum):
     START = "Start"
     OOM_KILL = "OomKill"
     STOP = "Stop"
+
+
+class ExitKind(StrEnum):
+    """What has become of a workload's latest instance."""
+
+    RUNNING = "running"
+    FAILED = "failed"
+    """It has crashed, was killed by the kernel, or could not be started again."""
+    STOPPED = "stopped"
+    """Its runtime was asked to stop it."""
+    ENDED = "ended"
+    """It has exited without a sign of failure, as a finished job does."""
+    REPLACED = "replaced"
+    """It was removed, and another workload has its name."""
+    REMOVED = "removed"
+
+
+class ExitStatus(Struct, frozen=True, kw_only=True):
+    """The state of the instance `uid`, which is empty if it is unknown."""
+
+    kind: ExitKind
+    uid: str = ""
+    follows_clean_exit: bool = False
+    """It is running, and its predecessor is known to have exited with code 0."""
+
+
+def list_reported(status: WorkerStatus) -> list[PodReference]:
+    """Return the subjects of a responder's outages and stale proxies, which can be forgotten."""
+    return [*(item.pod for item in status.outages), *(item.pod for item in status.stale_proxies)]

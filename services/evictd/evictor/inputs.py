@@ -90,6 +90,12 @@ class StoppedUpdate(Struct, frozen=True, kw_only=True):
     stopped: Stopped | None
 
 
+class ReportedUpdate(Struct, frozen=True, kw_only=True):
+    """The subjects of the responder's outages and stale proxies: their UIDs by `namespace/name`."""
+
+    uids: dict[str, str]
+
+
 class RegistrationUpdate(Struct, frozen=True, kw_only=True):
     """The registration of the responder `name`; None once cleared."""
 
@@ -129,6 +135,7 @@ EvictorInput: TypeAlias = (
     | CommandUpdate
     | StoppedUpdate
     | RegistrationUpdate
+    | ReportedUpdate
     | SavedUsage
     | RecoveredState
     | NodeRemoved

@@ -18,9 +18,11 @@ from evictd.core import structs, usage_history
 from evictd.core.effects import BusEffect, BusEffects, Emit, Tick
 from evictd.core.events.envelope import encode_data, read_data
 from evictd.core.events.workers import WishAnswered
+from evictd.core.formatting import qualified_name
 from evictd.core.observations import merge_observation, observation_problems, sequence_of
+from evictd.core.outages import list_reported
 from evictd.core.pods import is_active
-from evictd.core.protocol.constants import PRESSURE_REQUESTERS
+from evictd.core.protocol.constants import ONLINE_STATUSES, PRESSURE_REQUESTERS
 from evictd.core.time import Now
 from evictd.core.validation.fields import participant_problems
 from evictd.core.validation_problem import Problem
@@ -36,6 +38,7 @@ from evictd.evictor.inputs import (
     PressureUpdate,
     RecoveredState,
     RegistrationUpdate,
+    ReportedUpdate,
     RequestStatusUpdate,
     RetainedRequest,
     SavedUsage,
@@ -264,6 +267,7 @@ class Evictor:
             topics.DECISION.everywhere(scope),
             topics.WORKER.at(self._context.node, worker=Role.CONTROLLER),
             topics.WORKER.at(self._context.node, worker=Role.RESPONDER),
+            topics.WORKER.at(self._context.node, worker=topics.ALL),
             *(topics.REQUEST.everywhere(scope, **levels) for levels in requesters),
             *(topics.REQUEST_STATUS.everywhere(scope, **levels) for levels in requesters),
         )
@@ -399,7 +403,12 @@ class Evictor:
         return True
 
     def _handle_worker_status(self, topic: str, decoded: DecodedMessage) -> None:
-        self._outages.record_status(topic, decoded.message, self._context.clock.now().boot_seconds)
+        status, worker = decoded.message, decoded.parsed_topic.names["worker"]
+        if worker != topics.ALL:
+            self._outages.record_status(topic, status, self._context.clock.now().boot_seconds)
+        if worker != Role.CONTROLLER and status is not None and status.status in ONLINE_STATUSES:
+            uids = {qualified_name(pod): pod.uid for pod in list_reported(status)}
+            self._feed(self._context.node, ReportedUpdate(uids=uids))
 
     def _feed_command(self, node: str, topic: str, command: OperatorCommand | None) -> None:
         self._feed(node, CommandUpdate(topic=topic, wish=command), topic)

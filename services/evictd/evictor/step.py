@@ -23,6 +23,7 @@ from evictd.evictor.inputs import (
     PressureUpdate,
     RecoveredState,
     RegistrationUpdate,
+    ReportedUpdate,
     RequestStatusUpdate,
     SavedUsage,
     StoppedUpdate,
@@ -111,7 +112,7 @@ def _dispatch(  # noqa: C901 - one case for each type of input
             return _handle_command(rules, state, update, now)
         case RecoveredState():
             return recovery.recover_state(rules, state, update, now)
-        case RegistrationUpdate() | SavedUsage():
+        case RegistrationUpdate() | ReportedUpdate() | SavedUsage():
             return _store(state, update), ()
         case Tick():
             return reclaim_recheck.handle_tick(rules, state, now)
@@ -127,10 +128,16 @@ def _dispatch(  # noqa: C901 - one case for each type of input
             assert_never(update)
 
 
-def _store(state: EvictorState, update: RegistrationUpdate | SavedUsage) -> EvictorState:
+def _store(
+    state: EvictorState, update: RegistrationUpdate | ReportedUpdate | SavedUsage
+) -> EvictorState:
     """Keep an input that only informs later passes."""
     if isinstance(update, SavedUsage):
         return state.with_usage(histories=update.histories, growth={})
+    if isinstance(update, ReportedUpdate):
+        return structs.replace(
+            state, restores=structs.replace(state.restores, reported=update.uids)
+        )
     responders = {name: item for name, item in state.responders.items() if name != update.name}
     if update.registration is not None and update.name != DEFAULT_RESPONDER:
         responders[update.name] = update.registration

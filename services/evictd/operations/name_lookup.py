@@ -8,6 +8,7 @@ from evictd.client import Cache, CacheEntry
 from evictd.core.errors import NotFoundError
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import identify_stopped
+from evictd.core.outages import list_reported
 from evictd.core.protocol.targets import is_terminal
 from evictd.views.evictions import target_of
 from evictd.views.spelling_suggestions import suggest
@@ -106,6 +107,8 @@ def resolve_name(cache: Cache, text: str) -> str:
             records[decision.place.node, qualified_name(row.pod)] = None
     for eviction in cache.objects(topics.EVICTION):
         records[eviction.place.node, target_of(eviction)] = None
+    for node, reported in list_reported_pods(cache):
+        records[node, qualified_name(reported)] = None
     for stopped in cache.objects(topics.STOPPED):
         records[stopped.place.node, stopped.place.namespaced_name] = stopped.message
     for observation in cache.objects(topics.OBSERVATION):
@@ -228,3 +231,10 @@ def list_stopped_pods(cache: Cache) -> Iterator[tuple[str, PodReference]]:
         names = entry.place.names
         pod = PodReference(namespace=names["namespace"], name=names["name"], uid=entry.message.uid)
         yield entry.place.node, pod
+
+
+def list_reported_pods(cache: Cache) -> Iterator[tuple[str, PodReference]]:
+    """Yield the subject of each outage and each stale proxy, with its node."""
+    for entry in cache.objects(topics.WORKER):
+        for pod in list_reported(entry.message):
+            yield entry.place.node, pod

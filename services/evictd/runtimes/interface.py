@@ -14,6 +14,7 @@ import anyio
 from msgspec import Struct
 
 from evictd.core.effects import StartOutcome, StopOutcome, StopResult
+from evictd.core.outages import ExitStatus
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.runtimes.settings import ReclaimOptions
 from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome
@@ -311,6 +312,15 @@ class StoppedLister(Protocol):
 
         Returns None if the workload belongs to another runtime or the check fails. Never raises.
         """
+        ...
+
+
+@runtime_checkable
+class ExitReporter(Protocol):
+    """A runtime that can tell a crash from an operator's stop."""
+
+    async def read_exit(self, namespace: str, name: str, runtime_id: str) -> ExitStatus | None:
+        """Return None if the workload belongs to another runtime or the check fails."""
         ...
 
 

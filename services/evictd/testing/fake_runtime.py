@@ -12,6 +12,7 @@ import anyio
 from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
+from evictd.core.outages import ExitKind, ExitStatus
 from evictd.core.restart_level import is_stop_forbidden
 from evictd.runtimes import Change, ChangeKind, Listing, Workload, instance_uid
 from evictd_schemas import Pod, PodReference
@@ -33,6 +34,7 @@ class _Instance:
         self.deadline_seconds = float("inf")
         self.changed = anyio.Event()
         self.exited = False
+        self.ending = ExitKind.RUNNING
 
     def end_by(self, seconds: float) -> None:
         """Make the workload exit no later than the given event loop time."""
@@ -80,11 +82,12 @@ class FakeRuntime:
         self._notify(Change(kind=ChangeKind.STARTED, runtime_id=runtime_id))
         return instance.workload.reference
 
-    def end(self, namespace: str, name: str) -> None:
-        """Simulate a workload exiting without evictd stopping it."""
+    def end(self, namespace: str, name: str, *, ending: ExitKind = ExitKind.FAILED) -> None:
+        """Simulate a workload exiting without evictd stopping it. By default, it crashes."""
         instance = self._running.pop((namespace, name))
         store_recent(self._exited, (namespace, name), instance, ENDED_MAX)
         instance.exited = True
+        instance.ending = ending
         instance.end_by(0.0)
         runtime_id = instance.workload.pod.runtime_id
         self._notify(Change(kind=ChangeKind.ENDED, runtime_id=runtime_id))
@@ -146,6 +149,16 @@ class FakeRuntime:
         del runtime_id
         return (namespace, name) in self._running or (namespace, name) in self._exited
 
+    async def read_exit(self, namespace: str, name: str, runtime_id: str) -> ExitStatus | None:
+        """Return how the workload's latest instance ended, or None unless `complete` is set."""
+        del runtime_id
+        if not self.complete:
+            return None
+        instance = self._running.get((namespace, name)) or self._exited.get((namespace, name))
+        if instance is None:
+            return ExitStatus(kind=ExitKind.REMOVED)
+        return ExitStatus(kind=instance.ending, uid=instance.workload.pod.uid)
+
     async def close(self) -> None:
         """End all `watch` iterators."""
         self._closed.set()
@@ -163,7 +176,8 @@ class FakeRuntime:
             with anyio.move_on_after(remaining):
                 await instance.changed.wait()
         if not instance.exited:
-            self.end(instance.workload.pod.namespace, instance.workload.pod.name)
+            pod = instance.workload.pod
+            self.end(pod.namespace, pod.name, ending=ExitKind.STOPPED)
         return StopOutcome(result=StopResult.GONE, why="SIGKILL" if needs_kill else "SIGTERM")
 
     def _notify(self, change: Change) -> None:

@@ -13,7 +13,7 @@ from evictd.client import Cache
 from evictd.core.events.restarts import FAILURE_PHRASES
 from evictd.core.formatting import qualified_name
 from evictd.infra.state_file import FILE_BYTES_MAX, read_limited
-from evictd.responder.builtin.policy.restart_readiness import FILE_NAME, decode_restarts
+from evictd.responder.builtin.policy import outages
 from evictd.views.history import find_journal
 from evictd_schemas import topics
 from evictd_schemas.events import UnreadyRestart
@@ -46,13 +46,10 @@ def list_unready_restarts(cache: Cache, node: str) -> tuple[RestartSummary, ...]
 
 def read_failed_restarts(state_directory: Path) -> tuple[RestartSummary, ...]:
     """Return the failures that the local responder last stored, or none if they are unreadable."""
-    path = find_journal(state_directory, Role.RESPONDER).with_name(FILE_NAME)
+    path = find_journal(state_directory, Role.RESPONDER).with_name(outages.FILE_NAME)
     with suppress(OSError, ValueError, msgspec.DecodeError):
-        return _summarize(
-            UnreadyRestart(pod=item.pod, time=item.time, failure=item.failure)
-            for item in decode_restarts(read_limited(path, FILE_BYTES_MAX))
-            if item.failure
-        )
+        state = outages.decode_state(read_limited(path, FILE_BYTES_MAX))
+        return _summarize(item for item in outages.list_unready_restarts(state) if item.failure)
     return ()
 
 

@@ -407,3 +407,49 @@ async def test_peer_that_is_missing_from_an_incomplete_list_still_counts(shop: S
         shop.start("web", 2)
         await shop.observe(omitted="nginx")
     assert shop.harmless == [False]
+
+
+@pytest.mark.parametrize("ending", ["restarted", "stopped", "moved back", "forgotten"])
+async def test_proxy_without_a_command_is_listed_as_stale(shop: Shop, ending: str) -> None:
+    shop.engine.proxies = {}
+    async with shop.run_responder():
+        front = await shop.begin("front", 7, image="nginx:1.27", runtime_name="shop-front-1")
+        await shop.begin("db", 8, image="postgres:17")
+        await shop.begin("edge", 6, image="traefik:3")
+        await shop.begin("other", 0, image="nginx", addresses={"back": "10.1.0.2"})
+        await shop.move("web", 2, 3)
+    async with shop.run_responder() as responder:
+        await shop.observe(omitted="front")
+        await shop.move("web", 3, 4)
+        (stale,) = responder.list_stale_proxies()
+        assert (stale.pod, stale.upstreams) == (front, ("shop/web",))
+        assert stale.command == "docker exec shop-front-1 nginx -s reload"
+        if ending == "restarted":
+            await shop.begin("front", 7, image="nginx:1.27")
+        elif ending == "stopped":
+            await shop.end("front")
+        elif ending == "moved back":
+            await shop.move("web", 4, 2)
+        else:
+            shop.publish(
+                Order(uid="1", kind="Forget", target=front), topics.ORDER.at(NODE, name="forget")
+            )
+        await shop.observe()
+        assert responder.list_stale_proxies() == ()
+
+
+@pytest.mark.parametrize("image", ["nginx", "acme/gate"])
+async def test_proxy_with_a_command_is_stale_only_while_that_fails(shop: Shop, image: str) -> None:
+    shop.engine.proxies = {"gate": {"front"}}
+    gate = Pod(namespace="shop", name="gate", uid="", image=image, addresses=addresses(7))
+    shop.engine.begin(gate, uid="gate")
+    async with shop.run_responder() as responder:
+        await shop.move("web", 2, 3)
+        assert responder.list_stale_proxies() == ()
+        shop.engine.problem = "exit code 1"
+        await shop.move("web", 3, 4)
+        await shop.observe()
+        assert [item.reload_error for item in responder.list_stale_proxies()] == ["exit code 1"]
+        shop.engine.problem = None
+        await shop.begin("api", 5)
+        assert responder.list_stale_proxies() == ()

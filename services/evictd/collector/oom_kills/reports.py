@@ -14,9 +14,11 @@ from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import emit
 from evictd.core.events.kernel import OOMKillLoop, SystemOOM
 from evictd.core.formatting import qualified_name
-from evictd.core.identity import service_key
-from evictd.core.pods import is_critical
+from evictd.core.host_processes import is_host_process
+from evictd.core.identity import is_unnamed_job, service_key
+from evictd.core.pods import OWN_COMPONENTS, is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.workload_kinds import is_replaced
 from evictd_schemas import OomKill, Pod
 from evictd_schemas.topics import Role
 
@@ -84,6 +86,14 @@ class KillReporter:
         earlier = self._recent.get(_key_of(kill))
         times = earlier.times if earlier and kill.time - earlier.time < RECENT_TIME else 0
         kill = structs.replace(kill, message=describe_kill(kill), times=times + 1)
+        if pod is not None and _is_listed_service(pod):
+            kill = structs.replace(
+                kill,
+                listed=True,
+                runtime=pod.runtime,
+                runtime_id=pod.runtime_id,
+                runtime_name=pod.runtime_name,
+            )
         store_recent(self._recent, _key_of(kill), kill, RECENT_MAX)
         series = None if pod is None else self._extend_series(kill, pod)
         offender = None
@@ -148,6 +158,14 @@ class KillReporter:
             transition=f"{kill.time.isoformat()}:{kill.times}",
             subject=None if kill.pod is None else qualified_name(kill.pod),
         )
+
+
+def _is_listed_service(pod: Pod) -> bool:
+    """Whether the operator has listed or protected it, and expects this very workload to return."""
+    is_transient = is_replaced(pod) or is_unnamed_job(pod) or is_host_process(pod)
+    return (pod.labelled or pod.protected) and not (
+        is_transient or pod.managed_by in OWN_COMPONENTS
+    )
 
 
 def _key_of(kill: OomKill) -> tuple[str, str]:

@@ -12,6 +12,7 @@ from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Publish
+from evictd.core.formatting import qualified_name
 from evictd.core.holds import CommandVerb, format_hold_expiry, is_covered
 from evictd.core.identity import identify_stopped
 from evictd.core.time import Now, in_utc
@@ -194,7 +195,9 @@ def _compute_answer(
         answer = _build_answer(topic, command, CommandState.IN_FORCE, describe_hold(command))
         return structs.replace(answer, warning=_check_hold_target(state, command))
     stopped = _stopped_targets(state, command)
-    if stopped:
+    if stopped or (
+        command.verb == CommandVerb.FORGET and command.target in state.restores.reported
+    ):
         if command.verb == CommandVerb.RESTORE and (why := _explain_unstartable(state, stopped)):
             return _build_answer(topic, command, CommandState.REFUSED, why)
         return _build_answer(
@@ -204,7 +207,9 @@ def _compute_answer(
             _describe_waiting(command, stopped, observed=observed),
         )
     if before is not None:
-        return _build_answer(topic, command, CommandState.DONE, _describe_completion(command))
+        return _build_answer(
+            topic, command, CommandState.DONE, _describe_completion(state, command)
+        )
     if not observed:
         return None
     refusal = "no workloads are stopped by evictd"
@@ -272,11 +277,14 @@ def _describe_waiting(
     )
 
 
-def _describe_completion(command: OperatorCommand) -> str:
+def _describe_completion(state: EvictorState, command: OperatorCommand) -> str:
     if not command.target:
         return "no workloads remain stopped"
     target = command.target
     if command.verb == CommandVerb.FORGET:
+        is_running = target in map(qualified_name, state.last_pass.workloads or ())
+        if is_running and target not in state.restores.absent:
+            return f"the problem with {target} is forgotten"
         return f"{target} is forgotten and will not be restored"
     return f"{target} is no longer stopped"
 

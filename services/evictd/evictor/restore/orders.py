@@ -76,7 +76,8 @@ RestoreStep: TypeAlias = tuple[RestoreState, tuple[BusEffect, ...]]
 def forget_workloads(rules: Rules, restores: RestoreState, names: Collection[str]) -> RestoreStep:
     """Mark the named stopped workloads as never to be restored, and order their records deleted.
 
-    A record that the responder republishes after a restart is deleted again.
+    A record that the responder republishes after a restart is deleted again. The same order ends
+    an outage, or the warning about a stale proxy.
     """
     for name in restores.absent.keys() & names:
         restores = restores.with_history(name, forgotten=True)
@@ -85,6 +86,7 @@ def forget_workloads(rules: Rules, restores: RestoreState, names: Collection[str
         for name, workload in restores.absent.items()
         if restores.is_forgotten(name) and not workload.record_cleared
     ]
+    remaining += (name for name in restores.reported if name in names)
     if restores.forgetting is not None and restores.forgetting in remaining:
         return restores, ()
     effects: tuple[BusEffect, ...] = retract_forget_order(rules, restores)
@@ -116,7 +118,7 @@ def retract_stale_forget_order(
 
 
 def _build_forget_order(rules: Rules, restores: RestoreState, name: str) -> Order:
-    uid = restores.absent[name].stopped.uid
+    uid = restores.absent[name].stopped.uid if name in restores.absent else restores.reported[name]
     return Order(
         uid=str(uuid5(NAMESPACE_URL, f"{rules.node}|{FORGET_ORDER_NAME}|{name}|{uid}")),
         kind=OrderKind.FORGET,

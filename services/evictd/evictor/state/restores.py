@@ -180,7 +180,8 @@ class RestoreState(Struct, frozen=True, kw_only=True):
     - `returning`: the restore order in progress.
     - `last`: the last workload restored; the next restore waits for it to be ready.
     - `next_boot_seconds`: the end of the pause after that restore.
-    - `forgetting`: the workload whose `Stopped` record is being deleted.
+    - `forgetting`: the workload whose `Stopped` record, or entry in `reported`, is being deleted.
+    - `reported`: as in the latest `ReportedUpdate`.
     - `swept`: any restore order left by a previous evictor process has been cleared.
     - `baselines`: the usage of running workloads, from which their normal usage is derived.
     - `latest`: the update received at `latest_boot_seconds`, for a Restore command that arrives
@@ -193,6 +194,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
     last: LastRestore | None = None
     next_boot_seconds: float = 0.0
     forgetting: str | None = None
+    reported: dict[str, str] = {}
     swept: bool = False
     baselines: Baselines = {}
     latest: PressureUpdate | None = None

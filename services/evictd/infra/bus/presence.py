@@ -18,6 +18,7 @@ from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.revision_counter import EPOCH_MAX, Epoch
 from evictd_schemas import ConfigurationStatus, GatewayStatus, OperatorCommand, WorkerStatus, topics
 from evictd_schemas.events import UnreadyRestart
+from evictd_schemas.outages import Outage, StaleProxy
 from evictd_schemas.topics import ALL, WORKER, Role
 
 ECHOES_MAX = 100
@@ -84,6 +85,15 @@ class ProcessIdentity:
         return read_status(payload)
 
 
+@dataclass(frozen=True, kw_only=True)
+class WorkloadReports:
+    """What the responder lists in the status of its process."""
+
+    unready_restarts: tuple[UnreadyRestart, ...] = ()
+    outages: tuple[Outage, ...] = ()
+    stale_proxies: tuple[StaleProxy, ...] = ()
+
+
 class Presence:
     """Builds the retained online/offline status messages and the MQTT will of this process."""
 
@@ -95,11 +105,12 @@ class Presence:
         """Delays and other statistics to include in the status, by name."""
         self.message = ""
         """A description of the process's current problems; empty if it is healthy."""
+        self.message_time: datetime | None = None
         self.file_holds: tuple[OperatorCommand, ...] | None = None
         """The holds in the hold file. The will omits them, since it cannot be updated."""
         self.configuration: ConfigurationStatus | None = None
         self.gateway: GatewayStatus | None = None
-        self.unready_restarts: tuple[UnreadyRestart, ...] = ()
+        self.workloads = WorkloadReports()
         self._snapshot_count = 0
         self._echoes: deque[int] = deque(maxlen=ECHOES_MAX)
         """Hashes of the published statuses. A whole status takes several KiB."""
@@ -166,6 +177,7 @@ class Presence:
         return bool(machine and self.identity.machine) and machine != self.identity.machine
 
     def _encode(self, status: str) -> bytes:
+        workloads = WorkloadReports() if status == PresenceStatus.LOST else self.workloads
         return msgspec.json.encode(
             WorkerStatus(
                 worker=self.identity.worker,
@@ -177,12 +189,15 @@ class Presence:
                 start_time=self.identity.start_time,
                 serves=self.identity.serves,
                 message=self.message,
+                message_time=self.message_time,
                 lag={**self.read_statistics(), "lists": self._snapshot_count},
                 file_holds=None if status == PresenceStatus.LOST else self.file_holds,
                 configuration=None if status == PresenceStatus.LOST else self.configuration,
                 gateway=None if status == PresenceStatus.LOST else self.gateway,
                 features=(RESTART_FEATURE,),
-                unready_restarts=() if status == PresenceStatus.LOST else self.unready_restarts,
+                unready_restarts=workloads.unready_restarts,
+                outages=workloads.outages,
+                stale_proxies=workloads.stale_proxies,
             )
         )
 

@@ -18,6 +18,7 @@ from typing import Any, BinaryIO, Protocol, runtime_checkable
 from evictd.core.errors import HostError
 from evictd.infra import storage
 from evictd.infra.bus.mqtt import MqttLink
+from evictd.infra.bus.presence import WorkloadReports
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import in_thread, seconds_until_tick
 from evictd.infra.journal.sqlite import SqliteJournal
@@ -25,6 +26,7 @@ from evictd.infra.reload_requests import Reloader, describe_file_error
 from evictd.infra.worker.inbox import Inbox
 from evictd_schemas import OperatorCommand
 from evictd_schemas.events import UnreadyRestart
+from evictd_schemas.outages import Outage, StaleProxy
 from evictd_schemas.topics import Role
 
 HEARTBEAT_SECONDS = 1.0
@@ -236,9 +238,13 @@ class ReadinessReporter(Protocol):
 
 @runtime_checkable
 class RestartReporter(Protocol):
-    """A worker that restarts workloads, and lists those that are not ready in its status."""
+    """A worker that restarts workloads, and lists those that need attention in its status."""
 
     def list_unready_restarts(self) -> tuple[UnreadyRestart, ...]: ...
+
+    def list_outages(self) -> tuple[Outage, ...]: ...
+
+    def list_stale_proxies(self) -> tuple[StaleProxy, ...]: ...
 
 
 @runtime_checkable
@@ -328,10 +334,15 @@ class Health:
         responder = self._hold_file_reporter
         return None if responder is None else responder.list_file_holds()
 
-    def list_unready_restarts(self) -> tuple[UnreadyRestart, ...]:
-        """Return the workloads that this process has restarted, and that are not ready."""
-        responder = self._restart_reporter
-        return () if responder is None else responder.list_unready_restarts()
+    def report_workloads(self) -> WorkloadReports:
+        """Return the workloads that need attention, if this process runs the responder."""
+        if (responder := self._restart_reporter) is None:
+            return WorkloadReports()
+        return WorkloadReports(
+            unready_restarts=responder.list_unready_restarts(),
+            outages=responder.list_outages(),
+            stale_proxies=responder.list_stale_proxies(),
+        )
 
     def statistics(self) -> dict[str, float]:
         """Return delays in seconds, queue lengths and counts of dropped messages."""

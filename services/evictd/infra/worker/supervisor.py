@@ -363,14 +363,14 @@ class _Supervisor:
             self._health.list_file_holds(),
             reloader.status if reloader else None,
             self._get_gateway_status(),
-            self._health.list_unready_restarts(),
+            self._health.report_workloads(),
         )
         if status == (
             presence.message,
             presence.file_holds,
             presence.configuration,
             presence.gateway,
-            presence.unready_restarts,
+            presence.workloads,
         ):
             return
         (
@@ -378,8 +378,11 @@ class _Supervisor:
             presence.file_holds,
             presence.configuration,
             presence.gateway,
-            presence.unready_restarts,
+            presence.workloads,
         ) = status
+        presence.message_time = (
+            (presence.message_time or self._clock.now().utc) if message else None
+        )
         self._notifier.notify(STATUS=message or "healthy")
         if self._link is not None:
             self._link.republish_status()

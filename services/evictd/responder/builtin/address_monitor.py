@@ -17,6 +17,7 @@ import msgspec
 import structlog
 from anyio.abc import TaskGroup
 
+from evictd.core import structs
 from evictd.core.addresses import Addresses, describe_changes, describe_reload_failure, format_key
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import EvictdError
@@ -28,10 +29,11 @@ from evictd.core.pods import is_active
 from evictd.infra.state_file import StateFile
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
-from evictd.responder.builtin.policy import addresses
+from evictd.responder.builtin.policy import addresses, stale_proxies
 from evictd.responder.builtin.policy.addresses import AddressState, Return
 from evictd.runtimes.interface import Proxy, ProxyLister, Runtime
 from evictd_schemas import AddressChange, Pod, PodReference, topics
+from evictd_schemas.outages import StaleProxy
 from evictd_schemas.topics import Role
 
 FILE_NAME = "addresses.json"
@@ -87,6 +89,13 @@ class AddressMonitor:
         """Stop waiting for a workload that was removed."""
         self._update(addresses.forget_stop(self._state, name))
 
+    def clear_proxy(self, pod: PodReference) -> None:
+        """Stop suspecting a proxy of having an old address."""
+        self._set_suspects(stale_proxies.clear(self._state.suspects, pod))
+
+    def list_stale_proxies(self) -> tuple[StaleProxy, ...]:
+        return stale_proxies.list_stale(self._state.suspects.values())
+
     def compare_with_stop(self, name: str, new: Addresses) -> tuple[AddressChange, ...]:
         """Return the changed addresses of a workload that has just started."""
         return addresses.compare_with_stop(self._state, name, new, self._pods)
@@ -104,6 +113,9 @@ class AddressMonitor:
             time = self._context.clock.now().utc
             self._update(addresses.detect_changes(self._state, pods, stopped, time))
             self._compared_state = self._state
+        # A move back must first be merged, or it would count as a new move.
+        if is_complete and self._state.suspects and not self._state.returns:
+            self._set_suspects(stale_proxies.drop_resolved(self._state.suspects, pods))
         self._wake_if_due()
 
     async def run(self) -> None:
@@ -126,6 +138,8 @@ class AddressMonitor:
             if returned.changes:
                 self._report_changes(returned, proxies)
         networks = {proxy.pod: proxy.networks for proxy in proxies}
+        reloaded, time = {pod.uid for pod in networks}, self._context.clock.now().utc
+        self._update(addresses.suspect_proxies(self._state, self._pods, reloaded, time))
         self._update(addresses.schedule_reloads(self._state, networks))
         for proxy in proxies:
             if self._is_due(uid := proxy.pod.uid):
@@ -153,10 +167,14 @@ class AddressMonitor:
         name = qualified_name(pod)
         if problem is None:
             self._update(addresses.complete_reload(self._state, pod.uid, round_number))
+            self.clear_proxy(pod)
             message = f"The reloadCommand of {name} succeeded"
             self._emit(ProxyReloaded(message=message, pod=pod, recovered=pending.has_failed), pod)
             return
         self._update(addresses.fail_reload(self._state, pod.uid, has_timed_out=has_timed_out))
+        if proxy := next((item for item in self._pods if item.uid == pod.uid), None):
+            suspects, time = self._state.suspects, self._context.clock.now().utc
+            self._set_suspects(stale_proxies.record_failure(suspects, proxy, problem, time))
         is_retried = pod.uid in self._state.reloads
         message = describe_reload_failure(name, problem, is_retried=is_retried)
         repeated = pending.has_failed and is_retried
@@ -196,6 +214,10 @@ class AddressMonitor:
     def _wake_if_due(self) -> None:
         if self._state.returns or any(map(self._is_due, self._state.reloads)):
             self._work_added.set()
+
+    def _set_suspects(self, suspects: stale_proxies.Suspects) -> None:
+        if suspects != self._state.suspects:
+            self._update(structs.replace(self._state, suspects=suspects))
 
     def _update(self, state: AddressState) -> None:
         if addresses.has_news(state, self._state):

@@ -26,6 +26,7 @@ from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.address_monitor import AddressMonitor
 from evictd.responder.builtin.disk_reclaim import ReclaimExecutor
 from evictd.responder.builtin.hold_file import WHOLE_NODE, HoldFile
+from evictd.responder.builtin.outage_monitor import OutageMonitor
 from evictd.responder.builtin.policy import orders
 from evictd.responder.builtin.policy.disruption_budgets import is_for_node_pressure
 from evictd.responder.builtin.policy.eviction_actions import is_hard
@@ -84,11 +85,14 @@ class OrderTasks:
         hold_file: HoldFile,
         *,
         addresses: AddressMonitor,
+        outages: OutageMonitor,
     ) -> None:
         self._context = context
         self._publisher = publisher
         self._reclaimer = reclaimer
-        self.restorer = RestoreExecutor(context, publisher, reattacher, addresses, self.moment)
+        self.restorer = RestoreExecutor(
+            context, publisher, reattacher, self.moment, addresses=addresses, outages=outages
+        )
         self._hold_file = hold_file
         self._scopes: dict[str, tuple[str, anyio.CancelScope]] = {}
         self.boot_id: str | None = None

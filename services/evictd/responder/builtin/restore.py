@@ -17,6 +17,7 @@ from evictd.core.identity import identify_stopped, index_by_name
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.address_monitor import AddressMonitor
+from evictd.responder.builtin.outage_monitor import OutageMonitor
 from evictd.responder.builtin.policy import orders
 from evictd.responder.builtin.policy.drain_reminder import REMINDER_DELAY_SECONDS, remind_of_drain
 from evictd.responder.builtin.runtime_executor import NetworkReattacher
@@ -50,8 +51,10 @@ class RestoreExecutor:
         context: WorkerContext[Any, Any, Any],
         publisher: Publisher,
         reattacher: NetworkReattacher,
-        addresses: AddressMonitor,
         moment: Callable[[], Moment],
+        *,
+        addresses: AddressMonitor,
+        outages: OutageMonitor,
     ) -> None:
         self._node = context.node
         self._journal = context.journal
@@ -59,6 +62,7 @@ class RestoreExecutor:
         self._executor = reattacher.executor
         self._reattacher = reattacher
         self._addresses = addresses
+        self._outages = outages
         self._moment = moment
         self._missed: dict[str, int] = {}
         self._last_check_seconds = float("-inf")
@@ -101,8 +105,10 @@ class RestoreExecutor:
     async def forget(self, order: Order, target: PodReference) -> OrderStatus:
         """Delete the record that evictd stopped a workload, so that it is never restored.
 
-        Succeeds even if there is no such `Stopped` record.
+        This also ends its outage, or its entry as a stale proxy. Succeeds even if it has none.
         """
+        self._outages.forget(qualified_name(target))
+        self._addresses.clear_proxy(target)
         topic = self._topic(target)
         current = self._publisher.published.get(topic)
         if isinstance(current, Stopped) and orders.check_stopped_record(target, current) is None:
@@ -125,6 +131,7 @@ class RestoreExecutor:
         outcome = await self._start(order, target, record)
         status, updated = orders.restore_result(order, record, outcome, self._moment())
         self._update_record(topic, record, updated)
+        self._outages.record_start(identify_stopped(qualified_name(target), record), outcome)
         changes = self._addresses.compare_with_stop(qualified_name(target), outcome.addresses)
         await self._flush_journal()
         return structs.replace(status, address_changes=changes)

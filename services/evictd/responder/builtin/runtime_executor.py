@@ -21,6 +21,7 @@ from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResu
 from evictd.core.errors import EvictdError
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import refers_to
+from evictd.core.outages import ExitKind, ExitStatus
 from evictd.core.pods import pod_reference
 from evictd.infra.instance_map import InstanceMap
 from evictd.infra.scheduling import SharedRead, Throttle
@@ -34,6 +35,7 @@ from evictd.responder.builtin.policy.state import (
 )
 from evictd.runtimes import DetachedWorkloads, Listing, NetworkSharer, Runtime, StoppedLister
 from evictd.runtimes.interface import (
+    ExitReporter,
     ObservationReceiver,
     OomReporter,
     Preloader,
@@ -213,6 +215,21 @@ class RuntimeExecutor:
             if isinstance(runtime, StoppedLister)
         ]
         return max((answer for answer in answers if answer is not None), default=None)
+
+    async def read_exit(self, pod: PodReference, runtime_id: str) -> ExitStatus | None:
+        """Return what has become of a workload, or None if no runtime knows.
+
+        A runtime without exit codes, such as that of plain cgroups, knows only whether it exists.
+        """
+        for runtime in self._runtimes:
+            if isinstance(runtime, ExitReporter):
+                if status := await runtime.read_exit(pod.namespace, pod.name, runtime_id):
+                    return status
+            elif isinstance(runtime, StoppedLister):
+                exists = await runtime.exists(pod.namespace, pod.name, runtime_id)
+                if exists is not None:
+                    return ExitStatus(kind=ExitKind.FAILED if exists else ExitKind.REMOVED)
+        return None
 
     def is_unwanted_restart(self, pod: Pod) -> bool:
         """Return whether an observed instance only ran until its runtime completed a stop."""

@@ -35,6 +35,8 @@ from evictd.responder.builtin.background_tasks import OrderTasks, RuntimeTasks, 
 from evictd.responder.builtin.disk_reclaim import Disks, ReclaimExecutor
 from evictd.responder.builtin.hold_file import HoldFile
 from evictd.responder.builtin.image_gc import ImageGarbageCollector
+from evictd.responder.builtin.outage_monitor import OutageMonitor
+from evictd.responder.builtin.policy import outages
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads, stopped_pod
 from evictd.responder.builtin.policy.replacements import find_unavailable
 from evictd.responder.builtin.policy.replica_counts import is_healthy, replica_key
@@ -48,7 +50,6 @@ from evictd.responder.builtin.policy.state import (
 )
 from evictd.responder.builtin.policy.stop_state_machine import respond
 from evictd.responder.builtin.process_stops import ProcessStops
-from evictd.responder.builtin.restart_monitor import RestartMonitor
 from evictd.responder.builtin.runtime_executor import (
     NetworkReattacher,
     is_reattach_key,
@@ -57,6 +58,7 @@ from evictd.responder.builtin.steering import Steering
 from evictd.runtimes import Runtime
 from evictd_schemas import Eviction, Observation, OperatorCommand, Order, Pod, Stopped, topics
 from evictd_schemas.events import UnreadyRestart
+from evictd_schemas.outages import Outage, StaleProxy
 from evictd_schemas.topics import ParsedTopic, Role
 
 EVICTIONS_MAX = 10_000
@@ -225,7 +227,7 @@ class DefaultResponder:
             context, self.publisher, self.reclaimer, disks, self._hold_file
         )
         self._addresses = AddressMonitor(context, self.publisher, runtimes, addresses_file)
-        self._restarts = RestartMonitor(context, self.publisher, self.executor, restarts_file)
+        self._outages = OutageMonitor(context, self.publisher, self.executor, restarts_file)
         self.order_tasks = OrderTasks(
             context,
             self.publisher,
@@ -233,6 +235,7 @@ class DefaultResponder:
             self.reclaimer,
             self._hold_file,
             addresses=self._addresses,
+            outages=self._outages,
         )
         self._steering = Steering(context, self.publisher, self._hold_file, scores_file)
         self.refused = 0
@@ -268,7 +271,15 @@ class DefaultResponder:
 
     def list_unready_restarts(self) -> tuple[UnreadyRestart, ...]:
         """Return the restarted workloads that are not ready, for the worker status."""
-        return self._restarts.list_unready()
+        return outages.list_unready_restarts(self._outages.state)
+
+    def list_outages(self) -> tuple[Outage, ...]:
+        """Return the workloads that should run but are down, for the worker status."""
+        return outages.list_outages(self._outages.state)
+
+    def list_stale_proxies(self) -> tuple[StaleProxy, ...]:
+        """Return the proxies that may have an old address, for the worker status."""
+        return self._addresses.list_stale_proxies()
 
     async def run(self) -> None:
         """Serve until the inbox is closed or the task is cancelled.
@@ -278,7 +289,7 @@ class DefaultResponder:
         rows = await self._context.journal.rows()
         records = await self._context.journal.records()
         await self._addresses.load()
-        await self._restarts.load()
+        await self._outages.load()
         self._journalled = {row.key for row in rows}
         for row in rows:
             self.unavailable.track(row.key, row.state or StopState())
@@ -291,7 +302,7 @@ class DefaultResponder:
             tasks.start_soon(self._hold_file.watch)
             tasks.start_soon(self._steering.run)
             tasks.start_soon(self._addresses.run)
-            tasks.start_soon(self._restarts.run)
+            tasks.start_soon(self._outages.run)
             self._context.bus.attach(self)
             self._republish_records(records)
             try:
@@ -399,7 +410,7 @@ class DefaultResponder:
                 self.runtime_tasks.observe(observation.pods, self._tasks)
             if not decoded.listed:
                 self.unavailable.observe(observation.pods)
-                self._restarts.observe(observation)
+                self._outages.observe(observation)
                 is_unwanted = self.executor.is_unwanted_restart
                 wanted = [pod for pod in observation.pods if not is_unwanted(pod)]
                 self._addresses.observe(wanted, is_complete=observation.pods_complete)
@@ -444,7 +455,7 @@ class DefaultResponder:
         after, effects = respond(rules, state, update, now)
         self.unavailable.track(key, after)
         self._process_stops.track(after)
-        self._restarts.track(state, update, after)
+        self._outages.track(state, update, after)
         if state.eviction is None and after.target and after.awaits_stop and not after.active:
             self._spawn(partial(self.runtime_tasks.note_running, key, after.target))
         if is_reattach_key(key):

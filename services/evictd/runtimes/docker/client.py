@@ -330,10 +330,12 @@ class Engine:
                     await events.stop()  # re-raises the stream's error; callers reconnect
                 await client.close()
 
-    async def past_exits(self, container_id: str, since: datetime) -> tuple[EngineEvent, ...]:
-        """Return the container's `oom` and `die` events that the engine still has."""
+    async def past_exits(
+        self, container_id: str, since: datetime, actions: Sequence[str] = ("oom", "die")
+    ) -> tuple[EngineEvent, ...]:
+        """Return the container's events with these actions that the engine still has."""
         parameters = {
-            "filters": json.dumps({"container": [container_id], "event": ["oom", "die"]}),
+            "filters": json.dumps({"container": [container_id], "event": actions}),
             "since": f"{since.timestamp():.9f}",
             "until": f"{time.time():.9f}",
         }

@@ -135,6 +135,7 @@ def build_pod(
         ready=container.state.is_ready,
         has_health_check=container.state.has_health_check,
         unhealthy=container.state.is_unhealthy,
+        restarting=container.state.restarting,
         start_time=_parse_start_time(container.state.started_at),
         termination_grace_period_seconds=grace_seconds(container, label_settings, product),
         group=label_settings.group,

@@ -48,6 +48,8 @@ class ContainerState(Struct, frozen=True, kw_only=True, rename="pascal"):
     restarting: bool = False
     pid: int = 0
     exit_code: int = 0
+    error: str = ""
+    """Why the latest start failed."""
     oom_killed: bool = field(default=False, name="OOMKilled")
     started_at: str = ""
     finished_at: str = ""

@@ -18,11 +18,12 @@ from evictd.core import structs
 from evictd.core.backoff import BackOff
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError, PeerError
+from evictd.core.outages import ExitStatus
 from evictd.core.restart_level import is_stop_forbidden
 from evictd.core.workload_kinds import Kind
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.scheduling import Throttle, limit_threads
-from evictd.runtimes.docker import container_to_pod, naming
+from evictd.runtimes.docker import container_to_pod, exits, naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import is_instance_running
 from evictd.runtimes.docker.direct_stop import DirectStop, open_main_process
@@ -326,6 +327,13 @@ class DockerRuntime:
         if is_unit(runtime_id):
             return await self._units.exists(runtime_id)
         return await self._starter.exists(WorkloadName(namespace=namespace, name=name), runtime_id)
+
+    async def read_exit(self, namespace: str, name: str, runtime_id: str) -> ExitStatus | None:
+        """Return what has become of a container or its unit, or None if that is unknown."""
+        if is_unit(runtime_id):
+            return await self._units.read_exit(runtime_id)
+        workload_name = WorkloadName(namespace=namespace, name=name)
+        return await exits.read_exit(self._engine, workload_name, runtime_id)
 
     async def find_detached(self, namespace: str, name: str, runtime_id: str) -> DetachedWorkloads:
         """Find containers still in the network namespace of this container's previous instance.

@@ -1,5 +1,6 @@
 """Start a stopped container, or the container that has replaced it."""
 
+from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult
 from evictd.core.errors import PeerError
 from evictd.runtimes.docker import naming
@@ -59,7 +60,9 @@ class ContainerStarter:
         if replacement is not None and (
             replacement.state.running or _is_unstarted_replacement(replacement)
         ):
-            return await self._wait_until_running(replacement)
+            outcome = await self._wait_until_running(replacement)
+            is_started = outcome.result is StartResult.STARTED
+            return structs.replace(outcome, replacement_id=replacement.id if is_started else "")
         return StartOutcome(result=StartResult.NOT_FOUND, why="the container was removed")
 
     async def _wait_until_running(self, container: ContainerDetails) -> StartOutcome:

@@ -16,11 +16,13 @@ from msgspec import Struct
 
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError
+from evictd.core.outages import ExitStatus
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.procfs import parse_cgroups
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.systemd import Manager, protected_units
+from evictd.runtimes.systemd.exits import read_unit_exit
 from evictd.runtimes.systemd.systemctl_client import wait_until_stopping
 from evictd.runtimes.systemd.units import StopSet
 
@@ -113,6 +115,10 @@ class ContainerUnits:
         """Return whether systemd can still start the unit, or None if the query fails."""
         result = await self._find_loaded((name,))
         return None if result is None else name in result
+
+    async def read_exit(self, name: str) -> ExitStatus | None:
+        """Return what has become of the unit, or None if the query fails."""
+        return None if self._manager is None else await read_unit_exit(self._manager, name)
 
     async def _verify_units(self, names: Iterable[str]) -> Mapping[str, ContainerUnit]:
         """Return the loaded units among `names`, each with its running dependents."""

@@ -21,6 +21,7 @@ from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError
+from evictd.core.outages import ExitStatus
 from evictd.core.pods import PROTECTED_ANNOTATION
 from evictd.core.restart_level import is_stop_forbidden
 from evictd.core.workload_policy import RestorePolicy
@@ -40,6 +41,7 @@ from evictd.runtimes.interface import (
 from evictd.runtimes.settings import SettingsFor, apply_settings, no_settings
 from evictd.runtimes.systemd import protected_units
 from evictd.runtimes.systemd.dependents import DependentsStore, DependentsTracker
+from evictd.runtimes.systemd.exits import read_unit_exit
 from evictd.runtimes.systemd.oom_kills import wait_for_oom_kill
 from evictd.runtimes.systemd.systemctl_client import STOP_TIMEOUT_SECONDS_MAX, Manager
 from evictd.runtimes.systemd.units import UNITS_MAX, StopSet, StopSets, Unit, resolve_stop_sets
@@ -423,6 +425,12 @@ class SystemdRuntime:
         except EvictdError:
             return None
         return any(unit.load_state != "not-found" for unit in units)
+
+    async def read_exit(self, namespace: str, name: str, runtime_id: str) -> ExitStatus | None:
+        """Return what has become of a unit, or None if that is unknown."""
+        if namespace != NAMESPACE or not self._selection.covers(name) or runtime_id != name:
+            return None
+        return await read_unit_exit(self._manager, name)
 
     async def close(self) -> None:
         """Stop watching for changes."""

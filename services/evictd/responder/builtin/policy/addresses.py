@@ -22,6 +22,7 @@ from evictd.core.bounded import keep_newest, store_recent
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import find_former_name, index_by_name, is_unnamed_job
 from evictd.core.pods import OWN_COMPONENTS, pod_reference
+from evictd.responder.builtin.policy.stale_proxies import Suspects, keeps_addresses, suspect
 from evictd_schemas import AddressChange, Pod, PodReference
 
 WORKLOADS_MAX = 1_000
@@ -62,6 +63,8 @@ class Return(Struct, frozen=True, kw_only=True, rename="camel"):
     networks: frozenset[str]
     changes: tuple[AddressChange, ...]
     is_harmless: bool = False
+    exposed: dict[str, dict[str, dict[str, str]]] = {}
+    """By the UID of each likely proxy, the former addresses that it has, as in a `Suspect`."""
 
     def concerns(self, proxy: PodReference, networks: frozenset[str]) -> bool:
         """Whether to reload a proxy. Without `networks` of its own, it may reach any workload."""
@@ -84,7 +87,7 @@ class AddressState(Struct, frozen=True, kw_only=True, rename="camel"):
     - `owners`, `last_used`: by `network/address`, its last workload and when that was seen there.
     - `freed`: the unused addresses that a returned workload or a neighbor has left behind.
     - `returns`: those that have not been reported yet.
-    - `reloads`: by the proxy's UID.
+    - `reloads`, `suspects`: by the proxy's UID.
     """
 
     stops: dict[str, LastStop] = {}
@@ -94,6 +97,7 @@ class AddressState(Struct, frozen=True, kw_only=True, rename="camel"):
     last_seen: dict[str, LastSeen] = {}
     last_used: dict[str, datetime] = {}
     freed: tuple[str, ...] = ()
+    suspects: Suspects = {}
 
 
 def has_news(state: AddressState, stored: AddressState) -> bool:
@@ -227,11 +231,24 @@ def _build_return(
         peers = [other for other in pods if _may_reach(other, pod, change.network)]
         return all(_has_started_after(peer, time) for peer in peers for time in times)
 
+    def list_known(proxy: Pod) -> dict[str, dict[str, str]]:
+        known: dict[str, dict[str, str]] = {}
+        for change in (item for item in changes if _may_reach(proxy, pod, item.network)):
+            if change.former and not _has_started_after(proxy, seen.time if seen else None):
+                known.setdefault(qualified_name(pod), {})[change.network] = change.former
+            stop = state.stops.get(change.taken_from)
+            used = state.last_used.get(format_key(change.network, change.new))
+            if stop and stop.changes is None and not _has_started_after(proxy, used):
+                known.setdefault(change.taken_from, {})[change.network] = change.new
+        return known
+
+    exposed = {proxy.uid: list_known(proxy) for proxy in filter(keeps_addresses, pods)}
     return Return(
         pod=pod_reference(pod),
         networks=frozenset(change.network for change in changes),
         changes=changes,
         is_harmless=all(map(is_harmless, changes)),
+        exposed={uid: addresses for uid, addresses in exposed.items() if addresses},
     )
 
 
@@ -277,6 +294,18 @@ def retry_reloads(state: AddressState) -> AddressState:
     """Make every pending reload due, because a workload has started."""
     reloads = {uid: structs.replace(item, is_due=True) for uid, item in state.reloads.items()}
     return structs.replace(state, reloads=reloads)
+
+
+def suspect_proxies(
+    state: AddressState, pods: Sequence[Pod], reloaded: Container[str], time: datetime
+) -> AddressState:
+    """Record the proxies that the returns concern. `reloaded` has the UIDs that evictd reloads."""
+    suspects = state.suspects
+    for item in state.returns:
+        for pod in pods:
+            if known := item.exposed.get(pod.uid):
+                suspects = suspect(suspects, pod, known, time, is_reloaded=pod.uid in reloaded)
+    return structs.replace(state, suspects=suspects)
 
 
 def schedule_reloads(

@@ -1,0 +1,116 @@
+"""Remember which running proxies may still use the former address of a workload.
+
+A proxy is suspected from an address change until it restarts, its `reloadCommand` succeeds, or all
+of those workloads are back at the addresses that it knows. evictd cannot see a reload by hand.
+"""
+
+import shlex
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
+from typing import TypeAlias
+
+from msgspec import Struct
+
+from evictd.core import structs
+from evictd.core.bounded import keep_newest
+from evictd.core.formatting import qualified_name
+from evictd.core.identity import index_by_name
+from evictd.core.image_roles import RELOAD_COMMANDS, guess_reload_command
+from evictd.core.pods import pod_reference
+from evictd_schemas import Pod, PodReference
+from evictd_schemas.outages import StaleProxy
+
+PROXIES_MAX = 50
+UPSTREAMS_MAX = 20
+ERROR_LENGTH_MAX = 500
+
+
+class Suspect(Struct, frozen=True, kw_only=True, rename="camel"):
+    """A proxy, and the addresses that it knows, by workload and network. It is stored.
+
+    One that `is_reloaded` by evictd is listed only once that has failed.
+    """
+
+    proxy: StaleProxy
+    known: dict[str, dict[str, str]] = {}
+    is_reloaded: bool = False
+
+
+Suspects: TypeAlias = dict[str, Suspect]
+"""By the proxy's UID."""
+
+
+def keeps_addresses(pod: Pod) -> bool:
+    """Whether a container is probably a proxy that resolves its upstreams' names only once."""
+    product = _name_product(pod)
+    if product in ("nginx-proxy", "nginx-proxy-manager"):  # They follow the engine or its DNS.
+        return False
+    is_like_nginx = guess_reload_command(pod.image, pod.service or pod.name) is not None
+    return is_like_nginx or product in ("haproxy", "varnish")
+
+
+def suspect(
+    suspects: Suspects,
+    proxy: Pod,
+    known: Mapping[str, dict[str, str]],
+    time: datetime,
+    *,
+    is_reloaded: bool,
+) -> Suspects:
+    """Add former addresses to a proxy. After a second move, it still has the first address."""
+    item = suspects.get(proxy.uid) or Suspect(
+        proxy=StaleProxy(pod=pod_reference(proxy), since=time, command=_format_command(proxy))
+    )
+    merged = item.known | {name: new | item.known.get(name, {}) for name, new in known.items()}
+    item = structs.replace(item, known=keep_newest(merged, UPSTREAMS_MAX), is_reloaded=is_reloaded)
+    return keep_newest(suspects | {proxy.uid: item}, PROXIES_MAX)
+
+
+def record_failure(suspects: Suspects, proxy: Pod, problem: str, time: datetime) -> Suspects:
+    """Record that a proxy's `reloadCommand` has failed."""
+    suspects = suspect(suspects, proxy, {}, time, is_reloaded=True)
+    failed = structs.replace(suspects[proxy.uid].proxy, reload_error=problem[:ERROR_LENGTH_MAX])
+    return suspects | {proxy.uid: structs.replace(suspects[proxy.uid], proxy=failed)}
+
+
+def clear(suspects: Suspects, pod: PodReference) -> Suspects:
+    """Drop a proxy that has been reloaded, or that an operator has forgotten."""
+    return {
+        key: item
+        for key, item in suspects.items()
+        if key != pod.uid and qualified_name(item.proxy.pod) != qualified_name(pod)
+    }
+
+
+def drop_resolved(suspects: Suspects, pods: Sequence[Pod]) -> Suspects:
+    """Apply a complete list of the running workloads."""
+    uids, by_name, kept = {pod.uid for pod in pods}, index_by_name(pods), {}
+    for uid, item in suspects.items():
+        known = {
+            name: addresses
+            for name, addresses in item.known.items()
+            if not any(addresses.items() <= pod.addresses.items() for pod in by_name.get(name, ()))
+        }
+        if uid in uids and (known or not item.known):
+            kept[uid] = structs.replace(item, known=known)
+    return kept
+
+
+def list_stale(suspects: Iterable[Suspect]) -> tuple[StaleProxy, ...]:
+    return tuple(
+        structs.replace(item.proxy, upstreams=tuple(sorted(item.known)))
+        for item in suspects
+        if item.proxy.reload_error or not item.is_reloaded
+    )
+
+
+def _name_product(pod: Pod) -> str:
+    return pod.image.partition("@")[0].rpartition("/")[2].partition(":")[0]
+
+
+def _format_command(proxy: Pod) -> str:
+    engine = "podman" if proxy.runtime == "podman" else "docker"
+    container = proxy.runtime_name or proxy.runtime_id or qualified_name(proxy)
+    if (program := _name_product(proxy).removesuffix("-unprivileged")) in RELOAD_COMMANDS:
+        return shlex.join((engine, "exec", container, program, "-s", "reload"))
+    return shlex.join((engine, "restart", container))

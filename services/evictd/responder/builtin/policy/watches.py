@@ -1,0 +1,228 @@
+"""Decide from samples whether one workload that should run is down.
+
+`advance_running` follows a workload after a start or a kernel kill, and `advance_stopped` one that
+evictd has promised to restore. Each returns None once there is nothing left to follow.
+"""
+
+from collections.abc import Collection, Sequence
+from datetime import datetime, timedelta
+
+from msgspec import Struct
+
+from evictd.core import structs
+from evictd.core.events.restarts import RestartFailure
+from evictd.core.formatting import qualified_name
+from evictd.core.identity import find_former_name, service_key
+from evictd.core.outages import REMOVED, ExitKind, ExitStatus, OutageCause
+from evictd.core.time import Now
+from evictd_schemas import Pod, PodReference
+
+FOLLOW_TIME = timedelta(minutes=10)
+"""A start is followed for this long, and after that until the workload has stayed ready."""
+STABLE_SECONDS = 15.0
+"""How long an instance must stay ready."""
+UNCHECKED_STABLE_SECONDS = 30.0
+"""The same without a health check, where it must also cover the program's startup."""
+CRASH_LOOP_STABLE_SECONDS = 60.0
+"""The same after a crash loop, so that a slow loop is one outage."""
+SETTLE_SECONDS = 5.0
+"""A shorter absence may be a sample from before the start, or a container being recreated."""
+LOOP_CRASHES = 2
+"""A workload may exit once, as while a dependency is starting, and still become ready."""
+SUCCESSOR_SECONDS = 30.0
+"""How long a deployment may take to replace a container, or to bring its project back."""
+
+
+class Watch(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
+    """A workload that should run, with the fields of its `Outage`. This part is stored."""
+
+    pod: PodReference
+    runtime_id: str
+    time: datetime
+    cause: OutageCause = OutageCause.START
+    failure: str | None = None
+    since: datetime | None = None
+    runtime: str = ""
+    runtime_name: str = ""
+    requested: bool = False
+    has_recovered: bool = False
+    """An earlier failure has ended."""
+    latest_uid: str = ""
+    failed_uid: str = ""
+    """The instance that is known to have failed, even once its runtime has lost the evidence."""
+    crashes: int = 0
+    was_stable: bool = False
+    """The latest instance has stayed ready."""
+    service: str = ""
+    siblings: frozenset[str] = frozenset()
+    """For a stop, the runtime IDs of the service's other replicas, which are no successors."""
+    peers: frozenset[str] = frozenset()
+    """For a stop, the names of the project's workloads that last ran."""
+
+
+class Progress(Struct, frozen=True, kw_only=True):
+    """A watch, and what the latest samples have shown. Times are on the boot clock."""
+
+    watch: Watch
+    ready_since_seconds: float | None = None
+    absent_since_seconds: float | None = None
+    project_absent_since_seconds: float | None = None
+    is_starting: bool = False
+    """The latest sample showed it absent or not ready."""
+    is_recovering: bool = False
+
+
+class Sample(Struct, frozen=True, kw_only=True):
+    """The active workloads. Those that an incomplete sample lacks may still run."""
+
+    pods: Sequence[Pod]
+    is_complete: bool
+    now: Now
+
+
+def is_same_workload(watch: Watch, pod: Pod) -> bool:
+    """The runtime's ID outlasts a change of scale, and the name a new container."""
+    has_same_id = bool(watch.runtime_id) and pod.runtime_id == watch.runtime_id
+    return has_same_id or qualified_name(watch.pod) in (qualified_name(pod), find_former_name(pod))
+
+
+def find_instance(watch: Watch, sample: Sample) -> Pod | None:
+    """Return the workload's running instance, or else a replacement with its name."""
+    pods = (pod for pod in sample.pods if is_same_workload(watch, pod))
+    return min(pods, key=lambda pod: pod.runtime_id != watch.runtime_id, default=None)
+
+
+def needs_exit_status(watch: Watch, sample: Sample) -> bool:
+    """Whether the sample shows an exit that only the runtime can explain."""
+    if (pod := find_instance(watch, sample)) is None:
+        return True
+    return watch.was_stable and pod.follows_crash and pod.uid != watch.latest_uid
+
+
+def advance_running(
+    progress: Progress, sample: Sample, status: ExitStatus | None
+) -> Progress | None:
+    """Apply a sample. `status` is None if the runtime was not asked, or did not answer."""
+    watch, now = progress.watch, sample.now
+    if (pod := find_instance(watch, sample)) is None:
+        return _advance_absent(progress, sample, status)
+    if pod.runtime_id != watch.runtime_id:
+        return None
+    if pod.uid == watch.pod.uid and not pod.restarting:  # The sample is older than the exit.
+        return progress
+    if pod.uid not in (watch.latest_uid, watch.pod.uid):
+        progress = _record_instance(watch, pod, status, now)
+    if pod.restarting:
+        progress, has_settled = _record_absence(progress, now)
+        return _with_failure(progress, RestartFailure.CRASHING, now) if has_settled else progress
+    if pod.ready:
+        return _advance_ready(progress, pod, now)
+    progress = Progress(watch=progress.watch, is_starting=not progress.watch.was_stable)
+    return _with_failure(progress, RestartFailure.UNHEALTHY, now) if pod.unhealthy else progress
+
+
+def advance_stopped(
+    progress: Progress, sample: Sample, status: ExitStatus | None, victims: Collection[str]
+) -> Progress | None:
+    """Apply a sample after the `Stopped` record is gone. `victims` are down through no operator."""
+    watch, now = progress.watch, sample.now
+    if any(_is_successor(watch, pod) for pod in sample.pods):
+        return None
+    if status is None:
+        return _wait_for_answer(progress, sample)
+    if status.kind is not ExitKind.REMOVED:
+        return None
+    is_deserted = all(pod.namespace != watch.pod.namespace for pod in sample.pods)
+    if is_deserted and watch.peers.difference(victims):  # An operator has stopped the project.
+        if not sample.is_complete:
+            return progress
+        since = _keep_start(progress.project_absent_since_seconds, now)
+        waiting = Progress(watch=watch, project_absent_since_seconds=since)
+        return waiting if now.boot_seconds - since < SUCCESSOR_SECONDS else None
+    since = _keep_start(progress.absent_since_seconds, now)
+    progress = Progress(watch=watch, absent_since_seconds=since)
+    is_due = now.boot_seconds - since >= SUCCESSOR_SECONDS
+    return _with_failure(progress, REMOVED, now) if is_due else progress
+
+
+def _is_successor(watch: Watch, pod: Pod) -> bool:
+    is_related = is_same_workload(watch, pod) or service_key(pod) == watch.service
+    return is_related and pod.uid != watch.pod.uid and pod.runtime_id not in watch.siblings
+
+
+def _record_instance(watch: Watch, pod: Pod, status: ExitStatus | None, now: Now) -> Progress:
+    """Count a crash. A worker that exits cleanly after some work, to be restarted, has none."""
+    has_crashed = pod.follows_crash and not (status and status.follows_clean_exit)
+    crashes = min(watch.crashes + 1, LOOP_CRASHES) if has_crashed else 0
+    watch = structs.replace(
+        watch, latest_uid=pod.uid, crashes=crashes, was_stable=False, runtime=pod.runtime
+    )
+    if crashes < LOOP_CRASHES:
+        return Progress(watch=watch)
+    return _with_failure(Progress(watch=watch), RestartFailure.CRASHING, now)
+
+
+def _advance_ready(progress: Progress, pod: Pod, now: Now) -> Progress | None:
+    watch, since = progress.watch, _keep_start(progress.ready_since_seconds, now)
+    seconds, is_looping = now.boot_seconds - since, watch.failure == RestartFailure.CRASHING
+    needed = STABLE_SECONDS if pod.has_health_check else UNCHECKED_STABLE_SECONDS
+    if seconds < (CRASH_LOOP_STABLE_SECONDS if is_looping else needed):
+        is_recovering = seconds >= SETTLE_SECONDS or not is_looping
+        return Progress(watch=watch, ready_since_seconds=since, is_recovering=is_recovering)
+    if watch.cause is OutageCause.OOM_KILL or _is_old(watch, now):
+        return None
+    has_recovered = watch.has_recovered or watch.failure is not None
+    watch = structs.replace(
+        watch, failure=None, since=None, was_stable=True, has_recovered=has_recovered
+    )
+    return Progress(watch=watch, ready_since_seconds=since)
+
+
+def _advance_absent(
+    progress: Progress, sample: Sample, status: ExitStatus | None
+) -> Progress | None:
+    watch, now = progress.watch, sample.now
+    if status is None:
+        return _wait_for_answer(progress, sample)
+    if status.kind in (ExitKind.REMOVED, ExitKind.REPLACED):
+        return None
+    if status.kind is ExitKind.RUNNING:
+        return (
+            None if sample.is_complete and _is_old(watch, now) and not watch.failure else progress
+        )
+    progress, has_settled = _record_absence(progress, now)
+    is_known = status.kind is ExitKind.ENDED and bool(status.uid) and status.uid == watch.failed_uid
+    if status.kind is not ExitKind.FAILED and not is_known:
+        return None if has_settled else structs.replace(progress, is_starting=False)
+    progress = structs.replace(progress, watch=structs.replace(watch, failed_uid=status.uid))
+    return _with_failure(progress, RestartFailure.EXITED, now) if has_settled else progress
+
+
+def _wait_for_answer(progress: Progress, sample: Sample) -> Progress | None:
+    """Change nothing, unless no runtime has explained an absence although all of them respond."""
+    if not sample.is_complete or progress.watch.failure:
+        return progress
+    since = _keep_start(progress.absent_since_seconds, sample.now)
+    is_hopeless = sample.now.boot_seconds - since >= FOLLOW_TIME.total_seconds()
+    return None if is_hopeless else structs.replace(progress, absent_since_seconds=since)
+
+
+def _record_absence(progress: Progress, now: Now) -> tuple[Progress, bool]:
+    """Also return whether the absence has lasted for `SETTLE_SECONDS`."""
+    watch, since = progress.watch, _keep_start(progress.absent_since_seconds, now)
+    progress = Progress(watch=watch, absent_since_seconds=since, is_starting=not watch.was_stable)
+    return progress, now.boot_seconds - since >= SETTLE_SECONDS
+
+
+def _with_failure(progress: Progress, failure: str, now: Now) -> Progress:
+    watch = structs.replace(progress.watch, failure=failure, since=progress.watch.since or now.utc)
+    return structs.replace(progress, watch=watch)
+
+
+def _keep_start(since_seconds: float | None, now: Now) -> float:
+    return now.boot_seconds if since_seconds is None else since_seconds
+
+
+def _is_old(watch: Watch, now: Now) -> bool:
+    """Uses the wall clock, since the time is stored. That clock may have been set back."""
+    return abs(now.utc - watch.time) >= FOLLOW_TIME

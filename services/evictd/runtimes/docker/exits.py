@@ -1,0 +1,71 @@
+"""Tell a container's crash from an operator's stop, and from the end of a job."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import timedelta
+
+from evictd.core.errors import PeerError
+from evictd.core.outages import ExitKind, ExitStatus
+from evictd.runtimes.docker.client import Engine
+from evictd.runtimes.docker.container_to_pod import container_uid
+from evictd.runtimes.docker.models import ContainerDetails, EngineEvent, parse_timestamp
+from evictd.runtimes.docker.naming import WorkloadName
+from evictd.runtimes.docker.start import find_by_name
+from evictd.runtimes.interface import KILLED_EXIT_CODE
+from evictd.runtimes.own_container import FULL_ID
+
+TERMINATED_EXIT_CODE = 143
+RELOAD_SIGNALS = frozenset({"1", "10", "12"})
+"""SIGHUP, SIGUSR1 and SIGUSR2, which `docker kill` sends without meaning to stop a container."""
+RESTART_DELAY_MAX = timedelta(seconds=70)
+"""A restart policy starts the next instance within about a minute."""
+
+
+async def read_exit(engine: Engine, name: WorkloadName, container_id: str) -> ExitStatus | None:
+    """Return what has become of a container, or None if that is unknown."""
+    if FULL_ID.fullmatch(container_id) is None:
+        return None  # The ID belongs to another runtime.
+    try:
+        if (container := await engine.inspect(container_id)) is None:
+            is_replaced = await find_by_name(engine, name) is not None
+            return ExitStatus(kind=ExitKind.REPLACED if is_replaced else ExitKind.REMOVED)
+    except PeerError:
+        return None
+    events: Sequence[EngineEvent] = ()
+    started = parse_timestamp(container.state.started_at)
+    if started is not None and not container.state.has_never_run:
+        since = started - RESTART_DELAY_MAX if container.state.running else started
+        with suppress(PeerError):
+            events = await engine.past_exits(container_id, since, ("die", "kill", "stop"))
+    codes = [event.actor.exit_code for event in events if event.action == "die"]
+    return ExitStatus(
+        kind=classify_exit(container, events),
+        uid=container_uid(container),
+        follows_clean_exit=container.state.running and codes[-1:] == ["0"],
+    )
+
+
+def classify_exit(container: ContainerDetails, events: Sequence[EngineEvent]) -> ExitKind:
+    """Classify the latest instance, given its events.
+
+    The engine keeps only its last 256 events, and none across its own restart. Without them, the
+    restart policy and the exit code decide.
+    """
+    state, policy = container.state, container.host_config.restart_policy
+    if state.running:
+        return ExitKind.RUNNING
+    if any(map(_is_stop_request, events)):
+        return ExitKind.STOPPED
+    if state.error:
+        return ExitKind.FAILED
+    if policy is not None and policy.name in ("always", "unless-stopped"):
+        return ExitKind.STOPPED
+    has_evidence = state.oom_killed or any(event.action == "die" for event in events)
+    if state.exit_code == KILLED_EXIT_CODE and not has_evidence:
+        return ExitKind.ENDED
+    return ExitKind.ENDED if state.exit_code in (0, TERMINATED_EXIT_CODE) else ExitKind.FAILED
+
+
+def _is_stop_request(event: EngineEvent) -> bool:
+    signal = str((event.actor.attributes or {}).get("signal", ""))
+    return event.action == "stop" or (event.action == "kill" and signal not in RELOAD_SIGNALS)
