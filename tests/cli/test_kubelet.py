@@ -140,3 +140,34 @@ def test_another_dump_is_not_taken_for_a_default_configuration(dumps: Dumps) -> 
     for other in (dumps.pods, {"kind": "Status", "code": 403}, {}):
         dumps.config = other
         assert "has no eviction settings" in dumps.run().stderr
+
+
+@pytest.mark.parametrize(
+    ("config", "options"),
+    [
+        ({"kubelet-arg": ["max-pods=200"]}, ()),
+        ({"kubelet-arg": ["max-pods=200"]}, ("--signal=inodes",)),
+        ({"kubeletconfig": {"evictionHard": {"nodefs.available": "5%"}}}, ()),
+        ({"kubeletconfig": {"evictionHard": {"memory.available": "0%"}}}, ()),
+        ({"kubeletconfig": {"evictionHard": {"memory.available": "1Gi"}}}, ("--signal=pids",)),
+    ],
+)
+def test_signal_without_a_threshold_has_no_next_pod(
+    dumps: Dumps, config: Any, options: tuple[str, ...]
+) -> None:
+    dumps.config = config
+    dumps.summary["node"]["memory"]["availableBytes"] = 60 << 20
+    decision, table = dumps.decide(*options), dumps.run(*options).stdout
+    assert f"no threshold for {decision.signal}, so it never evicts" in decision.reason
+    assert (decision.reason in table, "Next" in table) == (True, False)
+
+
+@pytest.mark.parametrize(("percent", "has_pressure"), [(8, False), (4, True)])
+def test_k3s_has_disk_pressure_below_five_percent(
+    dumps: Dumps, percent: int, has_pressure: bool
+) -> None:
+    dumps.config = {"kubelet-arg": ["max-pods=200"]}
+    disk = dumps.summary["node"]["fs"]
+    disk["availableBytes"] = disk["capacityBytes"] * percent // 100
+    table = dumps.run("--signal=disk").stdout
+    assert ("DiskPressure" in table, "no threshold" in table) == (has_pressure, False)

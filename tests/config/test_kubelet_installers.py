@@ -146,9 +146,40 @@ def test_empty_flag_disables_hard_thresholds() -> None:
 
 
 def test_file_without_settings_gives_a_warning() -> None:
-    (warning,) = load_text("kubelet-arg: max-pods=9", "f").warnings
+    (warning,) = load_text("kubeletArguments: {max-pods: [9]}", "f").warnings
     assert "has no eviction settings" in warning.text
 
 
 def test_workload_named_kubelet_does_not_select_kubelet_profile() -> None:
     assert load_text("workloads: {kubelet: {protect: true}}", "f").configuration.profile is None
+
+
+K3S_HARD = {"imagefs.available": "5%", "nodefs.available": "5%"}
+
+
+@pytest.mark.parametrize(
+    ("source", "text"),
+    [
+        ("f", "kubelet-arg: [max-pods=200, image-gc-high-threshold=90]"),
+        ("f", "kubelet-arg+: max-pods=200"),
+        ("f", "write-kubeconfig-mode: '0644'"),
+        ("/etc/rancher/rke2/config.yaml", "token: secret"),
+        ("f", f"{UNIT}ExecStart=/usr/local/bin/k3s \\\n  server\n"),
+        ("f", 'INSTALL_K3S_EXEC="server --kubelet-arg max-pods=9" sh install'),
+    ],
+)
+def test_k3s_starts_from_its_own_defaults(source: str, text: str) -> None:
+    loaded = load_text(text, source, kubelet=True)
+    settings = msgspec.to_builtins(loaded.configuration)
+    assert settings["evictionHard"] == K3S_HARD
+    assert settings["evictionMinimumReclaim"] == dict.fromkeys(K3S_HARD, "10%")
+    (warning,) = (item for item in loaded.warnings if "imageGC" not in str(item))
+    assert "never evicts for memory" in warning.text
+
+
+def test_k3s_defaults_are_patched_by_a_file_and_replaced_by_a_flag(tmp_path: Path) -> None:
+    patched = load_files(tmp_path, {"a": "kubelet-arg: config=c", "c": KIND + FIELD})
+    assert patched["evictionHard"] == K3S_HARD | HARD
+    replaced = load_files(tmp_path, {"a": f"kubelet-arg: {FLAG}"})
+    assert replaced["evictionHard"] == HARD
+    assert replaced["evictionMinimumReclaim"] == {"nodefs.available": "10%"}

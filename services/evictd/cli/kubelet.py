@@ -216,7 +216,10 @@ def _list_warnings(dumps: dict[str, Dump], snapshot: NodeSnapshot) -> Iterator[s
     pods = snapshot.update.observation.pods or ()
     candidates = [pod for pod in pods if is_active(pod) and not is_critical(pod)]
     if "configz" not in dumps:
-        yield "without --config, the upstream kubelet's default thresholds are assumed"
+        yield (
+            "without --config, the upstream kubelet's default thresholds are assumed; "
+            "K3s, RKE2 and managed clusters have others"
+        )
     if "pods" not in dumps:
         yield (
             "without --pods, priorities and requests are missing, so pods rank by usage alone "

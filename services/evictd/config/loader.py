@@ -19,6 +19,7 @@ from evictd.config.errors import (
     drop_follow_on_problems,
     sort_problems,
 )
+from evictd.config.kubelet import k3s
 from evictd.config.kubelet.flags import SEPARATORS, signal_map
 from evictd.config.kubelet.formats import NormalizedTree, normalize_text, normalize_tree
 from evictd.config.kubernetes import with_kubernetes_defaults
@@ -162,7 +163,7 @@ def _load_normalized(
             *normalized.warnings,
             *variable_warnings,
             *override_warnings(base, from_environment),
-            *(note for note in notes if note not in errors),
+            *(note for note in notes if note not in errors and note.place.source != k3s.SOURCE),
         ]
     )
     if errors:

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from evictd.core import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name, sanitize_text
+from evictd.core.signals.filesystems import with_containerfs
 from evictd.evictor.reporting.decision import Action
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, explain_ranking
 from evictd.evictor.step import decide
@@ -15,7 +16,7 @@ from evictd.views.ranking import (
     format_node_summary,
     list_candidates,
 )
-from evictd_schemas import Decision
+from evictd_schemas import Decision, Layout
 
 HEADINGS: dict[str, str] = {
     Action.EVICT: "The kubelet would evict now",
@@ -31,6 +32,16 @@ def predict_decision(snapshot: NodeSnapshot, signal: str | None) -> tuple[Decisi
     decision, explanation = state.decision, explain_ranking(snapshot, signal)
     assert decision is not None  # noqa: S101 - every pass decides
     decision = structs.replace(decision, mode=Mode.OBSERVE, eviction_requests=(), order=None)
+    if not _has_threshold(snapshot, explanation.signal):
+        explanation = structs.replace(explanation, chosen_uid=None)
+        if signal is not None or decision.signal is None:
+            reason = (
+                f"the kubelet has no threshold for {explanation.signal}, so it never evicts for it"
+            )
+            action = decision.action if decision.signal is None else Action.WAIT
+            decision = structs.replace(
+                decision, signal=None, action=action, hard=None, reason=reason
+            )
     if decision.signal not in (None, explanation.signal):
         if signal is None:  # its ranking lists the pods that exceed their storage limits
             names = ", ".join(qualified_name(row.pod) for row in decision.ranking)
@@ -41,6 +52,12 @@ def predict_decision(snapshot: NodeSnapshot, signal: str | None) -> tuple[Decisi
     return structs.replace(
         decision, signal=explanation.signal, ranking=ranking, ranking_total=len(ranking)
     ), explanation
+
+
+def _has_threshold(snapshot: NodeSnapshot, signal: str) -> bool:
+    layout = snapshot.update.observation.layout or Layout()
+    thresholds = with_containerfs(snapshot.rules.thresholds, layout).thresholds
+    return any(item.signal == signal for item in thresholds)
 
 
 def format_kubelet_ranking(

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from evictd.config.entry_merging import find_value, override, patch, without
 from evictd.config.errors import ConfigProblem, ConfigurationError, SourceLocation
+from evictd.config.kubelet import k3s
 from evictd.config.kubelet.flags import Entry
 from evictd.config.kubelet.sections import Sections, is_flag_mapping, is_yaml
 from evictd.config.kubelet.unit_files import COMMENT_LINE, CONTINUATION, Text
@@ -30,6 +31,7 @@ from evictd.config.parser import (
 )
 from evictd.config.referenced_files import ReferencedFiles
 from evictd.core.errors import InputError
+from evictd.core.signals.names import MEMORY_AVAILABLE
 
 FILES_MAX = 64
 """Bounds the number of referenced files, which also ends circular references."""
@@ -141,9 +143,19 @@ class _Resolver:
 
     def normalize(self, sections: Sections, source: str) -> NormalizedTree:
         location = SourceLocation(source=source, line=1, column=1)
-        root = Mapping(place=location, entries=tuple(self._combine(sections)))
+        sections.is_k3s |= bool(k3s.PATH.search(source))
+        root = Mapping(
+            place=location, entries=tuple(k3s.drop_unused_defaults(self._combine(sections)))
+        )
         # Default thresholds must not stand in for those of a file that could not be read.
-        (self.warnings if root.get(HARD) else self.errors).extend(self.unreadable)
+        has_own = (hard := root.get(HARD)) is not None and hard.place.source != k3s.SOURCE
+        (self.warnings if has_own else self.errors).extend(self.unreadable)
+        if sections.is_k3s and not (
+            self.errors or k3s.has_threshold(root.entries, MEMORY_AVAILABLE)
+        ):
+            self.warnings.append(
+                ConfigProblem(place=location, path=(), text=k3s.NO_MEMORY_THRESHOLD)
+            )
         if (sections.flags or sections.is_format_unknown) and not (root.entries or self.errors):
             text = "has no eviction settings, so the upstream kubelet's defaults apply"
             self.warnings.append(ConfigProblem(place=location, path=(), text=text))
@@ -156,7 +168,14 @@ class _Resolver:
         entries: list[Entry] = next(filter(None, sections.fields), [])
         flags: list[Entry] = next(filter(None, sections.flags), [])
         file, directory = (self._find_reference(flags, name) for name in ("config", "configDir"))
-        if file is not None:
+        if sections.is_k3s:  # It passes its defaults and the configuration file as drop-ins.
+            own = (
+                entries
+                if file is None
+                else override(entries, self._load(_resolve_path(file), file))
+            )
+            entries = patch(k3s.read_defaults(), without(own, MERGE_DEFAULTS))
+        elif file is not None:
             entries = override(entries, self._load(_resolve_path(file), file))
         if directory is not None:
             # Drop-ins patch a configuration file that has already received the default thresholds.

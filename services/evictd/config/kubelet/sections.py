@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from evictd.config.errors import ConfigProblem, ConfigurationError, SourceLocation
+from evictd.config.kubelet import k3s
 from evictd.config.kubelet.flags import (
     Entry,
     as_sequence,
@@ -88,6 +89,7 @@ class Sections:
     fields: list[list[Entry]] = field(default_factory=list)
     flags: list[list[Entry]] = field(default_factory=list)
     is_format_unknown: bool = False
+    is_k3s: bool = False
     _unread: dict[SourceLocation, str] = field(default_factory=dict)
     _read: set[SourceLocation] = field(default_factory=set)
     """Locations inside sections. A YAML anchor elsewhere shares them and is not an error."""
@@ -175,6 +177,7 @@ class Sections:
             entries = self._add_fields(node)
         arguments = []
         for key, value in entries:
+            self.is_k3s |= key.text.removesuffix("+") in k3s.KEYS
             if _ends_with((*path, key.text), FLAG_SECTIONS):
                 arguments.append(self._parse_arguments(value, (*path, key.text)))
             elif SETTING.search(key.text):
@@ -234,6 +237,8 @@ class Sections:
         return flags
 
     def _parse_words(self, words: Iterable[Text]) -> list[Entry]:
+        words = list(words)
+        self.is_k3s |= bool(k3s.COMMAND.search(" ".join(word.value for word in words)))
         flags, others = parse_command(words)
         self._note_unread(others)
         return flags
