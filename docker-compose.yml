@@ -8,7 +8,8 @@
 #
 # The dashboard is at http://127.0.0.1:18880/.
 # Every variable is optional; see docs/deployments/the-compose-stack.md.
-# Works with docker-compose 1.29 and later.
+# Use the Compose plugin. docker-compose 1.29 also starts the stack, but on Docker 26 and later it
+# cannot change a running one; see the same page.
 
 # Each service sets no_new_privs itself, with setpriv. The engine's option for it would keep
 # containers from starting under the Docker snap.
@@ -57,18 +58,21 @@ x-environment: &environment
   EVICTD_QUIET_STARTUP: "true" # startup-check and oom-guard report for all workers
   # A container's host name changes when it is recreated; the node name must not.
   EVICTD_NODE_FILE: /run/node/name
+  EVICTD_FOLDER: ${EVICTD_FOLDER:-} # if set, nodefs is measured at /host/nodefs
 
 # Where the host is mounted. Merged by key with `sources` in the configuration file.
 x-sources: &sources >-
   {procPath: /host/proc, cgroupPath: /host/cgroup, rootPath: /host/root,
-  fileSystems: {nodefs: /host/nodefs, imagefs: /host/imagefs}}
+  fileSystems: {nodefs: /host/root/var/lib, imagefs: /host/imagefs}}
 
 x-mounts:
   - &config ./deploy/evictd.yaml:/etc/evictd/evictd.yaml:ro,z
   - &local-config ./deploy:/etc/evictd/deploy:ro,z
   - &socket ${DOCKER_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock
   # Any directory on each monitored file system will do: only its free space is read.
-  - &nodefs ${EVICTD_FOLDER:-/var/lib/misc}:/host/nodefs:ro
+  # Without EVICTD_FOLDER, the first mount is unused, and /var/lib is measured through the root's.
+  # Docker Desktop may refuse to mount a directory below /var/lib.
+  - &nodefs ${EVICTD_FOLDER:-imagefs}:/host/nodefs:ro
   - &imagefs ${EVICTD_IMAGEFS:-imagefs}:/host/imagefs:ro
   # For measuring writable layers and logs, wherever the engine stores them, and for reaching the
   # new socket of an engine that has restarted with live-restore.
@@ -271,7 +275,7 @@ services:
       <<: *environment
       EVICTD_BROKERUSER: responder
       EVICTD_BROKERPASSWORD_FILE: /logins/responder
-      EVICTD_SOURCES: "{rootPath: /host/root, fileSystems: {nodefs: /host/nodefs, imagefs: /host/imagefs}}"
+      EVICTD_SOURCES: "{rootPath: /host/root, fileSystems: {nodefs: /host/root/var/lib, imagefs: /host/imagefs}}"
     volumes:
       - *config
       - *local-config

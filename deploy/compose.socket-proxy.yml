@@ -78,8 +78,14 @@ services:
   collector:
     <<: *no-socket
     # The host's root directory contains the socket too, so an empty volume replaces it.
-    volumes: &no-host-root ["/dev/null:/var/run/docker.sock", "imagefs:/host/root:ro"]
-    environment: {DOCKER_HOST: "tcp://engine-to-read:2375"}
+    # nodefs therefore needs a mount of its own.
+    volumes: &no-host-root
+      - /dev/null:/var/run/docker.sock
+      - imagefs:/host/root:ro
+      - ${EVICTD_FOLDER:-/var/lib/misc}:/host/nodefs:ro
+    environment:
+      DOCKER_HOST: tcp://engine-to-read:2375
+      EVICTD_FOLDER: &folder ${EVICTD_FOLDER:-/var/lib/misc}
     depends_on:
       engine-to-read: {condition: service_started}
 
@@ -87,6 +93,6 @@ services:
     <<: *no-socket
     volumes: *no-host-root
     pid: "" # its own PID namespace, so that it can stop containers only through the proxy
-    environment: {<<: *no-last-resort, DOCKER_HOST: "tcp://engine-to-stop:2375"}
+    environment: {<<: *no-last-resort, DOCKER_HOST: "tcp://engine-to-stop:2375", EVICTD_FOLDER: *folder}
     depends_on:
       engine-to-stop: {condition: service_started}

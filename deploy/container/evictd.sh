@@ -11,6 +11,16 @@ fail() {
   exit 3
 }
 
+# The Compose stack mounts EVICTD_FOLDER, so that the engine resolves links and relative paths. Its
+# file cannot choose between the two paths, because docker-compose 1.29 has no conditional values.
+STACK_NODEFS='nodefs: /host/root/var/lib,'
+if [ -n "${EVICTD_FOLDER:-}" ]; then
+  case ${EVICTD_SOURCES:-} in *"$STACK_NODEFS"*)
+    EVICTD_SOURCES="${EVICTD_SOURCES%%"$STACK_NODEFS"*}nodefs: /host/nodefs,${EVICTD_SOURCES#*"$STACK_NODEFS"}"
+    ;;
+  esac
+fi
+
 case ${EVICTD_SINGLE_CONTAINER:-false} in
 true) ;;
 false) exec "$PROGRAM" "$@" ;;
