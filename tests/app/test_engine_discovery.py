@@ -10,6 +10,8 @@ from tests.sockets import bind
 
 from evictd.app import host_discovery
 from evictd.config import load_text
+from evictd.runtimes import engine_mount
+from evictd.runtimes.docker.connection_monitor import monitor_connection
 
 Listen = Callable[[str], str]
 
@@ -70,7 +72,7 @@ def test_rootless_docker_is_found(
 
 def test_configured_socket_has_no_fallback(listen: Listen, tmp_path: Path) -> None:
     listen("podman.sock")
-    assert discover(f"{tmp_path}/mine.sock") is None
+    assert discover(f"{tmp_path}/mine.sock") == f"unix://{tmp_path}/mine.sock"
 
 
 def test_path_that_is_not_a_socket_is_ignored(listen: Listen, tmp_path: Path) -> None:
@@ -100,3 +102,25 @@ def test_docker_host_and_container_host_take_precedence(
     monkeypatch.setenv("DOCKER_HOST", docker)
     monkeypatch.setenv("CONTAINER_HOST", container)
     assert discover() == (address or f"unix://{path}")
+
+
+@pytest.mark.usefixtures("listen")
+@pytest.mark.parametrize("create", [Path.mkdir, Path.touch])
+async def test_mount_that_is_no_socket_is_reported_at_once(
+    create: Callable[[Path], None], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    path, table = tmp_path / "docker.sock", tmp_path / "mountinfo"
+    create(path)
+    assert discover() is None, "a stray file on a host is no sign of an engine"
+    table.write_text(f"1 0 0:25 /docker.sock {path} rw - tmpfs tmpfs rw\n")
+    monkeypatch.setattr(engine_mount, "MOUNT_TABLE", table)
+    assert discover() == f"unix://{path}"
+    async with monitor_connection(f"unix://{path}") as explain:
+        assert "is not a socket; set DOCKER_SOCKET" in explain()
+
+
+@pytest.mark.usefixtures("listen")
+def test_single_container_expects_an_engine(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(engine_mount, "SHIPPED_PATH", host_discovery.DOCKER_SOCKET)
+    monkeypatch.setenv("EVICTD_SINGLE_CONTAINER", "true")
+    assert "is not a socket" in engine_mount.explain_missing_socket(discover())

@@ -139,9 +139,9 @@ def test_docker_host_overrides_the_configured_socket(
     assert host_discovery.engine_address(configured(text)) == "tcp://proxy:2375"
 
 
-def test_missing_or_disabled_engine_has_no_address(tmp_path: Path) -> None:
+def test_configured_engine_is_expected_unless_disabled(tmp_path: Path) -> None:
     absent = f"sources: {{runtimes: {{docker: {{socket: {tmp_path}/none}}}}}}"
-    assert host_discovery.engine_address(configured(absent)) is None
+    assert host_discovery.engine_address(configured(absent)) == f"unix://{tmp_path}/none"
     off = "sources: {runtimes: {docker: {enabled: false}}}"
     assert host_discovery.engine_address(configured(off)) is None
     wanted = f"sources: {{runtimes: {{docker: {{enabled: true, socket: {tmp_path}/none}}}}}}"

@@ -17,6 +17,7 @@ import structlog
 from evictd.core.errors import InputError
 from evictd.infra import storage
 from evictd.infra.kernel_values import read_boot_id
+from evictd.runtimes import engine_mount
 from evictd.runtimes.cgroup import mounts
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.sources import DockerSource
@@ -53,7 +54,7 @@ log = structlog.get_logger(__name__)
 
 def is_single_container() -> bool:
     """Return whether this process runs in the container of `deploy/compose.single.yml`."""
-    return os.environ.get("EVICTD_SINGLE_CONTAINER") == "true"
+    return os.environ.get(engine_mount.SINGLE_CONTAINER_VARIABLE) == "true"
 
 
 def address_from_environment(environment: Mapping[str, str]) -> str | None:
@@ -126,8 +127,11 @@ def local_node_name(configuration: Configuration) -> str:
         return configuration.node
     from evictd.app.engine_name import engine_name  # noqa: PLC0415 - its imports take 1 MiB
 
-    name = engine_name(engine_address(configuration)) or socket.gethostname()
+    address = engine_address(configuration)
+    name = engine_name(address) or socket.gethostname()
     if CONTAINER_ID.fullmatch(name):
+        if reason := engine_mount.explain_missing_socket(address):
+            raise InputError(f"cannot reach the engine: {reason}; {engine_mount.REMEDY}")
         raise InputError(
             f"host name {name!r} is a container ID; set a stable node name with "
             "EVICTD_NODE or --node"
@@ -141,10 +145,11 @@ def local_node_name(configuration: Configuration) -> str:
 
 
 def engine_address(configuration: Configuration) -> str | None:
-    """Return the container engine's URL, or None if it is disabled or not found.
+    """Return the container engine's URL, or None if it is disabled or the host has none.
 
     `DOCKER_HOST` overrides the configured socket, as in other Docker clients. If the socket is left
-    at its default, Podman and rootless sockets are also considered.
+    at its default, Podman and rootless sockets are also considered. An engine that a setting or a
+    mount calls for is returned even without its socket, so that its absence is reported.
     """
     docker = configuration.sources.runtimes.docker
     if docker.enabled is False or configuration.sources.runtimes.kubernetes.enabled:
@@ -153,7 +158,11 @@ def engine_address(configuration: Configuration) -> str | None:
         return host
     socket_path = find_socket(docker.socket, os.environ)
     exists = os.path.lexists(socket_path) and Path(socket_path).is_socket()
-    return f"unix://{socket_path}" if exists or docker.enabled else None
+    address = f"unix://{socket_path}"
+    is_configured = docker.enabled or docker.socket != DOCKER_SOCKET
+    if exists or is_configured or engine_mount.explain_missing_socket(address):
+        return address
+    return None
 
 
 def detect_engine(configuration: Configuration) -> str | None:

@@ -26,6 +26,7 @@ from evictd.core.redaction import redact
 from evictd.evictor.mode import find_configured_mode, format_mode
 from evictd.infra.concurrency import in_thread
 from evictd.operations.reply_watcher import TimedOutError
+from evictd.runtimes import engine_mount
 from evictd.views.formatting import format_list
 from evictd.views.gateway_health import (
     SERVE_RETRY_SECONDS_MAX,
@@ -115,7 +116,8 @@ async def _describe_when_ready(bus: BusOptions, node: str, *, warns: bool) -> st
         while problem := _explain_delay(cache, node) or await in_thread(
             partial(_explain_unhealthy, bus)
         ):
-            if anyio.current_time() >= deadline:
+            # Waiting does not repair a mount.
+            if anyio.current_time() >= deadline or engine_mount.REMEDY in problem:
                 raise TimedOutError(f"node {node} is not protected: {problem}; see the logs")
             await anyio.sleep(POLL_SECONDS)
         decision = cache.objects(topics.DECISION, node)[0].message
@@ -172,6 +174,9 @@ def _explain_delay(cache: Cache, node: str) -> str:
     evictor, decision = online.get(Role.EVICTOR) or online[ALL], cache.get(topics.DECISION, node)
     if decision is None or decision.epoch < evictor.epoch:
         return "the evictor has made no decision since it started"
+    for status in online.values():
+        if engine_mount.REMEDY in status.message:
+            return sanitize_text(status.message)
     return explain_unreachable(cache, node, utc_now())
 
 

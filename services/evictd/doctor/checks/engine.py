@@ -17,7 +17,7 @@ from evictd.app.host_discovery import PODMAN_SOCKET
 from evictd.doctor.checks.engine_choice import ENABLE_PODMAN
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.doctor.probes.engine_api import Container, EndpointResult, EngineProbe, environment
-from evictd.runtimes import engine_socket
+from evictd.runtimes import engine_mount, engine_socket
 from evictd.runtimes.docker import swarm
 from evictd.runtimes.docker.client import REFUSED_STATUSES
 from evictd.runtimes.docker.labels import KNOWN_LABELS
@@ -423,6 +423,8 @@ class SocketFacts(Struct, frozen=True, kw_only=True):
     group: str = ""
     loss: str = ""
     """Why a mounted socket that the engine has removed cannot be replaced; otherwise empty."""
+    mount_error: str = ""
+    """Says that the container was started without the socket; otherwise empty."""
 
 
 class EngineFacts(Struct, frozen=True, kw_only=True):
@@ -499,6 +501,8 @@ def _check_missing_engine(facts: EngineFacts) -> Iterator[Finding]:
 def _diagnose_unreachable(facts: EngineFacts, result: EndpointResult) -> Finding:
     """Report an unreachable engine as a missing socket, denied access or no response."""
     socket, means = facts.socket, "containers cannot be monitored or stopped"
+    if socket is not None and socket.mount_error:
+        return problem("engine", socket.mount_error, means=means, remedy=engine_mount.REMEDY)
     if socket is not None and socket.loss:
         return problem("engine", socket.loss, means=means, remedy=engine_socket.REMEDY)
     is_podman_socket = socket is not None and socket.path.endswith(PODMAN_SOCKET)

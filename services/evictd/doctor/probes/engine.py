@@ -21,6 +21,7 @@ from evictd.infra.broker.acl import USERS
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes import Listing
 from evictd.runtimes.docker import DockerRuntime
+from evictd.runtimes.engine_mount import explain_missing_socket
 from evictd.runtimes.engine_socket import SocketLostError, find_successor
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ALL, Role
@@ -106,6 +107,8 @@ async def list_containers(configuration: Configuration) -> Listing | None:
 
 def probe_socket(path: Path) -> SocketFacts:
     """Read the engine socket's group and whether this user can access it."""
+    if reason := explain_missing_socket(f"unix://{path}"):
+        return SocketFacts(path=str(path), mount_error=reason)
     try:
         group = grp.getgrgid(path.stat().st_gid).gr_name
     except KeyError:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from evictd.core.errors import HostError, PeerError
 from evictd.infra.concurrency import cancel_and_wait, in_thread, seconds_until_tick
+from evictd.runtimes import engine_mount
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.socket_client import SCHEME
 from evictd.runtimes.engine_socket import find_successor, get_current_path
@@ -22,6 +23,10 @@ async def monitor_connection(address: str) -> AsyncIterator[Callable[[], str]]:
     An engine that is merely slow, or down behind a socket that is not mounted, is left for the
     collector to report: restarting evictd would not help.
     """
+    if reason := await in_thread(partial(engine_mount.explain_missing_socket, address)):
+        # A mount stays as it is for the life of its container.
+        yield lambda: f"cannot reach the engine: {reason}; {engine_mount.REMEDY}"
+        return
     engine, problem = Engine(address), ""
 
     async def check_periodically() -> None:
