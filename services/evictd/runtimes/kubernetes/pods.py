@@ -53,11 +53,11 @@ def configure_pod(source: PodObject, settings_for: SettingsFor) -> ConfiguredPod
     return ConfiguredPod(
         structs.replace(pod, protected_reason=reason, restore=RestorePolicy.NEVER),
         tuple(f"{qualified_name(pod)}: {text}" for text in pod.label_problems),
-        _was_killed(source),
+        was_killed(source),
     )
 
 
-def _was_killed(source: PodObject) -> bool:
+def was_killed(source: PodObject) -> bool:
     """Return whether SIGKILL ended one of the pod's containers."""
     ends = (item.state.terminated for item in source.status.container_statuses)
     return any(end is not None and end.exit_code == KILLED_EXIT_CODE for end in ends)

@@ -22,7 +22,7 @@ from evictd.core.restart_level import is_stop_forbidden
 from evictd.runtimes.interface import Change, ChangeKind, Listing, Workload
 from evictd.runtimes.kubernetes.client import ApiError, KubeletClient, Status, api_path, connect
 from evictd.runtimes.kubernetes.informer import Informer
-from evictd.runtimes.kubernetes.pods import ConfiguredPod, configure_pod
+from evictd.runtimes.kubernetes.pods import ConfiguredPod, configure_pod, was_killed
 from evictd.runtimes.settings import SettingsFor, no_settings
 from evictd_schemas import PodReference
 from evictd_schemas.sources import KubernetesSource
@@ -131,7 +131,7 @@ class KubernetesRuntime:
         if pod.uid != target.uid:
             return StopOutcome(result=StopResult.OTHER_UID)
         if not is_active(pod):
-            return PodEvictionOutcome(result=StopResult.GONE, pod=pod, killed=current.was_killed)
+            return PodEvictionOutcome(result=StopResult.GONE, pod=pod, killed=was_killed(current))
         if current.spec.node_name != self.node:
             return StopOutcome(result=StopResult.REFUSED, why=f"the pod is not on node {self.node}")
         if is_stop_forbidden(pod) or is_never_evicted(pod):
