@@ -1,5 +1,6 @@
 """Discovery of Docker, Podman and rootless engine sockets."""
 
+import asyncio
 import socket
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -106,7 +107,7 @@ def test_docker_host_and_container_host_take_precedence(
 
 @pytest.mark.usefixtures("listen")
 @pytest.mark.parametrize("create", [Path.mkdir, Path.touch])
-async def test_mount_that_is_no_socket_is_reported_at_once(
+def test_mount_that_is_no_socket_is_reported_at_once(
     create: Callable[[Path], None], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     path, table = tmp_path / "docker.sock", tmp_path / "mountinfo"
@@ -115,8 +116,12 @@ async def test_mount_that_is_no_socket_is_reported_at_once(
     table.write_text(f"1 0 0:25 /docker.sock {path} rw - tmpfs tmpfs rw\n")
     monkeypatch.setattr(engine_mount, "MOUNT_TABLE", table)
     assert discover() == f"unix://{path}"
-    async with monitor_connection(f"unix://{path}") as explain:
-        assert "is not a socket; set DOCKER_SOCKET" in explain()
+
+    async def read_first_status() -> str:
+        async with monitor_connection(f"unix://{path}") as explain:
+            return explain()
+
+    assert "is not a socket; set DOCKER_SOCKET" in asyncio.run(read_first_status())
 
 
 @pytest.mark.usefixtures("listen")
