@@ -751,6 +751,12 @@ components:
         timeUnknown:
           type: boolean
           default: false
+        reclaimable:
+          anyOf:
+          - type: integer
+          - type: number
+          - type: 'null'
+          default: null
       required:
       - available
       - capacity

@@ -280,6 +280,10 @@ class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defa
     """The source gave no timestamp, so `time` does not apply. As in the kubelet, both this reading
     and the next count as new statistics.
     """
+    reclaimable: Number | None = None
+    """On a demo node, what deleting dead containers and unused images would free. If it is set,
+    that reclaim is simulated before an eviction. Real hosts ignore it.
+    """
 
 
 class Layout(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -1,14 +1,17 @@
 """Which nodes get the demo settings."""
 
+import textwrap
 from pathlib import Path
 
 import msgspec
 import pytest
 
 from evictd.config import load_text, rules_for, rules_of
-from evictd.config.profiles import SHIPPED_DEMO_ENTRY
+from evictd.config.compile import offline_rules_of, settings_of
+from evictd.config.demo_defaults import SHIPPED_DEMO_ENTRY
 from evictd.core.compiled_config import Mode
-from evictd.core.demo_node_detection import SIMULATED_MACHINE, NodeKind, node_kind
+from evictd.core.demo_node_detection import SIMULATED_MACHINE, TRY_IT_NODE, NodeKind, node_kind
+from evictd.views.config import list_settings
 from evictd_schemas.configuration import Configuration
 
 SHIPPED = (Path(__file__).parents[2] / "deploy/evictd.yaml").read_text()
@@ -62,9 +65,65 @@ def test_restrictive_entry_still_protects_a_real_host() -> None:
     assert rules_of(configuration, "demo-server").mode is Mode.OBSERVE
 
 
-def test_top_level_thresholds_replace_the_built_in_demo_settings() -> None:
+def demo_settings(text, node="demo-7"):
+    return msgspec.to_builtins(settings_of(parse(text), node, NodeKind.DEMO))
+
+
+HOST_ONLY = "mode: observe\ncandidates: labelled\n"
+ADDITIONS = [
+    "evictionPressureTransitionPeriod: 8s",
+    "evictionMinimumReclaim: {memory.available: 100Mi}",
+    "evictionSoft: {memory.available: 1Gi}\nevictionSoftGracePeriod: {memory.available: 5s}",
+]
+
+
+@pytest.mark.parametrize("setting", ADDITIONS)
+def test_setting_replaces_only_its_own_built_in_value(setting):
+    in_entry = SHIPPED + textwrap.indent(setting, "    ")
+    for text in (HOST_ONLY + setting, HOST_ONLY + SHIPPED + setting, HOST_ONLY + in_entry):
+        assert demo_settings(text) == demo_settings("{}") | msgspec.yaml.decode(setting)
+        assert rules_of(parse(text), "demo-7", NodeKind.DEMO).simulated
+
+
+@pytest.mark.parametrize(
+    ("file", "value", "expected"),
+    [("", "1Gi", "1Gi"), ("", "max(5%,100Mi)", "500Mi"), (SHIPPED, "1Gi", "500Mi")],
+    ids=["plain", "expression of the host profile", "entry wins"],
+)
+def test_top_level_hard_threshold_affects_only_its_signal(file, value, expected):
+    hard = demo_settings(f"{file}evictionHard: {{memory.available: '{value}'}}")["evictionHard"]
+    assert hard == demo_settings("{}")["evictionHard"] | {"memory.available": expected}
+
+
+@pytest.mark.parametrize("file", ["", SHIPPED], ids=["no entry", "shipped"])
+@pytest.mark.parametrize("setting", [*ADDITIONS, "profile: host", "evictionHard: {}"])
+def test_walkthrough_node_ignores_the_top_level(file, setting):
+    assert demo_settings(file + setting, TRY_IT_NODE) == demo_settings("{}", TRY_IT_NODE)
+
+
+@pytest.mark.parametrize("node", ["demo-7", TRY_IT_NODE])
+def test_own_entry_applies_as_written(node):
+    text = HOST_ONLY + "settleSeconds: 3\nnodes: [{match: demo-*, demo: true, mode: dry-run}]"
+    assert demo_settings(text, node) == {"mode": "dry-run", "candidates": "all", "settleSeconds": 3}
+
+
+def test_entry_without_the_demo_flag_simulates_nothing():
+    configuration = parse("nodes: [{match: '*', settleSeconds: 3}]")
+    assert rules_of(configuration, "demo-7", NodeKind.DEMO) == rules_of(configuration, "demo-7")
+
+
+def test_file_is_evaluated_with_the_hosts_settings_if_there_are_any():
     configuration = parse("evictionHard: {memory.available: 1Gi}")
-    assert rules_of(configuration, "demo-1", NodeKind.DEMO) == rules_of(configuration, "demo-1")
+    rules = offline_rules_of(configuration, "demo-1", NodeKind.DEMO)
+    assert rules == rules_of(configuration, "demo-1")
+    assert offline_rules_of(parse(HOST_ONLY), "demo-1", NodeKind.DEMO).mode is Mode.ACT
+
+
+def test_each_value_is_shown_with_its_origin():
+    loaded = load_text(HOST_ONLY + "evictionHard: {memory.available: 1Gi}", "evictd.yaml")
+    origins = {row.value: row.origin for row in list_settings(loaded, "demo-7", NodeKind.DEMO)}
+    assert origins["1Gi"].startswith("evictd.yaml:3")
+    assert origins["act"] == origins["15%"] == "default for demo nodes"
 
 
 @pytest.mark.parametrize(

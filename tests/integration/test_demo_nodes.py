@@ -4,6 +4,7 @@ import json
 import subprocess
 from collections.abc import Iterator
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
@@ -171,6 +172,61 @@ def test_reporting_the_victim_gone_adds_no_eviction(deployment: Deployment, node
     examples = [example("memory-pressure"), example("memory-recovered")]
     publish_burst(deployment, node, [before, after, *examples] * 2, "-r")
     assert [event["subject"] for event in all_evictions(deployment, node)] == ["shop/web"] * 4
+
+
+@pytest.mark.parametrize(
+    "update", [{}, {"pods": [], "podsComplete": False}], ids=["none", "partial"]
+)
+@pytest.mark.parametrize("form", ["shorthand", "full"])
+def test_stopped_pod_is_not_chosen_until_it_is_listed_again(deployment, node, form, update):
+    listing = example("memory-pressure") if form == "shorthand" else full_observation(node)
+    still_low = example("memory-low") | update
+    publish_burst(deployment, node, [listing, still_low, still_low, listing])
+    evicted = [event["subject"] for event in all_evictions(deployment, node)]
+    assert evicted == ["shop/web", "shop/cache", "shop/web"]
+    assert len(deployment.subscriber.events(node, "NothingLeftToEvict")) == 1
+
+
+def test_numbered_update_does_not_choose_the_stopped_pod(deployment, node):
+    events = partial(deployment.subscriber.events, node, "Evicted")
+    publish_burst(deployment, node, [full_observation(node) | {"sequence": 1}])
+    until("the first eviction", events)
+    requests = f"evictd/v1/{node}/evictionrequests/"
+    until("its request is deleted", lambda: not deployment.subscriber.below(requests))
+    update = {"sequence": 2, "time": datetime.now(UTC).isoformat(), "pods": None}
+    publish_burst(deployment, node, [full_observation(node) | update])
+    until("the second eviction", lambda: len(events()) == 2)
+    assert [event["subject"] for event in events()] == ["shop/web", "shop/cache"]
+
+
+def test_pod_that_was_stopped_on_request_is_not_chosen(deployment, node):
+    listing = example("workload")
+    listing["pods"].append({"namespace": "shop", "name": "cache", "priority": 1})
+    publish_burst(deployment, node, [listing])
+    topic = f"evictd/v1/{node}/evictionrequests/example.com/admin/shop/stop"
+    deployment.publish(topic, example("request"))
+    until("the requested eviction", lambda: deployment.subscriber.events(node, "Evicted"))
+    publish_burst(deployment, node, [example("memory-low")])
+    assert [item["subject"] for item in all_evictions(deployment, node)] == [
+        "shop/web",
+        "shop/cache",
+    ]
+
+
+def test_each_reclaim_is_checked_before_the_next_message(deployment, node):
+    inodes = example("inode-pressure")
+    inodes["signals"]["nodefs.inodesFree"]["reclaimable"] = 90_000
+    messages = [example("reclaim-enough"), example("reclaim-not-enough"), inodes]
+    publish_burst(deployment, node, [*messages, example("disk-pressure")] * 2)
+    assert [item["subject"] for item in all_evictions(deployment, node)] == ["shop/uploads"] * 4
+    results = [item["data"] for item in deployment.subscriber.events(node, "ReclaimFinished")]
+    assert [
+        (item["freedBytes"] >> 30, item["freedInodes"], item["enough"]) for item in results
+    ] == [
+        (20, 0, True),
+        (2, 0, False),
+        (0, 90_000, True),
+    ] * 2
 
 
 def test_invalid_message_is_rejected_and_the_next_one_is_processed(

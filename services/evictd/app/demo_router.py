@@ -4,7 +4,7 @@ These messages are observations, which describe a node's resource usage. Workers
 duplicate observations and keep only the newest of a burst, but a user who publishes a test message
 three times expects three results. The evaluator's process therefore delivers the next one only when
 the previous one has had its effect. The other workers see only the numbered copy that the evaluator
-republishes.
+republishes. The samples of the `DemoCollector` take the same path, ahead of any waiting message.
 
 Observations that carry a `sequence`, and all messages of real hosts, pass through unchanged.
 """
@@ -20,12 +20,14 @@ from typing import Any
 import msgspec
 import structlog
 
+from evictd.app.demo_collector import DemoCollector, try_decode
 from evictd.core.compiled_config import Rules
 from evictd.core.events.workers import MessageRejected
 from evictd.infra.bus import Delivery, RetainedSnapshot, Router
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.worker.node_ownership import NODES_MAX
-from evictd_schemas import Decision, Timestamp, topics
+from evictd_schemas import Decision, Observation, Timestamp, topics
+from evictd_schemas.topics import ParsedTopic
 
 RESULT_TIMEOUT_SECONDS = 5.0
 """Longest wait for the effect of one observation, for example while the evictor is down."""
@@ -54,8 +56,9 @@ class _Queue:
         """Note the current observation's Decision, and the requests that it has overtaken.
 
         A timer or a finished eviction can produce another Decision about the previous observation.
+        A reclaim leaves the outcome open until the next sample.
         """
-        if decision.sequence != self.previous_sequence:
+        if decision.sequence != self.previous_sequence and decision.action != "Reclaim":
             self.decided = True
             for name in decision.eviction_requests:
                 self.requests.setdefault(f"{topics.ROOT}/{node}/evictionrequests/{name}", True)
@@ -68,6 +71,9 @@ class DemoRouter(Router):
     """
 
     filters = (
+        topics.OBSERVATION.everywhere(),
+        topics.PRESSURE.everywhere(),
+        topics.ORDER.everywhere(),
         topics.DECISION.everywhere(),
         topics.REQUEST.everywhere(domain="evictd.io"),
         topics.EVENT.everywhere(worker="evaluator", reason=MessageRejected.reason),
@@ -78,6 +84,7 @@ class DemoRouter(Router):
         self._rules = rules
         self._evaluates = evaluates
         self._queues: dict[str, _Queue] = {}
+        self._collector = DemoCollector(self, self._demo_rules, self._submit_sample)
         if evaluates:
             self.attach(self)
 
@@ -91,19 +98,29 @@ class DemoRouter(Router):
             self._enqueue(node, delivery)
 
     def deliver(self, delivery: Delivery) -> None:
+        """Follow the effects of a demo node's observations."""
+        parsed_topic = topics.parse(delivery.topic)
+        if parsed_topic is None or self._demo_rules(parsed_topic.node) is None:
+            return
+        queue = None if delivery.listed else self._queues.get(parsed_topic.node)
+        if parsed_topic.kind in (topics.OBSERVATION, topics.PRESSURE, topics.ORDER):
+            self._collector.follow(parsed_topic, delivery, samples=queue is not None)
+        elif queue is not None:
+            self._track_result(queue, parsed_topic, delivery)
+
+    def _track_result(
+        self, queue: _Queue, parsed_topic: ParsedTopic[Any], delivery: Delivery
+    ) -> None:
         """Deliver a demo node's next queued test message once the current one is fully processed.
 
         That is when it has been rejected as invalid, or has led to an eviction decision and no
         eviction request remains open.
         """
-        parsed_topic = (
-            topics.parse(delivery.topic) if self._queues and not delivery.listed else None
-        )
-        if parsed_topic is None or (queue := self._queues.get(parsed_topic.node)) is None:
-            return
         if parsed_topic.kind is topics.REQUEST:
             queue.requests[delivery.topic] = bool(delivery.payload)
-        elif parsed_topic.kind is topics.DECISION and (decision := _decode(delivery.payload)):
+        elif parsed_topic.kind is topics.DECISION and (
+            decision := try_decode(delivery.payload, Decision)
+        ):
             queue.record_decision(parsed_topic.node, decision)
         else:  # a rejection, or the deletion of the node's Decision
             queue.decided = True
@@ -119,8 +136,21 @@ class DemoRouter(Router):
         parsed_topic = topics.parse(delivery.topic)
         if delivery.listed or parsed_topic is None or parsed_topic.kind is not topics.OBSERVATION:
             return None
-        rules = self._rules(parsed_topic.node)
-        return parsed_topic.node if rules is not None and rules.simulated else None
+        return parsed_topic.node if self._demo_rules(parsed_topic.node) else None
+
+    def _demo_rules(self, node: str) -> Rules | None:
+        rules = self._rules(node)
+        return rules if rules is not None and rules.simulated else None
+
+    def _submit_sample(self, sample: Observation) -> None:
+        if self._demo_rules(sample.node) is None:
+            return
+        topic = topics.OBSERVATION.at(sample.node)
+        waiting = deque([Delivery(topic=topic, payload=msgspec.json.encode(sample))])
+        if (queue := self._queues.get(sample.node)) is not None:
+            queue.timer.cancel()
+            waiting += queue.waiting
+        self._release(sample.node, waiting)
 
     def _enqueue(self, node: str, delivery: Delivery) -> None:
         sizes = [len(item.payload) for queue in self._queues.values() for item in queue.waiting]
@@ -144,7 +174,7 @@ class DemoRouter(Router):
         has_effect = bool(delivery.payload) or topics.DECISION.at(node) in self.retained
         timeout = RESULT_TIMEOUT_SECONDS if has_effect else 0
         timer = asyncio.get_running_loop().call_later(timeout, self._advance, node)
-        decision = _decode(self.retained.get(topics.DECISION.at(node), b""))
+        decision = try_decode(self.retained.get(topics.DECISION.at(node), b""), Decision)
         self._queues[node] = _Queue(timer, waiting, None if decision is None else decision.sequence)
         payload = delivery.payload and _renew(node, delivery.payload, decision)
         super().incoming(Delivery(topic=delivery.topic, payload=payload), retain=not payload)
@@ -166,13 +196,6 @@ def _renew(node: str, payload: bytes, decision: Decision | None) -> bytes:
         if previous - REPEAT_WINDOW < time <= previous:
             document["time"] = previous + timedelta(milliseconds=1)
     return msgspec.json.encode(document)
-
-
-def _decode(payload: bytes) -> Decision | None:
-    try:
-        return msgspec.json.decode(payload, type=Decision)
-    except DECODE_ERRORS:
-        return None
 
 
 def _is_unnumbered(payload: bytes) -> bool:

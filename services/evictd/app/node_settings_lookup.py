@@ -5,7 +5,7 @@ Demo nodes have their own settings, and are distinguished from real hosts as in 
 
 from evictd.app.host_discovery import local_node_name
 from evictd.client import Cache
-from evictd.config import rules_of
+from evictd.config.compile import offline_rules_of, rules_of
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.errors import InputError
@@ -34,7 +34,17 @@ def rules_for_observation(
     kind = node_kind(name)
     if kind is NodeKind.DEMO and (observation.boot_id or _is_local(configuration, name)):
         kind = NodeKind.HOST
-    return rules_of(configuration, name, kind)
+    return offline_rules_of(configuration, name, kind)
+
+
+def is_recorded_demo(configuration: Configuration, node: str) -> bool:
+    """Return whether a node in this host's records is a demo node. Needs no broker.
+
+    A real host with such a name is the local one, or is listed by name under `serve`.
+    """
+    if node_kind(node) is NodeKind.HOST or _is_local(configuration, node):
+        return False
+    return node not in (configuration.serve or ())
 
 
 def _is_local(configuration: Configuration, node: str) -> bool:

@@ -7,12 +7,11 @@ from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from urllib.parse import urlsplit
 
+from evictd.config.demo_defaults import resolve_demo_settings, uses_demo_defaults
 from evictd.config.image_cleanup import compile_image_gc
 from evictd.config.profiles import (
     DEFAULT_SERVED_PATTERNS,
-    DEMO_ENTRY,
     OWNED,
-    SHIPPED_DEMO_ENTRY,
     bytes_of,
     merge_settings,
     profile_of,
@@ -38,15 +37,13 @@ def override_of(
 ) -> NodeOverride | None:
     """Return the first per-node override under `nodes:` that matches a node, or None.
 
-    Real hosts skip entries meant for demo nodes. A demo node without a match gets the built-in demo
-    entry, unless the top level has eviction settings, so that test messages can exercise those.
+    Real hosts skip entries meant for demo nodes.
     """
     is_host = kind is NodeKind.HOST
     for entry in configuration.nodes:
         if fnmatchcase(node, entry.match) and not (is_host and is_demo_entry(entry)):
             return entry
-    top_level = structs.replace(merge_settings(None, configuration), mode=None, candidates=None)
-    return DEMO_ENTRY if not is_host and top_level == NodeSettings() else None
+    return None
 
 
 def is_demo_entry(entry: NodeOverride) -> bool:
@@ -63,7 +60,10 @@ def settings_of(
     configuration: Configuration, node: str, kind: NodeKind = NodeKind.HOST
 ) -> NodeSettings:
     """Return a node's configured settings. Its `nodes` entry overrides the top level."""
-    return merge_settings(_expand_shipped(override_of(configuration, node, kind)), configuration)
+    entry = override_of(configuration, node, kind)
+    if kind is not NodeKind.HOST and uses_demo_defaults(entry):
+        return resolve_demo_settings(node, entry, configuration)
+    return merge_settings(entry, configuration)
 
 
 def serves(
@@ -127,9 +127,8 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
 
     The configuration must already have been validated.
     """
-    entry = _expand_shipped(override_of(configuration, node, kind))
-    simulated = kind is NodeKind.DEMO and entry is not None and entry.demo
-    configured = merge_settings(entry, configuration)
+    simulated = kind is NodeKind.DEMO and uses_demo_defaults(override_of(configuration, node, kind))
+    configured = settings_of(configuration, node, kind)
     settings = with_defaults(configured)
     last_resort = LastResort(configuration.last_resort or LastResort.STEER)
     return Rules(
@@ -141,7 +140,7 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
         transition_seconds=_transition_seconds(settings),
         maximum_pod_grace_seconds=settings.eviction_max_pod_grace_period or 0,
         local_storage_capacity_isolation=settings.local_storage_capacity_isolation is not False,
-        reclaim_steps=() if simulated else _compile_reclaim_steps(configuration, settings),
+        reclaim_steps=None if simulated else _compile_reclaim_steps(configuration, settings),
         log_truncation=None if simulated else _compile_log_truncation(configuration, settings),
         image_gc=None if simulated else compile_image_gc(configuration),
         hard_requesters=settings.hard_requesters or (),
@@ -158,6 +157,17 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
     )
 
 
+def offline_rules_of(configuration: Configuration, node: str, kind: NodeKind) -> Rules:
+    """Compile the settings with which a command evaluates a scenario or an observation file.
+
+    Such a command tries out the configuration, so the built-in demo settings only fill in for one
+    that has no eviction settings.
+    """
+    top_level = structs.replace(merge_settings(None, configuration), mode=None, candidates=None)
+    is_trial = override_of(configuration, node, kind) is None and top_level != NodeSettings()
+    return rules_of(configuration, node, NodeKind.HOST if is_trial else kind)
+
+
 def supports_last_resort(configuration: Configuration, settings: NodeSettings) -> bool:
     """Return whether `lastResort` applies to a node.
 
@@ -165,15 +175,6 @@ def supports_last_resort(configuration: Configuration, settings: NodeSettings) -
     """
     is_kubernetes = configuration.sources.runtimes.kubernetes.enabled
     return profile_of(settings).switches.checks_relief and not is_kubernetes
-
-
-def _expand_shipped(entry: NodeOverride | None) -> NodeOverride | None:
-    """Replace the unmodified demo entry of `deploy/evictd.yaml` with the built-in demo settings.
-
-    The file of release 0.1.0 lacks `demo: true`.
-    """
-    is_shipped = entry and structs.replace(entry, demo=True) == SHIPPED_DEMO_ENTRY
-    return DEMO_ENTRY if is_shipped else entry
 
 
 def _compile_reclaim_steps(

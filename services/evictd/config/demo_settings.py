@@ -6,10 +6,11 @@ because installations have edited it, but the files that `evictd init` writes le
 
 from collections.abc import Mapping
 
-from evictd.config.compile import is_loopback, override_of
-from evictd.config.profiles import DEFAULT_SERVED_PATTERNS, SHIPPED_DEMO_ENTRY
+from evictd.config.compile import is_loopback, settings_of
+from evictd.config.demo_defaults import SHIPPED_DEMO_ENTRY
+from evictd.config.profiles import DEFAULT_SERVED_PATTERNS
 from evictd.core import structs
-from evictd.core.demo_node_detection import TRY_IT_NODE, NodeKind
+from evictd.core.demo_node_detection import DEMO_PATTERN, NodeKind
 from evictd_schemas.configuration import Configuration
 
 STACK_BROKER = "EVICTD_STACK_BROKER"
@@ -39,7 +40,11 @@ def list_redundant_keys(
     is_shipped = [structs.replace(item, demo=True) for item in written.nodes] == [
         SHIPPED_DEMO_ENTRY
     ]
-    if is_shipped and override_of(structs.replace(effective, nodes=()), TRY_IT_NODE, NodeKind.DEMO):
+    with_entry, without_entry = (
+        settings_of(item, DEMO_PATTERN, NodeKind.DEMO)
+        for item in (effective, structs.replace(effective, nodes=()))
+    )
+    if is_shipped and with_entry == without_entry:
         keys.append("nodes")
     return keys
 

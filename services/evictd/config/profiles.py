@@ -25,7 +25,7 @@ from evictd.core.signals import quantities
 from evictd.core.signals.filesystems import CONTAINERFS_SIGNALS, IMAGEFS_SIGNALS
 from evictd.core.signals.threshold_settings import Fault, parse_minimum_reclaim, parse_thresholds
 from evictd.core.signals.thresholds import Threshold
-from evictd_schemas.configuration import NodeOverride, NodeSettings, Signals
+from evictd_schemas.configuration import NodeSettings, Signals
 
 UNCAPPED_GRACE_PERIOD = -1
 """The `evictionMaxPodGracePeriod` that lets each workload use its own grace period."""
@@ -66,24 +66,6 @@ OWNED = "owned"
 """The `broker` value that makes evictd start its own broker."""
 DEFAULT_SERVED_PATTERNS = (DEMO_PATTERN,)
 """The default for `serve` when the broker is on a loopback address, or the Compose stack's own."""
-DEMO_ENTRY = NodeOverride(
-    match=DEMO_PATTERN,
-    demo=True,
-    mode="act",
-    profile="kubelet",
-    candidates="all",
-    eviction_hard=Signals(
-        memory_available="500Mi",
-        nodefs_available="10%",
-        nodefs_inodes_free="5%",
-        imagefs_available="15%",
-        imagefs_inodes_free="5%",
-        pid_available="10%",
-    ),
-)
-"""Built-in settings for demo nodes."""
-SHIPPED_DEMO_ENTRY = structs.replace(DEMO_ENTRY, eviction_hard=Signals(memory_available="500Mi"))
-"""The entry in `deploy/evictd.yaml`. That file cannot change, so it stands for `DEMO_ENTRY`."""
 
 SYSTEM_STATE = Path("/var/lib/evictd")
 """The default state directory when running as root."""

@@ -10,7 +10,7 @@ from fnmatch import fnmatchcase
 
 DEMO_PATTERN = "demo-*"
 TRY_IT_NODE = "demo-try"
-"""The demo node to which the dashboard publishes example messages."""
+"""The demo node of the walkthrough, and of the same scenarios in the dashboard."""
 SIMULATED_MACHINE = "simulated"
 """The `machine` in the worker statuses of `evictd demo --bus`."""
 

@@ -18,6 +18,7 @@ from evictd.core.time import Now
 from evictd.core.validation.decoding import Decoded
 from evictd.core.validation.hand_published_samples import complete
 from evictd.core.validation_problem import Problem
+from evictd.evaluator.demo_samples import drop_stopped_pods
 from evictd.evaluator.ignored_input import explain_ignored_input
 from evictd.evaluator.state import (
     EvaluatorInput,
@@ -61,6 +62,8 @@ class Evaluator:
         self._running: dict[str, set[str]] = {}
         """By node, the UIDs of pods in hand-written observations that have not been evicted since.
         """
+        self._stopped: dict[str, set[str]] = {}
+        """By demo node, the UIDs of the pods that were evicted since they were last listed."""
 
     @property
     def filters(self) -> Sequence[str]:
@@ -103,7 +106,7 @@ class Evaluator:
         elif parsed_topic.kind is topics.EVENT and decoded.message is not None:
             data = read_data(decoded.message)
             if isinstance(data, Evicted) and data.pod is not None:
-                self._running.get(parsed_topic.node, set()).discard(data.pod.uid)
+                self._record_stop(parsed_topic.node, data.pod.uid, is_simulated=data.simulated)
         elif parsed_topic.kind is topics.PRESSURE:
             self._recover(parsed_topic, decoded)
         elif parsed_topic.kind is topics.ORDER_STATUS and decoded.message is not None:
@@ -115,6 +118,12 @@ class Evaluator:
 
         Each was already handled on arrival, and missing ones are republished.
         """
+
+    def _record_stop(self, node: str, uid: str, *, is_simulated: bool) -> None:
+        self._running.get(node, set()).discard(uid)
+        view = self._observations.get(node)
+        if is_simulated and view and any(pod.uid == uid for pod in view.pods or ()):
+            self._stopped.setdefault(node, set()).add(uid)
 
     def _complete(self, decoded: Decoded) -> Decoded:
         node = decoded.message.node
@@ -133,6 +142,8 @@ class Evaluator:
             return
         observation: Observation = decoded.message
         node = observation.node
+        stopped = self._stopped.pop(node, ())
+        observation = drop_stopped_pods(self._observations.get(node), observation, stopped)
         running = self._running.setdefault(node, set())
         running |= {pod.uid for pod in observation.pods or ()}
         running &= {
@@ -150,6 +161,8 @@ class Evaluator:
             self._observations[node] = merge_observation(
                 self._observations.get(node), decoded.message
             )
+            if decoded.message.pods is not None and not decoded.listed:
+                self._stopped.pop(node, None)
             update = ObservationUpdate(observation=decoded.message, listed=decoded.listed)
             self._context.inbox.feed(node, update)
         elif node != self._context.node:
@@ -190,6 +203,7 @@ class Evaluator:
     def _forget(self, node: str) -> None:
         self._observations.pop(node, None)
         self._running.pop(node, None)
+        self._stopped.pop(node, None)
         self._nodes.discard(node)
         self.publisher.published.pop(topics.PRESSURE.at(node), None)
 

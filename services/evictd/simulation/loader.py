@@ -28,8 +28,8 @@ from evictd.config import (
     bytes_of,
     load,
     load_tree,
-    rules_of,
 )
+from evictd.config.compile import offline_rules_of
 from evictd.config.errors import nearest_location, sort_problems
 from evictd.config.parser import (
     NUMBER,
@@ -267,7 +267,7 @@ class _ScenarioLoader:
         kind = NodeKind.HOST if is_local else node_kind(node, [SIMULATED_MACHINE])
         return Scenario(
             title=form.title,
-            rules=rules_of(loaded.configuration, node, kind),
+            rules=offline_rules_of(loaded.configuration, node, kind),
             settings_for=build_settings_lookup(loaded.configuration),
             layout=form.layout,
             interval_seconds=form.interval_seconds,

@@ -21,6 +21,7 @@ from evictd.config.profiles import (
     configured_thresholds,
     default_hard_thresholds,
     default_state_directory,
+    merge_settings,
     uses_default_thresholds,
     with_defaults,
 )
@@ -328,8 +329,13 @@ def list_settings(
     settings = settings_of(loaded.configuration, node, kind)
     entry = override_of(loaded.configuration, node, kind)
     default = f"default of profile {with_defaults(settings).profile}"
+    written = dict(_flatten((), msgspec.to_builtins(merge_settings(entry, loaded.configuration))))
+    effective = dict(_flatten((), msgspec.to_builtins(settings)))
     for path, value in _list_node_values(settings):
-        yield _build_row(path, value, _find_origin(loaded, entry, path) or default)
+        if effective.get(path) != written.get(path):
+            yield _build_row(path, value, "default for demo nodes")
+        else:
+            yield _build_row(path, value, _find_origin(loaded, entry, path) or default)
     for path, value in _list_process_values(loaded.configuration, node):
         yield _build_row(path, value, _find_origin(loaded, entry, path) or "default")
 
@@ -371,8 +377,6 @@ def _find_origin(loaded: Loaded, entry: NodeOverride | None, path: KeyPath) -> s
     """Return where a setting was made, preferring the node override, or None for a default."""
     paths = [path]
     if entry is not None and path[0] in msgspec.to_builtins(entry):
-        if entry not in loaded.configuration.nodes:
-            return "default for demo nodes"
         paths.insert(0, ("nodes", loaded.configuration.nodes.index(entry), *path))
     location = next((loaded.places[item] for item in paths if item in loaded.places), None)
     return None if location is None else str(location)

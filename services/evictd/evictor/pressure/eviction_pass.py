@@ -359,6 +359,10 @@ def _start_reclaim(
         given=context.update,
         fresh=context.fresh,
     )
+    if context.rules.simulated:
+        reading = context.update.observation.signals[threshold.signal]
+        outcome = reclaim.simulate_outcome(order, threshold.signal, reading)
+        reclaiming = structs.replace(reclaiming, outcome=outcome)
     state = state.with_disk(pending_reclaim=reclaiming)
     summary = reclaim.describe_steps(steps, context.rules)
     state, effects = _publish_decision(
@@ -393,7 +397,7 @@ def _available_reclaim_steps(
         )
         if not reclaim.is_repeat_due(rules, attempt, available, context.now, is_final=is_final):
             return ()
-    return reclaim.steps_for(rules, context.layout, signal)
+    return reclaim.list_steps(context, signal)
 
 
 def _wait(

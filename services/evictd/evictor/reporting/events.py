@@ -176,6 +176,8 @@ def reclaim_finished(
     verdict = "which is enough" if enough else "which is not enough"
     failed = f" ({'; '.join(errors)})" if errors else ""
     summary = f"{signal}: {describe_freed(signal, outcome.steps)}, {verdict}{failed}"
+    if rules.simulated:
+        summary += " (simulated on a demo node)"
     advice = AFTER_TRUNCATION if has_truncated(outcome.steps) else ""
     data = ReclaimFinished(
         message=summary + advice,

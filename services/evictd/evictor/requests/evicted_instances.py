@@ -48,14 +48,14 @@ def exclude(
 ) -> tuple[EvictorState, PressureUpdate]:
     """Remove already evicted pods from a stale pod list, so that they are not selected again.
 
-    UIDs that are no longer listed stop being tracked. Nothing is removed on simulated nodes, which
-    reuse UIDs, or from a complete list under the kubelet profile, because the kubelet ranks every
-    active pod.
+    UIDs that are no longer listed stop being tracked. Nothing is removed from a complete list under
+    the kubelet profile, because the kubelet ranks every active pod, or on a demo node, where
+    listing a pod starts it again.
     """
     view = update.observation
     if not state.evictions.evicted_uids or view.pods is None:
         return state, update
-    if rules.simulated or (view.pods_complete and not rules.profile.failed_victim_moves_on):
+    if view.pods_complete and (rules.simulated or not rules.profile.failed_victim_moves_on):
         return state.with_evictions(evicted_uids=()), update
     stale = ({pod.uid for pod in view.pods} | process_uids(view)).intersection(
         state.evictions.evicted_uids

@@ -137,7 +137,7 @@ def explain_ranking(snapshot: NodeSnapshot, signal: str | None = None) -> Explan
         between=tuple(explain_order(rules, subject, entries)),
         spared=stops_only_writer(rules, threshold.signal),
         decline=find_loss(context.layout, snapshot.state, threshold.signal),
-        steps=reclaim.steps_for(rules, context.layout, threshold.signal),
+        steps=reclaim.list_steps(context, threshold.signal),
         reclaimed=_find_reclaim_outcome(context, snapshot.state, threshold.signal),
     )
 

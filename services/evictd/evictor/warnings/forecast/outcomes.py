@@ -150,7 +150,7 @@ class _Breach:
             dry_run=is_dry_run,
             steered=is_steered,
             process=process.name if process and pod.uid in victims else "",
-            reclaims_first=bool(reclaim.steps_for(context.rules, context.layout, threshold.signal)),
+            reclaims_first=bool(reclaim.list_steps(context, threshold.signal)),
         )
 
 

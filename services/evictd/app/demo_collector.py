@@ -1,0 +1,119 @@
+"""Stand in for the collector of demo nodes: repeat their samples, and remove idle nodes.
+
+`evaluator.demo_samples` decides what to publish. This module keeps the timers.
+"""
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, TypeVar
+
+import msgspec
+
+from evictd.core import structs
+from evictd.core.compiled_config import Rules
+from evictd.core.orders import OrderKind
+from evictd.core.validation.authorship import is_hand_published
+from evictd.evaluator.demo_samples import sample_after_period, sample_after_reclaim
+from evictd.infra.bus import Bus, Delivery
+from evictd.infra.concurrency import DECODE_ERRORS
+from evictd.infra.worker.node_ownership import NODES_MAX
+from evictd_schemas import Observation, Order, Pressure, topics
+from evictd_schemas.topics import ParsedTopic
+
+IDLE_SECONDS = 1_800.0
+"""A node without a new observation is removed. This exceeds the default heartbeat deadline."""
+STARTUP_SECONDS = 10.0
+"""The least wait before a removal, so that worker statuses can identify a node as a real host."""
+
+Message = TypeVar("Message")
+
+
+@dataclass
+class _Node:
+    last: Observation
+    """The newest observation, without its pods."""
+    expiry: asyncio.Handle
+    next_sample: asyncio.Handle | None = None
+
+    def cancel_sample(self) -> None:
+        if self.next_sample is not None:
+            self.next_sample.cancel()
+
+
+class DemoCollector:
+    """Follows the messages of demo nodes, and passes further samples to `submit`.
+
+    `rules` returns None for any node whose stops are not simulated.
+    """
+
+    def __init__(
+        self,
+        bus: Bus,
+        rules: Callable[[str], Rules | None],
+        submit: Callable[[Observation], None],
+    ) -> None:
+        self._bus = bus
+        self._rules = rules
+        self._submit = submit
+        self._nodes: dict[str, _Node] = {}
+
+    def follow(self, parsed: ParsedTopic[Any], delivery: Delivery, *, samples: bool) -> None:
+        """Note a demo node's message.
+
+        `samples` is false if the publisher numbers its observations, as another would collide.
+        """
+        if parsed.kind is topics.OBSERVATION:
+            self._record(parsed.node, delivery)
+        elif samples and (node := self._nodes.get(parsed.node)) is not None:
+            if parsed.kind is topics.PRESSURE and (
+                pressure := try_decode(delivery.payload, Pressure)
+            ):
+                self._schedule_sample(node, pressure)
+            elif parsed.kind is topics.ORDER and (order := try_decode(delivery.payload, Order)):
+                self._reclaim(node, order)
+
+    def _record(self, name: str, delivery: Delivery) -> None:
+        observation = try_decode(delivery.payload, Observation)
+        if delivery.payload and (observation is None or observation.node != name):
+            return  # The evaluator rejects it, or republishes it in complete form.
+        if (previous := self._nodes.pop(name, None)) is not None:
+            previous.expiry.cancel()
+            previous.cancel_sample()
+        if observation and is_hand_published(observation) and len(self._nodes) < NODES_MAX:
+            age = (datetime.now(UTC) - observation.time).total_seconds() if delivery.listed else 0
+            seconds = max(STARTUP_SECONDS, IDLE_SECONDS - max(0, age))
+            layout = observation.layout or (previous.last.layout if previous else None)
+            self._nodes[name] = _Node(
+                last=structs.replace(observation, pods=None, layout=layout),
+                expiry=asyncio.get_running_loop().call_later(seconds, self._expire, name),
+            )
+
+    def _schedule_sample(self, node: _Node, pressure: Pressure) -> None:
+        rules = self._rules(node.last.node)
+        if rules is None or pressure.sequence != node.last.sequence:
+            return
+        node.cancel_sample()
+        if (sample := sample_after_period(rules, node.last, pressure)) is not None:
+            seconds = (sample.time - node.last.time).total_seconds()
+            node.next_sample = asyncio.get_running_loop().call_later(seconds, self._submit, sample)
+
+    def _reclaim(self, node: _Node, order: Order) -> None:
+        if order.kind == OrderKind.RECLAIM and order.signal in node.last.signals:
+            node.cancel_sample()
+            sample = sample_after_reclaim(node.last, order.signal)
+            node.next_sample = asyncio.get_running_loop().call_soon(self._submit, sample)
+
+    def _expire(self, name: str) -> None:
+        self._nodes.pop(name).cancel_sample()
+        if self._rules(name) is not None:
+            self._bus.relay(topics.OBSERVATION.at(name), b"", retain=True)
+
+
+def try_decode(payload: bytes, message_type: type[Message]) -> Message | None:
+    """Decode a message, or return None if it is a deletion or invalid."""
+    try:
+        return msgspec.json.decode(payload, type=message_type)
+    except DECODE_ERRORS:
+        return None
