@@ -96,7 +96,7 @@ def test_kill_at_a_workloads_own_limit_is_outside_the_hosts_episode(
 def test_episode_ends_when_its_node_is_removed(offline_run: Run, host_root: Path) -> None:
     removal = Delivery(topic=topics.PRESSURE.at("demo-7"), payload=b"")
     record(host_root, pressure(1, "True", "demo-7"), removal)
-    assert ", the node was removed after 1h" in offline_run("report").stdout
+    assert ", the node was removed after 1h" in offline_run("report", "--node", "demo-7").stdout
 
 
 def test_episode_of_a_silent_node_is_not_shown_as_ongoing(
@@ -163,10 +163,18 @@ def test_other_messages_cannot_displace_an_episode(
     assert max(file.stat().st_size for file in (host_root / "state").iterdir()) < 2000
 
 
-def test_totals_point_out_demo_nodes(offline_run: Run, host_root: Path) -> None:
+def test_totals_leave_out_demo_nodes(offline_run: Run, host_root: Path) -> None:
     record(host_root, pressure(2, "True"), pressure(1, "True", "demo-7"))
-    assert "include the demo activity of demo-7" in offline_run("report").output
-    assert "demo" not in offline_run("report", "--node", NODE).output
+    assert report(offline_run)["summary"]["episodes"] == 1
+    assert "demo" not in offline_run("report").output
+    assert report(offline_run, "--node", "demo-7")["episodes"][0]["node"] == "demo-7"
+
+
+@pytest.mark.parametrize("setting", [("EVICTD_NODE", "demo-7"), ("EVICTD_SERVE", '["demo-7"]')])
+def test_totals_include_a_real_host_with_a_demo_name(offline_run, host_root, monkeypatch, setting):
+    monkeypatch.setenv(*setting)
+    record(host_root, pressure(1, "True", "demo-7"))
+    assert report(offline_run)["summary"]["episodes"] == 1
 
 
 def test_healthy_host_is_distinguished_from_no_records(offline_run: Run, host_root: Path) -> None:

@@ -19,7 +19,7 @@ from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, expl
 from evictd.operations.name_lookup import find_one, pod_names, resolve_container
 from evictd.views.config import requires_opt_in
 from evictd.views.formatting import STRUCTURED, Output, format_document
-from evictd.views.node_snapshot import parse_signal
+from evictd.views.node_snapshot import parse_signal, without_simulated_victims
 from evictd.views.process_settings import list_covered
 from evictd.views.ranking import (
     build_explanation_document,
@@ -44,7 +44,7 @@ def rank_command(output: str, signal: str | None, namespace: str | None, **sourc
     -o wide also lists evictd's own containers. -o config prints a `workloads:` block for the
     configuration file.
     """
-    snapshot = load_snapshot(**source)
+    snapshot = without_simulated_victims(load_snapshot(**source))
     explanation = explain_ranking(snapshot, parse_signal(signal))
     if output in STRUCTURED:
         lines = [format_document(build_ranking_document(explanation, namespace), output)]

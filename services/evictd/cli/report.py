@@ -1,10 +1,12 @@
 """`evictd report`: list past pressure episodes from the local pressure log."""
 
 from datetime import timedelta
+from functools import cache, partial
 from pathlib import Path
 
 import click
 
+from evictd.app.node_settings_lookup import is_recorded_demo
 from evictd.app.pressure_log import read_pressure_log
 from evictd.cli.config_loading import load_running_config
 from evictd.cli.connection import utc_now
@@ -28,21 +30,27 @@ from evictd.views.spelling_suggestions import suggest
     show_default=True,
     help="How far to look back.",
 )
-@click.option("--node", help="Only this node. Default: every node that was recorded here.")
+@click.option("--node", help="Only this node. Default: every recorded node except demo nodes.")
 @output_option(Output.TABLE, *STRUCTURED)
 def report_command(file: Path | None, since: float, node: str | None, output: str) -> None:
     """Say which workloads to fix and how, then list the pressure episodes and kernel kills.
 
     Works in every mode, including observe, and needs neither a broker nor running workers.
     """
-    journal = find_node_journal(load_running_config(file, None), node)
+    configuration = load_running_config(file, None)
+    journal = find_node_journal(configuration, node)
     directory = journal.parent
     records, recorded_since = read_pressure_log(directory, node)
     if recorded_since is None:
         raise NotFoundError(_describe_missing_records(directory, node))
     now = utc_now()
     start = now - timedelta(seconds=min(since, now.timestamp()))
-    counts = count_evictions(try_read_evictions(journal), node, start)
+    evictions = try_read_evictions(journal)
+    if node is None:
+        is_demo = cache(partial(is_recorded_demo, configuration))
+        records = [record for record in records if not is_demo(record.node)]
+        evictions = [item for item in evictions if not is_demo(item.status.node or "")]
+    counts = count_evictions(evictions, node, start)
     report = build_report(records, start, recorded_since, counts)
     print_result(output, report, *format_report(report))
 

@@ -8,7 +8,6 @@ from datetime import datetime
 from msgspec import Struct
 
 from evictd.app.pressure_log import REMOVED, Activity, ConditionChange, Record
-from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.events.definition import ReportRole, event_title
 from evictd.core.events.evictions import Evicted, EvictionLoop, EvictionRequested, ProcessEvicted
 from evictd.core.events.pressure import WouldEvict
@@ -206,9 +205,6 @@ def _format_sections(report: PressureReport) -> Iterator[str]:
         f"Would have evicted: {summary.would_evict}; restored after an automatic eviction: "
         f"{summary.restored}; processes killed by the kernel: {summary.oom_kills}"
     )
-    if demos := sorted(node for node in nodes if node_kind(node) is NodeKind.DEMO):
-        names = sanitize_text(format_list(demos))
-        yield f"The totals include the demo activity of {names}; --node selects one node."
     if report.recorded_since > report.since:
         yield f"Complete records begin at {format_timestamp(report.recorded_since)}."
     for episode in report.episodes:

@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from evictd.client import Cache
 from evictd.core.compiled_config import Rules
+from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.drains import describe_drain, format_restore_command
 from evictd.core.formatting import qualified_name
 from evictd.core.observations import all_conditions_unknown
@@ -465,9 +466,10 @@ def list_serving_nodes(cache: Cache, node: str) -> list[str]:
 
 
 def list_other_nodes(cache: Cache, node: str, now: datetime) -> Iterator[OtherNode]:
-    """Yield every node on the bus except `node`."""
+    """Yield every node on the bus except `node` and the demo nodes."""
     for name in list_node_names(cache):
-        if name != node:
+        machines = (entry.message.machine for entry in cache.objects(topics.WORKER, name))
+        if name != node and node_kind(name, machines) is NodeKind.HOST:
             pressure = get_current_pressure(cache, name, now)
             yield OtherNode(
                 node=name,
