@@ -20,6 +20,7 @@ RUN python3 compile_libraries.py /opt/evictd/lib/python3*/site-packages
 COPY README.md ./
 COPY services services
 COPY schemas schemas
+COPY examples/messages examples/messages
 RUN /opt/evictd/bin/pip install --no-cache-dir --constraint constraints.txt '.[notifications,kubernetes]'
 COPY deploy/container scripts
 RUN install --mode 0644 scripts/* /opt/evictd/ \

@@ -53,6 +53,7 @@ ORDER_SEED = 1
 """Shuffles the tests in the same way in every run, unless `--randomly-seed` is given."""
 
 LONG_MODULES = (
+    "lab/test_walkthrough.py",
     "lab/test_reclaim_during_deployments.py",
     "lab/test_proxies.py",
     "lab/test_process_eviction.py",
@@ -68,6 +69,7 @@ LONG_MODULES = (
     "lab/test_smoke.py",
     "lab/test_last_resort.py",
     "lab/test_compose_full_disk.py",
+    "integration/test_walkthrough.py",
     "integration/contract/test_forged_messages.py",
     "integration/scenarios/test_crash_recovery.py",
     "integration/test_responder_library.py",

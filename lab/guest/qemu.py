@@ -29,6 +29,7 @@ COPIED_PATHS = (
     "schemas/evictd_schemas",
     "deploy",
     "docs",
+    "examples/messages",
     "lab",
     "tests",
 )

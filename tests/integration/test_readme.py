@@ -1,4 +1,4 @@
-"""Run the commands in the README and the walkthrough verbatim against `evictd up`."""
+"""Run the commands in the README, and those that continue it, against `evictd up`."""
 
 import re
 import subprocess
@@ -15,7 +15,7 @@ from evictd.config import load
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text()
 FIRST_HOST = (ROOT / "docs/operating/protect-your-first-host.md").read_text()
-WALKTHROUGH, MORE_TO_TRY = (ROOT / "docs/guides/walkthrough.md").read_text().split("## More to try")
+_, MORE_TO_TRY = (ROOT / "docs/guides/walkthrough.md").read_text().split("## More to try")
 
 
 def code_blocks(text: str, language: str) -> list[str]:
@@ -101,7 +101,7 @@ def test_first_host_configuration_causes_no_warning(tmp_path: Path) -> None:
 def test_readme_commands_produce_the_output_shown(deployment: Deployment) -> None:
     _run_and_test, _install, connect_and_subscribe, publish = code_blocks(README, "sh")
     _connect, subscribe = connect_and_subscribe.splitlines()
-    explain, publish_inline, clean_up = code_blocks(MORE_TO_TRY, "sh")
+    _publish_all, explain, publish_inline, clean_up = code_blocks(MORE_TO_TRY, "sh")
     (shown,) = code_blocks(README, "console")
     with subscription(deployment, subscribe) as output:
         run(deployment, publish)
@@ -109,6 +109,8 @@ def test_readme_commands_produce_the_output_shown(deployment: Deployment) -> Non
     explanation = run(deployment, explain)
     assert "shop/db" in explanation
     assert "mode is act" in explanation
+    assert run(deployment, "evictd rank --node demo-7 -o name").split() == ["shop/cache"]
+    assert "demo-7" not in run(deployment, "evictd status; evictd report")
     run(deployment, publish_inline)
     until(
         "the second eviction", lambda: len(deployment.subscriber.events("demo-7", "Evicted")) == 2
@@ -120,35 +122,3 @@ def test_readme_commands_produce_the_output_shown(deployment: Deployment) -> Non
             "/evictions/" in topic for topic in deployment.subscriber.below("evictd/v1/demo-7/")
         ),
     )
-
-
-def test_walkthrough_produces_the_output_shown_twice_in_a_row(deployment: Deployment) -> None:
-    (_, subscribe), *steps = re.findall(r"```(sh|console)\n(.*?)```", WALKTHROUGH, re.DOTALL)
-    expected: list[str] = []
-
-    def has_heartbeat() -> bool:
-        eviction = deployment.subscriber.latest("evictd/v1/demo-8/evictions/shop/pod-1-web")
-        if eviction is None:  # this subscriber can be behind the one that the walkthrough starts
-            return False
-        drain = eviction["status"]["responders"][0]
-        return drain.get("message") == "closing connections" and bool(drain["heartbeatTime"])
-
-    with (
-        subscription(deployment, subscribe) as output,
-        subprocess.Popen(
-            ["timeout", str(4 * TIMEOUT_SECONDS), "sh", "-e"],
-            cwd=ROOT,
-            env=deployment.environment,
-            stdin=subprocess.PIPE,
-            text=True,
-        ) as shell,
-    ):
-        for language, text in steps * 2:
-            if language == "sh":
-                print(text, file=shell.stdin, flush=True)
-            else:
-                expected += text.split()
-                expect_topics(output, expected)
-            if "closing connections" in text:
-                until("the heartbeat is recorded", has_heartbeat)
-    assert shell.returncode == 0

@@ -1,7 +1,7 @@
 """Publish the example messages of the dashboard's "Try it" panel.
 
 This needs no write access, so the caller chooses only among fixed messages for one demo node. They
-repeat the files in `examples/messages`, which are not installed with the package.
+are the files in `examples/messages`, of which an installed package has a copy.
 """
 
 import shlex
@@ -9,37 +9,63 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import StrEnum
 from http import HTTPStatus
+from pathlib import Path
 
 import msgspec
 
 from evictd.client import Cache
 from evictd.core.demo_node_detection import TRY_IT_NODE
-from evictd.core.protocol.constants import Intent
 from evictd.core.protocol.responders import active_responder
+from evictd.evictor.inputs import PressureUpdate
 from evictd.gateway.models import Input, Output
 from evictd.gateway.routing import ApiError, Call, Route
+from evictd.gateway.state import GatewayState
+from evictd.infra.concurrency import in_thread
+from evictd.views.admission import decide_admission
 from evictd_schemas import topics
 
-REQUESTER = "example.com/admin"
-WEB_UID = "0d9f6a52-3a52-4f0e-9a43-1c8f6f2f2a11"
-RESPONDER_PRIORITIES = {"example.com/drain": 20_000, "example.com/backup": 10_000}
+INSTALLED_MESSAGES = Path(__file__).with_name("messages")
+RESPONDERS = ("example.com/drain", "example.com/backup")
 OBSERVATION_TOPIC = topics.OBSERVATION.at(TRY_IT_NODE)
-REQUEST_TOPIC = topics.REQUEST.at(
-    TRY_IT_NODE, **topics.levels(REQUESTER), namespace="shop", name="maintenance"
+REQUEST_TOPIC, SECOND_REQUEST_TOPIC = (
+    topics.REQUEST.at(TRY_IT_NODE, domain="example.com", key=key, namespace="shop", name=name)
+    for key, name in (("admin", "maintenance"), ("autoscaler", "scale-down"))
 )
+JOB_REQUEST_MIB = 256
 
 
 class Example(StrEnum):
-    """An example message. `heartbeat` and `complete` are reports of the active responder."""
+    """A step of a scenario. Most publish the file of that name."""
 
+    MEMORY_LOW = "memory-low"
+    MEMORY_PLENTIFUL = "memory-plentiful"
     MEMORY_PRESSURE = "memory-pressure"
     MEMORY_RECOVERED = "memory-recovered"
-    WORKLOAD_WITH_RESPONDERS = "workload-with-responders"
+    MEMORY_SOFT_PRESSURE = "memory-soft-pressure"
+    MINIMUM_RECLAIM = "minimum-reclaim"
+    MINIMUM_RECLAIM_MISSED = "minimum-reclaim-missed"
+    MINIMUM_RECLAIM_REACHED = "minimum-reclaim-reached"
+    RANKING = "ranking"
+    RECLAIM_ENOUGH = "reclaim-enough"
+    RECLAIM_NOT_ENOUGH = "reclaim-not-enough"
     REQUEST = "request"
     REQUEST_WITHDRAWN = "request-withdrawn"
+    SECOND_REQUEST = "second-request"
+    SECOND_REQUEST_WITHDRAWN = "second-request-withdrawn"
+    SEPARATE_IMAGEFS_LOW = "separate-imagefs-low"
+    SEPARATE_NODEFS_LOW = "separate-nodefs-low"
+    WORKLOAD = "workload"
+    WORKLOAD_WITH_DEADLINE = "workload-with-deadline"
+    WORKLOAD_WITH_RESPONDERS = "workload-with-responders"
+    # These have no file.
     HEARTBEAT = "heartbeat"
     COMPLETE = "complete"
+    DELETE_REQUEST = "delete-request"
     REMOVE = "remove"
+    # These only read the node's state.
+    ADMIT = "admit"
+    ADMIT_WITH_REQUEST = "admit-with-request"
+    LIST_EVICTIONS = "list-evictions"
 
 
 class NewExample(Input, frozen=True, kw_only=True):
@@ -49,10 +75,14 @@ class NewExample(Input, frozen=True, kw_only=True):
 
 
 class PublishedExample(Output, frozen=True, kw_only=True):
-    """The demo node, and a POSIX shell command that publishes the same messages."""
+    """The demo node, and a POSIX shell command with the same effect.
+
+    `result` is the answer of a step that only reads.
+    """
 
     node: str
     command: str
+    result: str = ""
 
 
 @dataclass(frozen=True)
@@ -75,72 +105,87 @@ async def publish_example(call: Call) -> PublishedExample:
     if not state.is_demo(TRY_IT_NODE):
         raise ApiError(
             HTTPStatus.CONFLICT,
-            f"{TRY_IT_NODE} is not a demo node here; it must not be a real host's name, and needs "
-            'an entry under `nodes` with `match: "demo-*"` and `demo: true`',
+            f"{TRY_IT_NODE} is not a demo node here; it must not be a real host's name, and any "
+            "entry under `nodes` that matches it needs `demo: true`",
         )
-    messages = build_messages(call.body.example, state.cache)
+    match call.body.example:
+        case Example.ADMIT:
+            return _check_admission(state, 0)
+        case Example.ADMIT_WITH_REQUEST:
+            return _check_admission(state, JOB_REQUEST_MIB)
+        case Example.LIST_EVICTIONS:
+            return _list_evictions(state.cache)
+    messages = await build_messages(call.body.example, state.cache)
     for message in messages:
         state.bus.relay(message.topic, message.payload, retain=message.retain)
     command = "\n".join(message.format_command() for message in messages)
     return PublishedExample(node=TRY_IT_NODE, command=command)
 
 
-def build_messages(example: Example, cache: Cache) -> list[Message]:
+async def build_messages(example: Example, cache: Cache) -> list[Message]:
     """Return an example's messages. Raise `ApiError` for a report if no responder is active."""
-    web = _build_pod("web", request="256Mi", usage="512Mi")
-    db = _build_pod("db", request="256Mi", usage="2Gi") | {"critical": True}
-    cache_pod = _build_pod("cache", request="512Mi", usage="128Mi")
+    now = datetime.now(UTC).replace(microsecond=0)
     match example:
-        case Example.MEMORY_PRESSURE:
-            message = _build_observation("400Mi", web, db, cache_pod)
-        case Example.MEMORY_RECOVERED:
-            message = _build_observation("912Mi", db, cache_pod)
-        case Example.WORKLOAD_WITH_RESPONDERS:
-            chain = [
-                {"name": name, "priority": value} for name, value in RESPONDER_PRIORITIES.items()
-            ]
-            message = _build_observation("2Gi", web | {"uid": WEB_UID, "evictionResponders": chain})
-        case Example.REQUEST:
-            message = _build_request(Intent.EVICTION)
-        case Example.REQUEST_WITHDRAWN:
-            message = _build_request(Intent.WITHDRAWN)
         case Example.HEARTBEAT:
-            message = _build_report(cache, message="closing connections")
+            return [_build_report(cache, heartbeatTime=now, message="closing connections")]
         case Example.COMPLETE:
-            message = _build_report(cache, completionTime=datetime.now(UTC).replace(microsecond=0))
+            return [_build_report(cache, completionTime=now)]
+        case Example.DELETE_REQUEST:
+            return [Message(REQUEST_TOPIC, retain=True)]
         case Example.REMOVE:
-            return [Message(topic, retain=True) for topic in (REQUEST_TOPIC, OBSERVATION_TOPIC)]
-    return [message]
+            retained = (REQUEST_TOPIC, SECOND_REQUEST_TOPIC, OBSERVATION_TOPIC)
+            return [Message(topic, retain=True) for topic in retained]
+        case Example.REQUEST | Example.REQUEST_WITHDRAWN:
+            topic = REQUEST_TOPIC
+        case Example.SECOND_REQUEST | Example.SECOND_REQUEST_WITHDRAWN:
+            topic = SECOND_REQUEST_TOPIC
+        case _:
+            topic = OBSERVATION_TOPIC
+    payload = await in_thread(lambda: _read_file(example))
+    return [Message(topic, _format(payload), retain=topic != OBSERVATION_TOPIC)]
 
 
-def _build_pod(name: str, *, request: str, usage: str) -> dict[str, object]:
-    return {
-        "namespace": "shop",
-        "name": name,
-        "requests": {"memory": request},
-        "stats": {"memory": {"workingSetBytes": usage}},
-    }
+def _read_file(example: Example) -> bytes:
+    directory = INSTALLED_MESSAGES
+    if not directory.is_dir():  # evictd runs from a checkout
+        directory = Path(__file__).parents[3] / "examples/messages"
+    return (directory / f"{example}.json").read_bytes()
 
 
-def _build_observation(available: str, *pods: dict[str, object]) -> Message:
-    signals = {"memory.available": {"available": available, "capacity": "4Gi"}}
-    return Message(OBSERVATION_TOPIC, _encode(signals=signals, pods=pods))
+def _check_admission(state: GatewayState, request_mib: int) -> PublishedExample:
+    observation = state.cache.get(topics.OBSERVATION, TRY_IT_NODE)
+    pressure = state.cache.get(topics.PRESSURE, TRY_IT_NODE)
+    if observation is None or pressure is None:
+        raise ApiError(HTTPStatus.CONFLICT, "the node does not exist; run step 1 first", "example")
+    update = PressureUpdate(pressure=pressure, observation=observation)
+    admission = decide_admission(state.get_rules(TRY_IT_NODE), update, request_mib << 20, "bus")
+    option = f" --memory {request_mib}Mi" if request_mib else ""
+    return PublishedExample(
+        node=TRY_IT_NODE,
+        command=f"evictd admit --node {TRY_IT_NODE}{option}",
+        result=admission.message if admission.admitted else f"not admitted: {admission.message}",
+    )
 
 
-def _build_request(intent: Intent) -> Message:
-    target = {"pod": {"name": "web", "uid": WEB_UID}}
-    spec = {"target": target, "requester": REQUESTER, "intent": intent}
-    return Message(REQUEST_TOPIC, _encode(spec=spec), retain=True)
+def _list_evictions(cache: Cache) -> PublishedExample:
+    names = [item.place.names["name"] for item in cache.objects(topics.EVICTION, TRY_IT_NODE)]
+    topic = topics.EVICTION.everywhere(TRY_IT_NODE)
+    return PublishedExample(
+        node=TRY_IT_NODE,
+        command=shlex.join(["mosquitto_sub", "-t", topic, "-F", "%t", "-W", "1"]),
+        result=f"Evictions on the broker: {', '.join(names) or 'none'}",
+    )
 
 
 def _build_report(cache: Cache, **fields: object) -> Message:
     for cached in cache.objects(topics.EVICTION, TRY_IT_NODE):
         responder = active_responder(cached.message.status.target_responders)
-        if responder is not None and responder.name in RESPONDER_PRIORITIES:
+        if responder is not None and responder.name in RESPONDERS:
             topic = topics.REPORT.at(
                 TRY_IT_NODE, **cached.place.names, **topics.levels(responder.name)
             )
-            return Message(topic, _encode(evictionUid=cached.message.metadata.uid, **fields))
+            report = {"evictionUid": cached.message.metadata.uid, **fields}
+            return Message(topic, _format(msgspec.json.encode(report)))
     raise ApiError(
         HTTPStatus.CONFLICT,
         "no responder is active; start the workload and request its eviction first",
@@ -148,9 +193,9 @@ def _build_report(cache: Cache, **fields: object) -> Message:
     )
 
 
-def _encode(**fields: object) -> bytes:
-    """Encode a JSON object on one line, with spaces at which the displayed command can wrap."""
-    return msgspec.json.format(msgspec.json.encode(fields), indent=0)
+def _format(payload: bytes) -> bytes:
+    """Put JSON on one line, with spaces at which the displayed command can wrap."""
+    return msgspec.json.format(payload, indent=0)
 
 
 ROUTES = (Route("POST", "/api/v1/demo", publish_example, PublishedExample, body=NewExample),)

@@ -14,7 +14,7 @@ import { askToSignIn, sessionButton, signIn, signInPage, signOut } from "./sessi
 import {
   connect, currentTime, disconnect, notifications, reload, selectedNode, setState, state,
 } from "./store.js";
-import { copyCommand, publishExample, toggleTryIt, tryIt, tryItPanel } from "./try-it.js";
+import { copyCommand, publishExample, selectScenario, startScenario, toggleTryIt, tryIt, tryItPanel } from "./try-it.js";
 
 const byId = (id) => document.getElementById(id);
 
@@ -37,6 +37,8 @@ const actions = {
   signOut,
   withdraw,
   publishExample,
+  selectScenario,
+  startScenario,
   toggleTryIt,
   filterNodes: (nodeFilter) => setState({ nodeFilter, nodePage: 0 }),
   filterWorkloads: (workloadFilter) => setState({ workloadFilter }),

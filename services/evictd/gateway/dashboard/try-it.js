@@ -4,6 +4,7 @@ import { request } from "./api.js";
 import { button, note, panel } from "./components.js";
 import { h } from "./dom.js";
 import { eventEntry, timeline } from "./history.js";
+import { GROUPS, SCENARIOS } from "./scenarios.js";
 import { currentTime, notifications, setState, state } from "./store.js";
 
 /** The only node to which the gateway publishes examples. */
@@ -11,26 +12,9 @@ const NODE = "demo-try";
 const EVENTS_MAX = 100;
 const RESPONSE_TIMEOUT_MS = 5000;
 
-const SCENARIOS = [
-  {
-    title: "Run out of memory",
-    description: "Report 400Mi available, below the demo threshold of 500Mi.",
-    examples: { "memory-pressure": "Report low memory", "memory-recovered": "Report recovery" },
-  },
-  {
-    title: "Drain a workload first",
-    description: "Request an eviction, then act as each of the workload's two responders.",
-    examples: {
-      "workload-with-responders": "1. Start workload",
-      request: "2. Request eviction",
-      heartbeat: "3. Send heartbeat",
-      complete: "4. Finish responder",
-      "request-withdrawn": "Withdraw request",
-    },
-  },
-];
-
-export const tryIt = { isOpen: false, command: "", isCopied: false, error: "", publishTime: null, events: [] };
+export const tryIt = {
+  isOpen: false, scenario: Object.keys(SCENARIOS)[0], command: "", result: "", isCopied: false, error: "", publishTime: null, events: [],
+};
 
 function change(changes) {
   Object.assign(tryIt, changes);
@@ -45,12 +29,23 @@ export function toggleTryIt() {
   change({ isOpen: !tryIt.isOpen });
 }
 
-export async function publishExample(example) {
+export function selectScenario(scenario) {
+  change({ scenario, command: "", result: "", error: "" });
+}
+
+/** Publish a scenario's first example to a new node, so that no earlier scenario affects it. */
+export function startScenario(example) {
+  change({ events: [] });
+  return publishExample(example, state.nodes.has(NODE));
+}
+
+export async function publishExample(example, resets = false) {
   const isRemoval = example === "remove";
   if (isRemoval) location.hash = "";
   try {
-    const { command } = await request("demo", { example });
-    change({ command, isCopied: false, error: "", publishTime: isRemoval ? null : currentTime() });
+    if (resets) await request("demo", { example: "remove" });
+    const { command, result } = await request("demo", { example });
+    change({ command, result, isCopied: false, error: "", publishTime: isRemoval ? null : currentTime() });
     if (!isRemoval) location.hash = `node=${NODE}`;
   } catch (error) {
     change({ error: error.message });
@@ -69,12 +64,14 @@ export async function copyCommand() {
 }
 
 export function tryItPanel(now) {
-  const { command, error, publishTime, events } = tryIt;
+  const { command, result, error, publishTime, events } = tryIt;
   const isUnanswered = publishTime !== null && now - publishTime > RESPONSE_TIMEOUT_MS && !state.nodes.has(NODE);
   return panel("Try it", state.nodes.has(NODE) && button("Remove demo node", "publishExample", "remove"),
     h("div", { class: "stack" },
       note(`These buttons publish MQTT messages for the demo node ${NODE}. Nothing real is stopped.`),
-      SCENARIOS.map(scenario),
+      scenarioPicker(),
+      scenarioSteps(SCENARIOS[tryIt.scenario]),
+      result !== "" && h("p", { class: "notice info", role: "status" }, result),
       error !== "" && h("p", { class: "notice critical", role: "alert" }, error),
       isUnanswered && h("p", { class: "notice warning", role: "alert" },
         "No worker has answered. Check that evictd is running with ", h("code", {}, 'serve: ["demo-*"]'), ".",
@@ -90,13 +87,19 @@ export function tryItPanel(now) {
   );
 }
 
-function scenario({ title, description, examples }) {
+function scenarioPicker() {
+  const option = (title) => h("option", { value: title, selected: title === tryIt.scenario }, title);
+  return h("select", { "aria-label": "Scenario", "data-action": "selectScenario" },
+    Object.entries(GROUPS).map(([label, scenarios]) => h("optgroup", { label }, Object.keys(scenarios).map(option))),
+  );
+}
+
+function scenarioSteps({ description, steps }) {
+  const step = ([label, example], index) =>
+    button(steps.length > 1 ? `${index + 1}. ${label}` : label, index === 0 ? "startScenario" : "publishExample", example);
   return h("div", { class: "stack" },
-    h("h3", {}, title),
     note(description),
-    h("div", { class: "row" },
-      Object.entries(examples).map(([example, label]) => button(label, "publishExample", example)),
-    ),
+    h("div", { class: "row", role: "group", "aria-label": "Steps" }, steps.map(step)),
   );
 }
 
