@@ -98,3 +98,8 @@ def test_mistake_in_the_spec_is_reported(spec: dict[str, Any], remedy: str) -> N
     decoded = read_manifest(spec=spec)
     (text,) = decoded.near_misses + decoded.unknown_fields
     assert remedy in text
+
+
+def test_too_many_pods_are_rejected_before_they_are_read() -> None:
+    (problem,) = read(Observation, {"signals": {}, "pods": [{"spec": {}}] * 10_001}).problems
+    assert (problem.field, problem.reason) == ("pods", "10001 entries exceed the limit of 10000")

@@ -18,15 +18,13 @@ from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.data_disks import DISKS_MAX, mount_point_of
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.core.validation import fields
-from evictd.core.validation.decoding import PROBLEMS_MAX
+from evictd.core.validation.decoding import PODS_MAX, PROBLEMS_MAX
 from evictd.core.validation.fields import too_many
 from evictd.core.validation.messages import declared_responder_problems
 from evictd.core.validation_problem import Problem
 from evictd_schemas import Layout, Observation, Pod, Pressure, SignalReading
 from evictd_schemas.topics import segment_problem
 
-PODS_MAX = 10_000
-"""Maximum pods per observation. The payload size limit would not allow many more."""
 TRACKED_PROCESSES_MAX = 10
 SIGNALS_MAX = 100
 """Maximum signals per observation. Unknown signals are passed through and displayed."""

@@ -5,7 +5,7 @@ from collections.abc import Set as AbstractSet
 from typing import Generic, TypeVar
 
 from evictd.core.bounded import store_recent
-from evictd.core.observations import PODS_MAX
+from evictd.core.validation.decoding import PODS_MAX
 
 V = TypeVar("V")
 

@@ -22,6 +22,7 @@ from evictd.core.signals.quantities import fractional_bytes_problem
 from evictd.core.type_info import type_info
 from evictd.core.validation import pod_manifests
 from evictd.core.validation.authorship import is_hand_published
+from evictd.core.validation.fields import too_many
 from evictd.core.validation.json_syntax import explain_other_format
 from evictd.core.validation.kubernetes_fields import is_kubernetes_field, without_unused_fields
 from evictd.core.validation.misspelled_fields import suggest_field
@@ -32,6 +33,8 @@ from evictd.core.validation_problem import Problem
 from evictd_schemas import Decision, Observation, OperatorCommand, Pod, Pressure
 from evictd_schemas.common import Timestamp
 
+PODS_MAX = 10_000
+"""Maximum pods per observation. The payload size limit would not allow many more."""
 PROBLEMS_MAX = 100
 """The number of problems reported for one message."""
 UNKNOWN_FIELDS_MAX = 100
@@ -93,7 +96,11 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
         strict_problems = (_describe_error(error, payload),)
     walker = _Walker(message_type, node, time)
     try:
-        document = walker.visit(type_info(message_type), _JSON.decode(payload), "$")
+        document = _JSON.decode(payload)
+        # The walk would keep the worker busy for seconds, only to reject the message.
+        if message_type is Observation and (count := _count_pods(document)) > PODS_MAX:
+            return Decoded(problems=(too_many("pods", count, PODS_MAX),))
+        document = walker.visit(type_info(message_type), document, "$")
         if strict_problems or walker.invalid_paths or walker.has_hints:
             message = msgspec.convert(document, message_type)
     except _TooManyProblemsError:
@@ -110,6 +117,11 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
         near_misses=tuple(walker.near_misses),
         unknown_fields=tuple(walker.unknown_fields),
     )
+
+
+def _count_pods(document: object) -> int:
+    pods = document.get("pods") if isinstance(document, dict) else None
+    return len(pods) if isinstance(pods, list) else 0
 
 
 def _is_encoding_of(message: object, payload: bytes) -> bool:
