@@ -39,6 +39,7 @@ class SlowProxy:
 
     engine: Path
     delay_seconds: float = 0.0
+    stop_reply_seconds: float = 0.0
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         replies, requests = await asyncio.open_unix_connection(self.engine)
@@ -46,6 +47,8 @@ class SlowProxy:
         async def forward_replies() -> None:
             with suppress(OSError):
                 while data := await replies.read(1 << 16):
+                    if data.startswith(b"HTTP/1.1 204"):
+                        await anyio.sleep(self.stop_reply_seconds)
                     writer.write(data)
 
         forwarding = asyncio.create_task(forward_replies())
@@ -165,3 +168,21 @@ async def test_slow_engine_suffices_without_permission_to_signal(
     monkeypatch.setattr(os, "pidfd_open", Mock(side_effect=PermissionError), raising=False)
     await asyncio.create_task(case.evict(2.2))
     assert await case.settle() == "exited"
+
+
+@pytest.mark.parametrize("policy", ["always", "no"])
+@pytest.mark.parametrize(("on_sigterm", "is_killed"), [(":", True), ("exit 0", False)])
+async def test_kill_is_reported_although_the_engine_answers_late(
+    make_case: Any, monkeypatch: pytest.MonkeyPatch, policy: str, on_sigterm: str, is_killed: bool
+) -> None:
+    monkeypatch.setattr(direct_stop, "ENGINE_RESPONSE_SECONDS", 30)
+    case = await make_case("web", policy, on_sigterm)
+    case.proxy.stop_reply_seconds = 10
+
+    async def stop() -> Any:
+        URGENCY.set(Urgency.HARD)
+        return await case.runtime.stop(case.workload.reference, 3)
+
+    outcome = await asyncio.create_task(stop())
+    assert (outcome.ended, outcome.killed) == (True, is_killed)
+    assert policy == "no" or outcome.why == "exited before the engine responded"

@@ -34,6 +34,7 @@ ENGINE_STOP_SECONDS = 2.0
 STOPPED_DIRECTLY = StopOutcome(
     result=StopResult.GONE, why="signalled directly because the engine did not respond"
 )
+EXITED_UNCONFIRMED = StopOutcome(result=StopResult.GONE, why="exited before the engine responded")
 
 
 @asynccontextmanager
@@ -69,7 +70,10 @@ class DirectStop:
         self._pidfd = pidfd
         self._late_stops = late_stops
         self._run_blocking = run_blocking
-        self._has_killed = False
+        self._has_signalled = False
+        self._is_killed = False
+        self._waiting = anyio.Lock()
+        """Only one task may wait for a file descriptor."""
         self._verified = anyio.Event()
         self._finished = anyio.Event()
         self._engine_scope = anyio.CancelScope()
@@ -92,7 +96,8 @@ class DirectStop:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(ask_engine)
                 if await self._take_over_when_due(grace_seconds):
-                    self._outcome = structs.replace(STOPPED_DIRECTLY, killed=self._has_killed)
+                    outcome = STOPPED_DIRECTLY if self._has_signalled else EXITED_UNCONFIRMED
+                    self._outcome = structs.replace(outcome, killed=self._is_killed)
                 tasks.cancel_scope.cancel()
         finally:
             self._finished.set()
@@ -121,7 +126,10 @@ class DirectStop:
         with anyio.move_on_after(ENGINE_RESPONSE_SECONDS):
             await self._verified.wait()
         if self._verified.is_set():
-            await anyio.sleep(grace_seconds + ENGINE_STOP_SECONDS)
+            due_seconds = anyio.current_time() + grace_seconds + ENGINE_STOP_SECONDS
+            if not await self._wait_for_exit(grace_seconds):  # The engine now sends SIGKILL.
+                self._is_killed = True
+            await anyio.sleep_until(due_seconds)
             self._late_stops.begin(container.id, 0, self._finished)
         else:
             self._send(parse_stop_signal(container.config.stop_signal))
@@ -140,13 +148,15 @@ class DirectStop:
         return await self._wait_for_exit(KILL_SECONDS)
 
     def _send(self, signum: int) -> None:
-        self._has_killed |= signum == signal.SIGKILL
+        self._has_signalled = True
+        self._is_killed |= signum == signal.SIGKILL
         with suppress(OSError):  # the wait for the exit decides the outcome
             signal_pidfd(self._pidfd, signum)
 
     async def _wait_for_exit(self, seconds: float) -> bool:
         with anyio.move_on_after(seconds):
-            await anyio.wait_readable(self._pidfd)
+            async with self._waiting:
+                await anyio.wait_readable(self._pidfd)
         return _has_exited(self._pidfd)
 
 
