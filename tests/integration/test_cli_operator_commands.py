@@ -132,6 +132,20 @@ def test_blocked_restore_is_explained_and_can_be_cancelled(operator: Operator, s
     operator.deployment.publish(operator.record, b"", retain=True)
 
 
+@pytest.mark.parametrize("scope", ["one", "--all"])
+def test_held_restore_says_how_to_end_the_hold(operator: Operator, scope: str) -> None:
+    operator.publish_stopped(restore="never")
+    operator.run("hold", "1h", operator.name)
+    target = operator.name if scope == "one" else scope
+    with operator.spawn("restore", target, "--timeout", "2") as process:
+        _, err = process.communicate(timeout=TIMEOUT_SECONDS)
+    operator.run("restore", "--end")
+    operator.run("hold", "--end", operator.name)
+    operator.deployment.publish(operator.record, b"", retain=True)
+    assert err.count("stopped for another ") == 1
+    assert f"to end it, run `evictd hold --end shop/{operator.name}`." in err
+
+
 def test_ctrl_c_leaves_restore_pending(operator: Operator) -> None:
     operator.observe(DB, operator.web)  # an instance that is still running blocks the restore
     operator.publish_stopped(restore="never")

@@ -13,7 +13,7 @@ from evictd.cli.output import output_option, print_notice, print_result
 from evictd.client import Cache
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError
-from evictd.core.formatting import qualified_name
+from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.holds import CommandVerb
 from evictd.evictor.mode import find_configured_mode
 from evictd.operations.name_lookup import (
@@ -33,6 +33,7 @@ from evictd.operations.operator_commands import (
 )
 from evictd.operations.reply_watcher import TimedOutError
 from evictd.views.formatting import STRUCTURED, Output
+from evictd.views.restore_holds import explain_restore_holds
 from evictd_schemas import OperatorCommand, topics
 
 FORGET_EXPIRY_SECONDS = 86_400.0
@@ -117,6 +118,8 @@ async def _restore(bus: BusOptions, pod: str | None, output: str, *, force: bool
         if decision is not None and find_configured_mode(decision) != Mode.ACT:
             print_notice(f"cannot restore workloads on {node}: mode is {decision.mode}")
             return 1
+        for text in explain_restore_holds(cache, node, target, utc_now()):
+            print_notice(sanitize_text(text))
         message = OperatorCommand(
             verb=CommandVerb.RESTORE,
             target=target,

@@ -19,12 +19,12 @@ from evictd.core.workload_policy import EvictionAction, RestorePolicy, is_auto_r
 from evictd.infra.broker.acl import GATEWAY
 from evictd.views.actions import explain_passive_mode, explain_refusal
 from evictd.views.eviction_plan import build_plan, list_node_workloads
-from evictd.views.holds import explain_how_to_end, list_file_holds, list_holds
+from evictd.views.holds import list_file_holds, list_holds
 from evictd.views.outages import join_names
+from evictd.views.restore_holds import END_FILE_HOLD, explain_restore_holds
 from evictd_schemas import OperatorCommand, Pod, Stopped, topics
 
 STAYS_STOPPED = "It stays stopped until you restore it."
-END_FILE_HOLD = "to end it, run `evictd hold --end` on the node"
 
 
 class Preview(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -153,16 +153,7 @@ class Previewer:
             yield "It is killed at once, since it has no grace period."
 
     def _explain_held(self, name: str) -> str:
-        node = self.rules.node
-        remedies = [
-            (hold.message, explain_how_to_end(hold, node))
-            for hold in list_holds(self.cache, node, self.now)
-        ]
-        remedies += ((hold, END_FILE_HOLD) for hold in list_file_holds(self.cache, node, self.now))
-        for hold, remedy in remedies:
-            if self._is_held(name, [hold]):
-                return f"A hold keeps it stopped {format_hold_expiry(hold)}; {remedy}."
-        return ""
+        return next(explain_restore_holds(self.cache, self.rules.node, name, self.now), "")
 
     def _is_held(self, name: str, holds: list[OperatorCommand]) -> bool:
         namespace, _, own_name = name.partition("/")
