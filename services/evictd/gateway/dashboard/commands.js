@@ -5,24 +5,50 @@ import { button, note, withCode } from "./components.js";
 import { closeDialog, errorNotice, openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { qualifiedName } from "./format.js";
-import { askToSignIn, isSignedIn } from "./session.js";
+import { askToSignIn, canWrite, isSignedIn } from "./session.js";
 import { reload, selectedNode, state } from "./store.js";
 
 /** The name under which the gateway makes requests and holds. */
 export const GATEWAY = "evictd.io/gateway";
 const HOLD_SECONDS = { "15 min": 900, "1 h": 3600, "8 h": 28_800, "24 h": 86_400 };
 const REASON = "Button on the dashboard";
+const COMMANDS = { Restart: "request --restart", Evict: "request", Hold: "hold 1h", Restore: "restore" };
 
-/** Build the button that opens the dialog of an action, such as "Restart", for a workload. */
+/**
+ * Build the button that opens the dialog of an action, such as "Restart", for a workload.
+ *
+ * A read-only page shows the command instead.
+ */
 export function actionButton(action, name, classes = "small") {
+  if (!canWrite(state.nodes.get(selectedNode()) ?? {})) return commandText(action, name);
   return button(action, `askTo${action}`, name, { class: classes, "aria-label": `${action} ${name}` });
+}
+
+function commandText(action, name) {
+  const node = selectedNode() === state.localNode ? "" : ` --node=${quote(selectedNode())}`;
+  const separator = name.startsWith("-") ? " --" : "";
+  return h("code", { class: "command" }, `evictd ${COMMANDS[action]}${node}${separator} ${quote(name)}`);
+}
+
+/** Quote a word for a shell, since the reader pastes it into one. */
+function quote(word) {
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}
+
+/** Say what replaces the rows' buttons on a read-only page, and how to get them. */
+export function readOnlyNote() {
+  return note(
+    "This page is read-only. Restart a workload with ", commandText("Restart", "NAME"),
+    ", evict it with ", commandText("Evict", "NAME"), ", or hold it with ", commandText("Hold", "NAME"),
+    ". For buttons, set `gateway.token` and `gateway.allowWrites: true`, and restart evictd.",
+  );
 }
 
 export function workloadButtons(name, { summary, status, ranking }) {
   const isProtected = ranking.items.some((row) => row.status === "Protected" && qualifiedName(row.pod) === name);
   const isLeaving = status.leaving.some((entry) => !entry.dryRun && qualifiedName(entry) === name);
   return h("div", { class: "row commands" },
-    summary.configuredMode === "act" && !isLeaving && !isProtected && actionButton("Evict", name),
+    summary.configuredMode === "act" && !isLeaving && !isProtected && [actionButton("Restart", name), actionButton("Evict", name)],
     actionButton("Hold", name),
   );
 }

@@ -9,7 +9,6 @@ import { h } from "./dom.js";
 import { responderChain } from "./evictions.js";
 import { formatAmount, formatBytes, formatDay, formatSecond, qualifiedName } from "./format.js";
 import { isEvicted, outcomeBadges } from "./history.js";
-import { canWrite } from "./session.js";
 import { describeSignal, signalTitle } from "./signal-table.js";
 import { currentTime, setState, state } from "./store.js";
 import { USAGE_SECONDS_MAX, chartOptions, listPoints } from "./usage.js";
@@ -104,7 +103,7 @@ function describeRelief({ relief }) {
 
 function describeRestore(eviction, { history = [], events = [], detail }, now) {
   if (eviction.isProcess) return h("p", {}, "Only one process was ended, so there is nothing to restore.");
-  if (eviction.restartFailure) return h("p", {}, `It was stopped for a restart, and ${eviction.restartFailure}.`);
+  if (eviction.restartFailure) return h("p", {}, `evictd tried to start it again, but ${eviction.restartFailure}.`);
   if (eviction.restarted) return h("p", {}, "It was stopped for a restart, so it needs no restore.");
   const time = Date.parse(eviction.time);
   const later = history.findLast((entry) => entry.workload === eviction.workload && isEvicted(entry) && Date.parse(entry.time) > time);
@@ -118,6 +117,6 @@ function describeRestore(eviction, { history = [], events = [], detail }, now) {
   if (!stopped) return h("p", {}, "No restore is on record.");
   return h("div", { class: "row" },
     h("p", {}, `Still stopped. It will be restored ${stopped.returns}.`),
-    canWrite(detail.summary) && detail.summary.configuredMode === "act" && actionButton("Restore", eviction.workload, "small end"),
+    detail.summary.configuredMode === "act" && actionButton("Restore", eviction.workload, "small end"),
   );
 }

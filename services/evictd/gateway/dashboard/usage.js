@@ -6,7 +6,6 @@ import { badge, button, note, panel, placeholder, rangeButtons, table } from "./
 import { h } from "./dom.js";
 import { formatBytes, formatCount, formatDate, formatDuration, formatMinute, qualifiedName } from "./format.js";
 import { affectedWorkload, evictionMarker, isEvicted } from "./history.js";
-import { canWrite } from "./session.js";
 
 export const USAGE_SECONDS_MAX = 14 * 86_400;
 const TITLE = "Memory by workload";
@@ -36,7 +35,7 @@ export function usagePanel({ name, usage, history, detail }, state, now) {
       h("div", {},
         table(columns, lines.map((line) => legendRow(line, options))),
         selected && h("div", { class: "row" },
-          isRunning && canWrite(detail.summary) && workloadButtons(selected.workload, detail),
+          isRunning && workloadButtons(selected.workload, detail),
           button("Show all", "chartWorkload", "", { class: "small commands end" }),
         ),
       ),

@@ -1,6 +1,6 @@
 // List a node's workloads: usage, limit, trend and whether each may be evicted.
 
-import { workloadButtons } from "./commands.js";
+import { readOnlyNote, workloadButtons } from "./commands.js";
 import { badge, button, cappedList, disclosure, note, panel, placeholder, searchBox, table } from "./components.js";
 import { formatRate } from "./disk-usage.js";
 import { findFileSystem, listAliases, measureItems, sumByWorkload } from "./disks.js";
@@ -72,6 +72,7 @@ export function workloadsPanel(node, canWrite, state, now) {
         ? "Containers appear here once you start them."
         : [h("code", {}, "evictd doctor"), " checks the container engine."])
       : matching.length === 0 && placeholder("No workload matches."),
+    applications.length > 0 && !canWrite && readOnlyNote(),
     own.length > 0 && disclosure("own-containers", `evictd's own containers (${own.length})`, () => rows(own, false)),
   );
 }
