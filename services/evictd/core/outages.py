@@ -6,8 +6,14 @@ from msgspec import Struct
 
 from evictd_schemas import PodReference, WorkerStatus
 
-REMOVED = "Removed"
-"""The failure of a stopped workload that no longer exists. The others are in `RestartFailure`."""
+
+class OutageFailure(StrEnum):
+    """How a workload is down. All but `REMOVED` are as in `RestartFailure`."""
+
+    CRASHING = "Crashing"
+    EXITED = "Exited"
+    UNHEALTHY = "Unhealthy"
+    REMOVED = "Removed"
 
 
 class OutageCause(StrEnum):

@@ -31,7 +31,12 @@ from evictd.views.formatting import (
     format_table,
 )
 from evictd.views.responders import format_chain
-from evictd.views.workloads import find_evicting_uids, format_verdict, memory_used
+from evictd.views.workloads import (
+    describe_workload_state,
+    find_evicting_uids,
+    format_verdict,
+    memory_used,
+)
 from evictd_schemas import (
     Condition,
     DiskDecline,
@@ -188,9 +193,7 @@ def describe_workload(cache: Cache, node: str, pod: Pod, now: datetime) -> Itera
     yield format_field("Node", node)
     yield format_field("UID", pod.uid)
     yield format_field("Runtime", f"{pod.runtime or EMPTY_CELL} {pod.runtime_id}".rstrip())
-    yield format_field(
-        "State", "Leaving" if pod.uid in find_evicting_uids(cache, node) else pod.phase
-    )
+    yield format_field("State", describe_workload_state(pod, find_evicting_uids(cache, node)))
     yield format_field("Started", _format_time(pod.start_time, now))
     yield format_field("Priority", pod.priority or 0)
     yield format_field("Protection", format_protection(pod))

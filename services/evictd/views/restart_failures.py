@@ -26,23 +26,28 @@ class PastStop(NamedTuple):
 
 
 class FailureReport(NamedTuple):
-    """An event which shows that a restart has failed, if the workload's last stop was for one."""
+    """An event which shows that a start has failed.
+
+    Unless it `follows_start`, it does so only if the workload's last stop was for a restart.
+    """
 
     workload: str
     time: datetime
     text: str
+    follows_start: bool
 
 
 def read_failure(event: Event) -> FailureReport | None:
     """Return what an event says about a restart, or None if it says nothing."""
-    match read_data(event):
+    match data := read_data(event):
         case RestartFailed(failure=failure):
             text = OUTCOMES.get(failure, "it did not become ready")
         case StillStopped():
             text = "it did not start"
         case _:
             return None
-    return FailureReport(event.subject, event.time, text) if event.subject else None
+    follows_start = isinstance(data, RestartFailed)
+    return FailureReport(event.subject, event.time, text, follows_start) if event.subject else None
 
 
 def attribute_failures(
@@ -57,6 +62,6 @@ def attribute_failures(
             key=lambda item: item.time,
             default=None,
         )
-        if latest is not None and latest.is_restart:
+        if latest is not None and (latest.is_restart or report.follows_start):
             failures.setdefault(latest.uid, report.text)
     return failures

@@ -1,6 +1,6 @@
 """Table rows for running and stopped workloads, and descriptions of restores and holds."""
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from datetime import datetime
 from pathlib import Path
 
@@ -128,7 +128,7 @@ def _build_workload_item(
         cells=(
             node,
             qualified_name(pod),
-            "Leaving" if pod.uid in evicting else pod.phase,
+            describe_workload_state(pod, evicting),
             str(pod.priority or 0),
             format_amount(MEMORY_AVAILABLE, memory_used(pod)),
             format_amount(MEMORY_AVAILABLE, pod.requests.get(MEMORY)),
@@ -200,3 +200,10 @@ WORKLOADS = ResourceTable(
     wide_columns=("RUNTIME", "RESTORE", "RESPONDERS", "DISK", WRITES_COLUMN, "WHY", "UID"),
     items=list_workloads,
 )
+
+
+def describe_workload_state(pod: Pod, evicting: Container[str]) -> str:
+    """Return a workload's state in one word. `evicting` has the UIDs of running evictions."""
+    if pod.uid in evicting:
+        return "Leaving"
+    return "Restarting" if pod.restarting else pod.phase

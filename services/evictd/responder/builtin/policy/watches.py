@@ -10,10 +10,9 @@ from datetime import datetime, timedelta
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.events.restarts import RestartFailure
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import find_former_name, service_key
-from evictd.core.outages import REMOVED, ExitKind, ExitStatus, OutageCause
+from evictd.core.outages import ExitKind, ExitStatus, OutageCause, OutageFailure
 from evictd.core.time import Now
 from evictd_schemas import Pod, PodReference
 
@@ -40,7 +39,7 @@ class Watch(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=Tru
     runtime_id: str
     time: datetime
     cause: OutageCause = OutageCause.START
-    failure: str | None = None
+    failure: OutageFailure | None = None
     since: datetime | None = None
     runtime: str = ""
     runtime_name: str = ""
@@ -114,11 +113,11 @@ def advance_running(
         progress = _record_instance(watch, pod, status, now)
     if pod.restarting:
         progress, has_settled = _record_absence(progress, now)
-        return _with_failure(progress, RestartFailure.CRASHING, now) if has_settled else progress
+        return _with_failure(progress, OutageFailure.CRASHING, now) if has_settled else progress
     if pod.ready:
         return _advance_ready(progress, pod, now)
     progress = Progress(watch=progress.watch, is_starting=not progress.watch.was_stable)
-    return _with_failure(progress, RestartFailure.UNHEALTHY, now) if pod.unhealthy else progress
+    return _with_failure(progress, OutageFailure.UNHEALTHY, now) if pod.unhealthy else progress
 
 
 def advance_stopped(
@@ -142,7 +141,7 @@ def advance_stopped(
     since = _keep_start(progress.absent_since_seconds, now)
     progress = Progress(watch=watch, absent_since_seconds=since)
     is_due = now.boot_seconds - since >= SUCCESSOR_SECONDS
-    return _with_failure(progress, REMOVED, now) if is_due else progress
+    return _with_failure(progress, OutageFailure.REMOVED, now) if is_due else progress
 
 
 def _is_successor(watch: Watch, pod: Pod) -> bool:
@@ -159,12 +158,12 @@ def _record_instance(watch: Watch, pod: Pod, status: ExitStatus | None, now: Now
     )
     if crashes < LOOP_CRASHES:
         return Progress(watch=watch)
-    return _with_failure(Progress(watch=watch), RestartFailure.CRASHING, now)
+    return _with_failure(Progress(watch=watch), OutageFailure.CRASHING, now)
 
 
 def _advance_ready(progress: Progress, pod: Pod, now: Now) -> Progress | None:
     watch, since = progress.watch, _keep_start(progress.ready_since_seconds, now)
-    seconds, is_looping = now.boot_seconds - since, watch.failure == RestartFailure.CRASHING
+    seconds, is_looping = now.boot_seconds - since, watch.failure == OutageFailure.CRASHING
     needed = STABLE_SECONDS if pod.has_health_check else UNCHECKED_STABLE_SECONDS
     if seconds < (CRASH_LOOP_STABLE_SECONDS if is_looping else needed):
         is_recovering = seconds >= SETTLE_SECONDS or not is_looping
@@ -195,7 +194,7 @@ def _advance_absent(
     if status.kind is not ExitKind.FAILED and not is_known:
         return None if has_settled else structs.replace(progress, is_starting=False)
     progress = structs.replace(progress, watch=structs.replace(watch, failed_uid=status.uid))
-    return _with_failure(progress, RestartFailure.EXITED, now) if has_settled else progress
+    return _with_failure(progress, OutageFailure.EXITED, now) if has_settled else progress
 
 
 def _wait_for_answer(progress: Progress, sample: Sample) -> Progress | None:
@@ -214,7 +213,7 @@ def _record_absence(progress: Progress, now: Now) -> tuple[Progress, bool]:
     return progress, now.boot_seconds - since >= SETTLE_SECONDS
 
 
-def _with_failure(progress: Progress, failure: str, now: Now) -> Progress:
+def _with_failure(progress: Progress, failure: OutageFailure, now: Now) -> Progress:
     watch = structs.replace(progress.watch, failure=failure, since=progress.watch.since or now.utc)
     return structs.replace(progress, watch=watch)
 

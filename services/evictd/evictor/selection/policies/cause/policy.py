@@ -48,6 +48,8 @@ from evictd.evictor.selection.policies.common import (
 from evictd.evictor.usage.verification import completed_stops
 from evictd_schemas import Cause, RankedPod, Shortfall
 
+NOT_RUNNING = "it has exited, and waits for its restart policy"
+
 
 def select(subject: Subject) -> Selection:
     """Select the victim. For a threshold that is not met, the ranking decides.
@@ -117,8 +119,9 @@ def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> S
     )
     units = ranking.list_units()
     if breach is None:
-        unit = next(iter(units.values()), ())
-        return Selection(ranking=_annotate(subject, ranking, units, unit, {}), unit=unit)
+        exited = {uid: NOT_RUNNING for uid in units if ranking.pods[uid].restarting}
+        unit = next((members for uid, members in units.items() if uid not in exited), ())
+        return Selection(ranking=_annotate(subject, ranking, units, unit, exited), unit=unit)
     shortfall = assess(breach, {row.pod.uid: row.verdict for row in ranking.rows})
     if (selection := select_process(breach, shortfall, ranking.rows)) is not None:
         return selection

@@ -1,0 +1,57 @@
+"""Crashes, stops and finished jobs, as the engine and systemd describe them."""
+
+import msgspec
+import pytest
+
+from evictd.runtimes.docker import exits as docker
+from evictd.runtimes.docker.models import ContainerDetails, EngineEvent, EventActor
+from evictd.runtimes.systemd import exits as systemd
+from evictd.runtimes.systemd.units import Unit
+
+
+@pytest.mark.parametrize(
+    ("policy", "state", "events", "kind"),
+    [
+        ("no", {"ExitCode": 1}, "die", "failed"),
+        ("no", {"ExitCode": 1}, "", "failed"),
+        ("no", {"ExitCode": 1}, "kill:1 die", "failed"),
+        ("no", {"ExitCode": 1}, "kill:15 die", "stopped"),
+        ("no", {"ExitCode": 0}, "die", "ended"),
+        ("no", {"ExitCode": 143}, "", "ended"),
+        ("no", {"ExitCode": 137}, "", "ended"),
+        ("no", {"ExitCode": 137}, "die", "failed"),
+        ("no", {"ExitCode": 137, "OOMKilled": True}, "", "failed"),
+        ("no", {"ExitCode": 137, "OOMKilled": True}, "kill:9 die", "stopped"),
+        ("on-failure", {"ExitCode": 1}, "die", "failed"),
+        ("on-failure", {"ExitCode": 1}, "die stop", "stopped"),
+        ("always", {"ExitCode": 1}, "", "stopped"),
+        ("always", {"ExitCode": 128, "Error": "port is already allocated"}, "die", "failed"),
+        ("always", {"Running": True}, "kill:15 die", "running"),
+    ],
+)
+def test_container(policy, state, events, kind):
+    details = {"Id": "1", "State": state, "HostConfig": {"RestartPolicy": {"Name": policy}}}
+    past = [
+        EngineEvent(action=action, actor=EventActor(attributes={"signal": signal}))
+        for action, _, signal in (word.partition(":") for word in events.split())
+    ]
+    assert docker.classify_exit(msgspec.convert(details, ContainerDetails), past) == kind
+
+
+@pytest.mark.parametrize(
+    ("properties", "kind"),
+    [
+        ("loaded failed failed exit-code", "failed"),
+        ("loaded failed failed oom-kill", "failed"),
+        ("loaded activating auto-restart signal", "failed"),
+        ("loaded activating auto-restart success", "ended"),
+        ("loaded failed failed timeout", "ended"),
+        ("loaded inactive dead success", "ended"),
+        ("loaded active running success", "running"),
+        ("not-found inactive dead success", "removed"),
+    ],
+)
+def test_unit(properties, kind):
+    load, active, sub, result = properties.split()
+    unit = Unit(id="a.service", load_state=load, active_state=active, sub_state=sub, result=result)
+    assert systemd.classify_exit(unit) == kind
