@@ -155,12 +155,11 @@ class Evaluator:
 
     def _observe(self, node: str, decoded: DecodedMessage) -> None:
         if decoded.message is not None:
+            previous = self._observations.get(node)
             if not decoded.listed and (rules := self._context.rules(node)) is not None:
-                for cause, text in explain_ignored_input(rules, decoded.message):
+                for cause, text in explain_ignored_input(rules, decoded.message, previous):
                     self.notices.publish(topics.OBSERVATION.at(node), cause, text, variant=text)
-            self._observations[node] = merge_observation(
-                self._observations.get(node), decoded.message
-            )
+            self._observations[node] = merge_observation(previous, decoded.message)
             if decoded.message.pods is not None and not decoded.listed:
                 self._stopped.pop(node, None)
             update = ObservationUpdate(observation=decoded.message, listed=decoded.listed)
