@@ -2952,7 +2952,8 @@ components:
         `WORKLOAD.PROGRAM-PID`.\n- `service`: set if several replicas fill a disk.
         `usage` and `perSecond` are their totals.\n- `stepSeconds`: the time between
         the steps in which a disk fills; 0 if it fills evenly.\n- `logging`: the workload
-        fills the disk with its log."
+        fills the disk with its log.\n- `returnsSoon`: the `Stop` is followed by a
+        restore within seconds, and so acts as a restart."
       type: object
       properties:
         pod:
@@ -3008,6 +3009,9 @@ components:
           type: number
           default: 0
         logging:
+          type: boolean
+          default: false
+        returnsSoon:
           type: boolean
           default: false
       required:

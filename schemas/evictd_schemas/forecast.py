@@ -28,6 +28,7 @@ class GrowthForecast(Struct, frozen=True, kw_only=True, rename="camel", omit_def
     - `service`: set if several replicas fill a disk. `usage` and `per_second` are their totals.
     - `step_seconds`: the time between the steps in which a disk fills; 0 if it fills evenly.
     - `logging`: the workload fills the disk with its log.
+    - `returns_soon`: the `Stop` is followed by a restore within seconds, and so acts as a restart.
     """
 
     pod: PodReference
@@ -49,3 +50,4 @@ class GrowthForecast(Struct, frozen=True, kw_only=True, rename="camel", omit_def
     service: str = ""
     step_seconds: float = 0
     logging: bool = False
+    returns_soon: bool = False

@@ -108,7 +108,7 @@ def test_leak_is_forecast_evicted_and_restored(
         check_layout(page, "1-before")
 
         engine.docker("kill", "--signal=USR1", "shop-app-1")
-        sentence = re.compile(r"shop/app is growing; evictd will stop it in about \d+ s\.")
+        sentence = re.compile(r"shop/app is growing; evictd will restart it in about \d+ s\.")
         expect(forecast).to_contain_text(sentence, timeout=STAGE_MS)
         expect(forecast.get_by_role("button")).to_have_text(["Restart"])
         expect(panel(page, "Health")).to_contain_text("At risk")

@@ -13,7 +13,7 @@ from tests.evictor.restore_harness import (
     restored_names,
 )
 
-from evictd.evictor.inputs import NodeRemoved
+from evictd.evictor.inputs import NodeRemoved, ReportedUpdate
 from evictd_schemas import OperatorCommandStatus, Order
 
 FORGET = "evictd/v1/edge/orders/forget"
@@ -254,6 +254,18 @@ def test_forget_deletes_record_and_prevents_restore() -> None:
         "shop/web will not be restored: an operator asked evictd to forget it"
     ]
     assert answer(harness) == ("Done", "shop/web is forgotten and will not be restored")
+
+
+def test_forget_waits_until_the_responder_has_dropped_an_outage() -> None:
+    harness = restore_harness()
+    reported = ReportedUpdate(uids={"shop/web": uid_of("web")})
+    assert not harness.deliver(reported).orders
+    assert forgets(harness.command("Forget", "shop/web")) == ["web"]
+    harness.observe_healthy()
+    assert answer(harness) == ("Waiting", "shop/web is about to be forgotten")
+    gone = harness.deliver(ReportedUpdate(uids={}))
+    assert (gone.retracted, gone.events) == ([FORGET], ["WishAnswered"])
+    assert not harness.deliver(reported).orders  # A later outage is not forgotten.
 
 
 def test_forget_cancels_pending_restore() -> None:

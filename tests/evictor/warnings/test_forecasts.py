@@ -62,7 +62,7 @@ def follow(host, until, step):
 def test_fast_leak_is_named_and_then_evicted_as_forecast():
     host = shop()
     host.run(END - 20, step=10)
-    assert summaries(host.harness) == ["shop/app is growing; evictd will stop it in about 20 s."]
+    assert summaries(host.harness) == ["shop/app is growing; evictd will restart it in about 20 s."]
     assert host.run(END + 10, step=1) == ["app"]
     assert host.harness.state.decision.forecasts == ()
 
@@ -108,7 +108,7 @@ def test_forecast_of_a_recurring_leak_ignores_its_earlier_rounds(ending, duratio
         ({"action": "restart"}, "evictd will restart it in about 20 s", ["app"]),
         ({"worker": 2000}, "evictd will stop shop/worker instead in about 20 s", ["worker"]),
         # The worker covers the growth so far, but not what it will be at the threshold.
-        ({"worker": 1200}, "evictd will stop it in about 20 s", ["app"]),
+        ({"worker": 1200}, "evictd will restart it in about 20 s", ["app"]),
         (
             {"protected": True},
             "memory runs low in about 20 s, and evictd will not stop it because it is protected",
@@ -129,7 +129,7 @@ def test_forecast_of_a_recurring_leak_ignores_its_earlier_rounds(ending, duratio
         ),
         (
             {"labelled": False, "settings": "candidates: labelled\nlastResort: evict"},
-            "evictd will stop it in about 20 s",
+            "evictd will restart it in about 20 s",
             ["app"],
         ),
     ],
@@ -166,7 +166,8 @@ def test_hold_counts_if_it_covers_the_eviction(include_hard, until, victims):
         assert summaries(host.harness, [hold])[0].endswith("but a hold delays that.")
     host.harness.deliver(CommandUpdate(topic="evictd/v1/n/wishes/acme.io/me/hold", wish=hold))
     host.run(END - 20, step=10)
-    ending = "will stop it in about 20 s." if victims else "will not stop it because it is held."
+    verb = "stop" if until > END else "restart"  # A hold delays the restore.
+    ending = f"will {verb} it in about 20 s." if victims else "will not stop it because it is held."
     assert summaries(host.harness, [hold])[0].endswith(ending)
     assert host.run(END + 10, step=1) == victims
 
@@ -219,7 +220,7 @@ def test_forecast_ends_with_the_growth():
 def test_suspected_leak_has_no_forecast_once_it_is_flat():
     host = shop(ramp(100, 600, 0, 18 * HOUR))
     host.run(18 * HOUR, step=5 * MINUTE)
-    assert summaries(host.harness) == ["shop/app is growing; evictd will stop it in about 6 h."]
+    assert summaries(host.harness) == ["shop/app is growing; evictd will restart it in about 6 h."]
     host.run(23 * HOUR, step=5 * MINUTE)
     assert summaries(host.harness) == []
 

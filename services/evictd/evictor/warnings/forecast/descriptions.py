@@ -132,7 +132,7 @@ def _describe_eviction(item: GrowthForecast) -> str:
     text = "it" if is_victim and not item.service else qualified_name(item.victims[0])
     if others := len(item.victims) - 1:
         text += f" and {others} other workload{'s' if others > 1 else ''}"
-    verb = VERBS.get(item.outcome, "evict")
+    verb = VERBS.get(Outcome.RESTART if item.returns_soon else item.outcome, "evict")
     reclaim = "reclaim disk space and, if that is not enough, " if item.reclaims_first else ""
     return f"{reclaim}{verb} {text}{'' if is_victim else ' instead'}"
 

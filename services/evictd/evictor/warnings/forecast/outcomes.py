@@ -5,11 +5,13 @@ from collections.abc import Mapping, Sequence
 
 from evictd.core import structs
 from evictd.core.compiled_config import Mode
+from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
 from evictd.core.pods import MEMORY, is_critical, pod_reference
+from evictd.core.restore_outlook import NOTABLE_WAIT_SECONDS
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import add_seconds
-from evictd.core.workload_policy import EvictionAction, is_restarted
+from evictd.core.workload_policy import EvictionAction, RestorePolicy, is_restarted
 from evictd.evictor.attribution.tracking import TRACKED_SIGNALS
 from evictd.evictor.disk import reclaim
 from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, is_evictable
@@ -120,6 +122,7 @@ class _Breach:
         victims = {process.workload_uid if process else pod.uid: pod for pod in unit}
         grower = max(growers, key=lambda item: (item.pod.uid in victims, item.trend.per_second))
         pod, outcome, is_steered = grower.pod, Outcome.NONE, False
+        returns_soon = False
         if process:
             outcome = Outcome.END_PROCESS
         elif unit:
@@ -127,6 +130,8 @@ class _Breach:
             reason = build_request(context, planned, self.choice, threshold).request.spec.reason
             is_hard = is_hard_threshold(threshold)
             outcome = _find_outcome(victims.get(pod.uid, unit[0]), reason, is_hard=is_hard)
+            is_prompt = outcome is Outcome.STOP and context.rules.restores_early(threshold.signal)
+            returns_soon = is_prompt and all(_returns_soon(context, planned, item) for item in unit)
         is_dry_run = context.rules.mode is not Mode.ACT
         if (
             state.last_pass.is_configured_to_act
@@ -149,6 +154,7 @@ class _Breach:
             hard=is_hard_threshold(threshold),
             dry_run=is_dry_run,
             steered=is_steered,
+            returns_soon=returns_soon,
             process=process.name if process and pod.uid in victims else "",
             reclaims_first=bool(reclaim.list_steps(context, threshold.signal)),
         )
@@ -159,6 +165,15 @@ def _find_outcome(pod: Pod, reason: Reason | None, *, is_hard: bool = False) -> 
         return Outcome.RESTART
     is_delegated = pod.action == EvictionAction.WEBHOOK and not is_hard
     return Outcome.WEBHOOK if is_delegated else Outcome.STOP
+
+
+def _returns_soon(context: PassContext, planned: EvictorState, pod: Pod) -> bool:
+    """Whether a victim's plan starts it again without waiting for room, a back-off or a hold."""
+    plan = planned.restores.record_of(qualified_name(pod)).plan
+    if plan is None or plan.pod.uid != pod.uid or pod.restore != RestorePolicy.AUTO:
+        return False
+    is_delayed = plan.wait_seconds >= NOTABLE_WAIT_SECONDS or plan.starved is not None
+    return plan.is_cause and not is_delayed and not planned.hold(pod, hard=False, now=context.now)
 
 
 def _find_obstacle(context: PassContext, choice: Selection, pod: Pod) -> str:
