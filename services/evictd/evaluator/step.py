@@ -95,6 +95,8 @@ def _handle_observation(
         new_state, pressure=pressure, conditions=record_conditions(state, pressure)
     )
     publish = Publish(topic=topics.PRESSURE.at(rules.node), message=pressure)
+    if rules.simulated:  # Otherwise a separate evictor's events could overtake their cause.
+        return new_state, (*events, publish, *timers)
     return new_state, (publish, *events, *timers)
 
 
