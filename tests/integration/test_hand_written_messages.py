@@ -318,3 +318,15 @@ def test_observation_whose_complete_form_is_too_large_is_rejected(deployment: De
     pods = [WEB | {"name": f"web-{number}"} for number in range(9000)]
     deployment.publish("evictd/v1/demo-crowd/observation", SHORTHAND | {"pods": pods})
     assert "list fewer pods" in await_event(deployment, "demo-crowd", "MessageRejected")["message"]
+
+
+def test_layout_is_missed_only_if_no_earlier_observation_had_one(deployment: Deployment) -> None:
+    disks = {
+        "nodefs.available": {"available": "90Gi", "capacity": "100Gi"},
+        "imagefs.available": {"available": "90Gi", "capacity": "200Gi"},
+    }
+    deployment.publish("evictd/v1/demo-disks-1/observation", {"signals": disks})
+    assert await_event(deployment, "demo-disks-1", "MessageIgnored")["cause"] == "MissingLayout"
+    for fields in ({"layout": {"dedicatedImageFs": True}}, {}, {"colour": 1}):
+        deployment.publish("evictd/v1/demo-disks-2/observation", {"signals": disks} | fields)
+    assert await_event(deployment, "demo-disks-2", "MessageIgnored")["cause"] == "UnknownField"
