@@ -21,6 +21,7 @@ nav:
       - Proxies and addresses: operating/proxies-and-addresses.md
       - Disk pressure: operating/disk-pressure.md
       - Monitoring: operating/monitoring.md
+      - Open problems: operating/open-problems.md
       - Troubleshooting: operating/troubleshooting.md
   - Deployments:
       - Installation: deployments/installation.md

@@ -1907,10 +1907,11 @@ components:
         that affects the decision.\n- `shortfall`, `reliefs`: what memory or PID evictions
         must free, and what recent ones freed.\n- `leaks`: the workloads that are
         on course to exhaust the host or their limit.\n- `stuck`: the workloads that
-        hang at their own memory or PID limit.\n- `forecasts`: what the present growth
-        will lead to, soonest first; at most 10.\n- `raisedRestartLevels`: by UID,
-        the level that replaces a `restartAbove` which is too low.\n- `steered`: the
-        causes whose OOM score is raised. Empty unless `mode` is set to `act`.\n-
+        hang at their own memory or PID limit.\n- `concerns`: up to 100 lasting states,
+        for the open problems. None before release 0.8.0.\n- `forecasts`: what the
+        present growth will lead to, soonest first; at most 10.\n- `raisedRestartLevels`:
+        by UID, the level that replaces a `restartAbove` which is too low.\n- `steered`:
+        the causes whose OOM score is raised. Empty unless `mode` is set to `act`.\n-
         `restorePlans`: when evicted workloads start again; kept for ten minutes after
         that.\n- `beneficiaries`: the workloads that others were just stopped for,
         or were stopped for in vain.\n- `processEvictions`: the evictions of single
@@ -2079,6 +2080,13 @@ components:
           items:
             $ref: '#/components/schemas/StuckWorkload'
           default: []
+        concerns:
+          anyOf:
+          - type: array
+            items:
+              $ref: '#/components/schemas/Concern'
+          - type: 'null'
+          default: null
         epoch:
           type: integer
           default: 0
@@ -3151,6 +3159,41 @@ components:
       - signal
       - limit
       - message
+    Concern:
+      title: Concern
+      description: "A state that has held without a break from `since` until the latest
+        sample.\n\n`kind` says what the `subject` is:\n\n- A signal: `Unrelieved`
+        pressure on a `hard` or soft threshold, `DiskFull`, or `DiskFilling`\n  within
+        hours. `workload` is the one that causes it or, for starvation, suffers it,
+        if known.\n- A workload: `Growth`, `Stuck` at its own limit, or a `CrashLoop`
+        with long waits.\n- A service: `Unlisted`, or an `ExposedStore` that `lastResort`
+        may stop.\n- Empty: `NoCandidates`.\n\n`detail` and `advice` are clauses for
+        people, with what only the evictor knows."
+      type: object
+      properties:
+        kind:
+          type: string
+        since:
+          type: string
+          format: date-time
+        subject:
+          type: string
+          default: ''
+        workload:
+          type: string
+          default: ''
+        hard:
+          type: boolean
+          default: false
+        detail:
+          type: string
+          default: ''
+        advice:
+          type: string
+          default: ''
+      required:
+      - kind
+      - since
     EvictionRequest:
       title: EvictionRequest
       description: A request to evict one workload. `apiVersion`, `kind` and `metadata`

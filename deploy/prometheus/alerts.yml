@@ -32,6 +32,14 @@ groups:
         annotations:
           summary: "{{ $labels.node }} cannot reach its central broker. Run `evictd doctor` there."
 
+      # The three codes that are left out have the alerts above.
+      - alert: EvictdUrgentProblem
+        expr: evictd_problem{severity="urgent", code!~"NodeUnknown|WorkerOffline|BridgeDown"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.code }}: {{ $labels.subject }} on {{ $labels.node }}. `evictd status` has the remedy."
+
       # A condition stays set for 5 minutes after its signals recover.
       - alert: EvictdNodeUnderPressure
         expr: evictd_condition_active == 1 unless on (node) evictd_node_info{demo="true"}

@@ -16,10 +16,14 @@ tests:
       - {series: 'evictd_oom_kills_total{node="b"}', values: 0x60 1x10}
       - {series: 'evictd_leak_exhaustion_timestamp_seconds{node="b", workload="shop/web"}', values: 20000x70}
       - {series: 'evictd_workloads{node="b", state="stopped"}', values: 1x70}
+      - {series: 'evictd_problem{node="a", code="NodeUnknown", severity="urgent"}', values: 1x70}
+      - {series: 'evictd_problem{node="b", code="StartFailed", severity="urgent"}', values: 1x70}
+      - {series: 'evictd_problem{node="b", code="Growth", severity="routine"}', values: 1x70}
     promql_expr_test:
       - expr: count by (alertname, node) (ALERTS{alertstate="firing"})
         eval_time: 65m
         exp_samples:
+          - {labels: '{alertname="EvictdUrgentProblem", node="b"}', value: 1}
           - {labels: '{alertname="EvictdGatewayDown"}', value: 1}
           - {labels: '{alertname="EvictdNodeUnknown", node="a"}', value: 1}
           - {labels: '{alertname="EvictdWorkerDown", node="b"}', value: 1}

@@ -1,7 +1,7 @@
-"""Pass events through the gateway's notification logic, on virtual time."""
+"""Pass events and open problems through the gateway's notification logic, on virtual time."""
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -9,12 +9,16 @@ from typing import NamedTuple
 
 import looptime
 
+from evictd.core.events.envelope import read_data
+from evictd.gateway.notifications.alarms import NodeAlarms
 from evictd.gateway.notifications.messages import Message
 from evictd.gateway.notifications.outbox import Outbox
+from evictd.gateway.notifications.problem_watch import REVIEW_SECONDS, SWEEP_SECONDS
 from evictd.gateway.notifications.selection import NoticeSelector
-from evictd.gateway.notifications.situation import Hold
 from evictd.infra.concurrency import cancel_and_wait
+from evictd.problems import NodeState, Problem, find_problems
 from evictd.simulation.clock import START
+from evictd.simulation.pipeline import DecisionPipeline
 from evictd_schemas import Event, Pod
 from evictd_schemas.integrations import Notifications
 
@@ -34,6 +38,29 @@ class Delivery(NamedTuple):
         return f"{self.title}\n{self.body}"
 
 
+class ProblemList(NamedTuple):
+    """The problems that are open from `time` until the next list."""
+
+    time: datetime
+    problems: Sequence[Problem]
+
+    @property
+    def keys(self) -> list[tuple[str, str, str]]:
+        return [(item.code, item.subject, item.cause) for item in self.problems]
+
+
+def record_problems(lists: list[ProblemList], pipeline: DecisionPipeline, time: datetime) -> None:
+    """Append a simulated node's open problems, if they have changed."""
+    evictor = pipeline.evictor_state
+    stopped = {name: item.stopped for name, item in evictor.restores.absent.items()}
+    state = NodeState(
+        node=NODE, time=time, pressure=pipeline.pressure, decision=evictor.decision, stopped=stopped
+    )
+    present = ProblemList(time, find_problems(state))
+    if not lists or lists[-1].keys != present.keys:
+        lists.append(present)
+
+
 @dataclass(kw_only=True)
 class FixedSituation:
     """A `Situation` that a test sets, on the event loop's clock. By default, nothing has ended."""
@@ -42,8 +69,7 @@ class FixedSituation:
     running: dict[str, str] = field(default_factory=dict)
     """The UID of each running workload."""
     relieved: set[str] = field(default_factory=set)
-    healthy: set[str] = field(default_factory=set)
-    holds: dict[str, Hold] = field(default_factory=dict)
+    alarms: NodeAlarms | None = None
 
     @property
     def seconds(self) -> float:
@@ -62,17 +88,14 @@ class FixedSituation:
     def has_pressure_ended(self, node: str, signal: str) -> bool:
         return node == NODE and signal in self.relieved
 
-    def is_healthy(self, node: str) -> bool:
-        return node in self.healthy
-
-    def find_hold(self, node: str, name: str, service: str) -> Hold | None:
-        return (self.holds.get(name) or self.holds.get(service)) if node == NODE else None
+    def find_alarm(self, node: str, topic: str) -> Problem | None:
+        return self.alarms.find(topic) if self.alarms and node == NODE else None
 
 
-def list_messages(events: Iterable[Event]) -> list[Delivery]:
+def list_messages(events: Iterable[Event], lists: Sequence[ProblemList] = ()) -> list[Delivery]:
     """Return the messages for a simulation's events. Call it outside an event loop."""
     with closing(looptime.new_event_loop()) as loop:
-        return loop.run_until_complete(deliver_events(events))
+        return loop.run_until_complete(deliver_events(events, lists=lists))
 
 
 async def deliver_events(
@@ -80,23 +103,45 @@ async def deliver_events(
     pods: Iterable[Pod] = (),
     situation: FixedSituation | None = None,
     settings: Notifications | None = None,
+    lists: Sequence[ProblemList] = (),
 ) -> list[Delivery]:
-    """Return an operator's messages, with their seconds since `START`. It needs `looptime`."""
+    """Return an operator's messages, with their seconds since `START`. It needs `looptime`.
+
+    Without `lists` of problems, the events count as those of an older release.
+    """
     deliveries: list[Delivery] = []
     present = situation or FixedSituation()
-    selector = NoticeSelector(settings or Notifications(), present)
+    wanted = settings or Notifications()
+    selector = NoticeSelector(wanted, present)
+    alarms = present.alarms = NodeAlarms(NODE, present)
 
     async def deliver(message: Message) -> None:
         parts = message.title, message.body, message.severity, message.is_urgent
         deliveries.append(Delivery(present.seconds, *parts))
 
+    async def review(problems: Sequence[Problem]) -> None:
+        while True:
+            for notice in alarms.review(problems, wanted):
+                outbox.add(notice)
+            if not (alarms.has_delayed_news or alarms.record.alarms):
+                return
+            await asyncio.sleep(REVIEW_SECONDS if alarms.has_delayed_news else SWEEP_SECONDS)
+
     outbox = Outbox("test", deliver, present)
-    task = asyncio.create_task(outbox.run())
+    sending, reviewing = asyncio.create_task(outbox.run()), asyncio.create_task(review(()))
     selector.observe(NODE, pods)
-    for event in events:
-        await asyncio.sleep(round((event.time - present.now).total_seconds(), 1))
-        if notice := selector.select(NODE, event, present.seconds):
+    timeline: list[Event | ProblemList] = [*events, *lists]
+    for item in sorted(timeline, key=lambda item: item.time) if lists else timeline:
+        await asyncio.sleep(round((item.time - present.now).total_seconds(), 1))
+        if isinstance(item, ProblemList):
+            await cancel_and_wait(reviewing)
+            reviewing = asyncio.create_task(review(item.problems))
+        elif lists and read_data(item).mirrors_problem:
+            continue
+        elif notice := selector.select(NODE, item, present.seconds):
+            alarms.overhear(notice)
             outbox.add(notice)
     await asyncio.sleep(300)
-    await cancel_and_wait(task)
+    await cancel_and_wait(reviewing)
+    await cancel_and_wait(sending)
     return deliveries

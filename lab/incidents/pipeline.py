@@ -17,13 +17,15 @@ from evictd.infra.snapshot_file import INTERVAL_SECONDS_MIN
 from evictd.simulation.pipeline import DecisionPipeline, EffectHandler, round_trip
 from evictd_schemas import Decision, EvictionRequest
 from evictd_schemas.topics import Role
+from lab.incidents.notifications import ProblemList, record_problems
 
 
 class RestartablePipeline(DecisionPipeline):
-    """A pipeline that tracks the retained messages and the saved usage history."""
+    """A pipeline that tracks the retained messages, the saved usage history and the problems."""
 
     def __init__(self, rules: Rules, perform: EffectHandler) -> None:
         super().__init__(rules, self._retain)
+        self.problem_lists: list[ProblemList] = []
         self._forward = perform
         self._decision: Decision | None = None
         self._requests: dict[str, RetainedRequest] = {}
@@ -38,6 +40,7 @@ class RestartablePipeline(DecisionPipeline):
         if isinstance(update, StoppedUpdate):
             self._stopped[update.name] = update
         super().decide(update, now)
+        record_problems(self.problem_lists, self, now.utc)
 
     def restart(self, now: Now, *, is_crash: bool) -> None:
         """Start both workers afresh. After a crash, the history is the one saved periodically."""

@@ -133,7 +133,7 @@ class ProfileRunner:
         ):
             self._step()
         self._outcome.restorable = self._restorable
-        self._outcome.notifications = list_messages(self._events)
+        self._outcome.notifications = list_messages(self._events, self._pipeline.problem_lists)
         return self._outcome
 
     @property

@@ -3,6 +3,7 @@
 from msgspec import Struct
 
 from evictd_schemas.common import Moment, Number, PodReference, Timestamp
+from evictd_schemas.concerns import Concern
 from evictd_schemas.disk import Loss, ReclaimOutcome
 from evictd_schemas.forecast import GrowthForecast
 from evictd_schemas.relief import (
@@ -195,6 +196,7 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     - `shortfall`, `reliefs`: what memory or PID evictions must free, and what recent ones freed.
     - `leaks`: the workloads that are on course to exhaust the host or their limit.
     - `stuck`: the workloads that hang at their own memory or PID limit.
+    - `concerns`: up to 100 lasting states, for the open problems. None before release 0.8.0.
     - `forecasts`: what the present growth will lead to, soonest first; at most 10.
     - `raised_restart_levels`: by UID, the level that replaces a `restartAbove` which is too low.
     - `steered`: the causes whose OOM score is raised. Empty unless `mode` is set to `act`.
@@ -245,5 +247,6 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     process_evictions: tuple[ProcessEviction, ...] = ()
     evict_processes: bool = False
     stuck: tuple[StuckWorkload, ...] = ()
+    concerns: tuple[Concern, ...] | None = None
     epoch: int = 0
     rev: int = 0

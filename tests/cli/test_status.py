@@ -45,6 +45,7 @@ PRESSURE_MESSAGE = "memory.available is 400Mi, below the hard threshold 500Mi"
 AUTOMATIC = "when there is enough headroom"
 LATER = "in 60s at the earliest"
 MANUAL = "only manually"
+IF_RUNNING = "if evictd runs again and it still exists"
 CONFIGURATION = Configuration(candidates="all", profile="kubelet")
 
 
@@ -71,6 +72,7 @@ def test_pressure_shows_condition_eviction_and_next_victim() -> None:
     bus.publish(topics.WORKER, {"worker": "all", "status": "ready"}, worker="all")
     assert screen(bus) == [
         f"{NODE}: mode act, observed 10s ago",
+        "routine:     the host is short of memory (for 5m)",
         "conditions:  MemoryPressure",
         f"             MemoryPressure True for 5m: {PRESSURE_MESSAGE}",
         "available:   memory 400Mi of 4Gi",
@@ -85,8 +87,8 @@ def test_condition_in_its_transition_period_is_not_shown_as_pressure() -> None:
     bus = FakeBus()
     bus.observe(pod("web"), memory_available=(3000 * MIB, 4096 * MIB))
     bus.publish_pressure(met=False)
-    assert screen(bus)[1] == "conditions:  no pressure"
-    assert screen(bus)[2].lstrip().startswith("MemoryPressure has ended: ")
+    assert screen(bus)[2] == "conditions:  no pressure"
+    assert screen(bus)[3].lstrip().startswith("MemoryPressure has ended: ")
     (condition,) = node_status(bus).conditions
     assert (condition.status, condition.clearing) == ("True", True)
 
@@ -99,8 +101,11 @@ def test_what_is_down_comes_first() -> None:
     worker = {"worker": "all", "status": "ready", "unreadyRestarts": [restart]}
     bus.publish(topics.WORKER, worker, worker="all")
     bus.publish(topics.STOPPED, {"uid": "1", "time": restart["time"]}, namespace="shop", name="db")
-    assert screen(bus)[1:4] == [
-        "restarted:   30s ago: shop/web keeps crashing; see its log",
+    assert screen(bus)[1:7] == [
+        "urgent:      shop/web keeps crashing after its restart (for 30s)",
+        "             evictd started it 20 s ago",
+        "             check its log; if it may stay down, run `evictd forget shop/web`",
+        "routine:     shop/db is stopped (for 30s)",
         f"stopped:     shop/db for 30s; will be restored {MANUAL}",
         "conditions:  no pressure",
     ]
@@ -114,7 +119,8 @@ def test_forecast_replaces_the_next_victim_until_its_eviction_begins() -> None:
     detail = (
         "It uses 540Mi and adds 8Mi per second, which will leave the host with less than 100Mi."
     )
-    assert screen(bus)[1:6] == [
+    assert screen(bus)[1:7] == [
+        "routine:     shop/web keeps growing",
         "forecast:    shop/web is growing; evictd will stop it in about 20 s.",
         f"             {detail}",
         "conditions:  no pressure",
@@ -206,9 +212,9 @@ def test_missing_lost_and_late_workers_are_listed() -> None:
     bus.publish(topics.WORKER, behind, worker="controller")
     assert screen(bus)[-5:] == [
         "workers:     collector, controller, evaluator",
-        "problem:     controller: journal write failed",
-        "problem:     evaluator: event loop lagged by 4.5 s",
-        "problem:     responder is lost",
+        "warning:     controller: journal write failed",
+        "warning:     evaluator: event loop lagged by 4.5 s",
+        "warning:     responder is lost",
         "missing:     evictor",
     ]
 
@@ -228,7 +234,7 @@ def test_other_nodes_are_listed_up_to_a_limit() -> None:
     for number in range(status.OTHER_NODES_MAX + 2):
         bus.observe(node=f"edge-{number:02}")
     lines = [*status.format_other_nodes(node_status(bus).others)]
-    assert lines[0] == "also:        edge-00: Unknown"
+    assert lines[0] == "also:        edge-00: Unknown; urgent: NodeUnknown"
     assert lines[-1] == "also:        2 more; see `evictd get nodes`"
     assert len(lines) == status.OTHER_NODES_MAX + 1
 
@@ -263,7 +269,8 @@ def test_offline_status_uses_journal_heartbeats_and_sample(host_root: Path) -> N
     used = {"memory": {"workingSetBytes": 512 * MIB}}
     lines = offline_screen(path, sample(pod("cache", stats=used)))
     assert lines[0] == f"{NODE}: mode observe, observed 0s ago"
-    assert lines[1] == (
+    assert lines[1] == "urgent:      the host may be unprotected"
+    assert lines[4] == (
         f"stopped:     shop/web for 20s, low memory.available; will be restored {AUTOMATIC}"
     )
     assert lines[-6:-1] == [
@@ -273,7 +280,7 @@ def test_offline_status_uses_journal_heartbeats_and_sample(host_root: Path) -> N
         f"evicted:     shop/web on {NODE}, 20s ago: node maintenance",
         "workers:     controller (alive)",
     ]
-    assert lines[-1].startswith("problem:     evictor has written no heartbeat for 1")
+    assert lines[-1].startswith("warning:     evictor has written no heartbeat for 1")
     assert lines[-5].startswith("next:        shop/cache (nothing is stopped in mode observe): ")
 
 
@@ -287,10 +294,20 @@ def test_offline_restore_policy_comes_from_the_responder_journal(
     store.write([("shop/web", msgspec.json.encode(StopState(pod=web)), b"[]")], {}, None)
     store.close()
     (stopped_lines,) = (line for line in offline_screen(path) if line.startswith("stopped:"))
-    assert stopped_lines.endswith(f"will be restored {MANUAL}")
+    assert stopped_lines.endswith(f"will be restored {MANUAL}, {IF_RUNNING}")
     (host_root / "state" / "responder.journal").write_text("no database " * 100)
     (stopped_lines,) = (line for line in offline_screen(path) if line.startswith("stopped:"))
-    assert stopped_lines.endswith(f"will be restored {AUTOMATIC}")
+    assert stopped_lines.endswith(f"will be restored {AUTOMATIC}, {IF_RUNNING}")
+
+
+def test_offline_status_promises_no_restore_that_was_canceled(host_root: Path) -> None:
+    path = journal_with(host_root, *evictions(*EVICTED))
+    configuration = structs.replace(CONFIGURATION, state_folder=str(path.parent))
+    assert offline_status.build_offline_status(configuration, sample(), path, NOW).down
+    store = Store(path.with_name("responder.journal"))
+    store.open()
+    store.close()
+    assert not offline_status.build_offline_status(configuration, sample(), path, NOW).down
 
 
 def test_offline_conditions_come_from_the_sample(host_root: Path) -> None:
@@ -310,8 +327,8 @@ def test_offline_possibly_running_workload_is_not_listed_as_stopped(host_root: P
 def test_offline_failing_sources_are_listed_as_late(host_root: Path) -> None:
     host_sample = sample(failures={"systemd": "refused"}, silent=("docker does not answer",))
     assert offline_screen(host_root / "none", host_sample)[-2:] == [
-        "problem:     systemd: refused",
-        "problem:     docker does not answer",
+        "warning:     systemd: refused",
+        "warning:     docker does not answer",
     ]
 
 
@@ -326,7 +343,7 @@ def test_unreadable_journal_does_not_hide_workers(text: bytes, host_root: Path) 
     assert bool(text) == (f"{path} cannot be read" in reported)
     assert lines[-2:] == [
         "workers:     evictor (alive)",
-        f"problem:     responder: {host_root}/run/responder.alive cannot be read",
+        f"warning:     responder: {host_root}/run/responder.alive cannot be read",
     ]
 
 
@@ -421,7 +438,7 @@ def test_killed_worker_is_not_alive_despite_a_recent_heartbeat(
     liveness._locks["evictor"].close()  # as the kernel does for a killed process
     lines = offline_screen(host_root / "none")
     assert lines[-2].startswith("workers:     none running")
-    assert lines[-1] == "problem:     evictor has exited without shutting down"
+    assert lines[-1] == "warning:     evictor has exited without shutting down"
     assert offline_run("health").exit_code == HostError.exit_code
 
 

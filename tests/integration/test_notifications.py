@@ -11,13 +11,12 @@ from tests.integration.deployment import LOCAL_NODE, until
 from tests.integration.monitored_node import run_monitored_node, run_webhook
 
 from evictd.cli.connection import run_async
-from evictd.core import structs
 from evictd.core.events.envelope import encode_data
 from evictd.core.events.evictions import Evicted
 from evictd.core.restore_outlook import Outlook
 from evictd.gateway.notifications.apprise_process import deliver
 from evictd.gateway.notifications.saved_notices import NOTICES_FILE
-from evictd_schemas import Event, PodReference
+from evictd_schemas import Event
 
 
 def test_eviction_is_delivered_although_another_url_fails(tmp_path):
@@ -118,28 +117,11 @@ def test_stop_under_a_hold_says_how_to_end_the_hold(tmp_path, options):
         deployment = node.deployment
         assert deployment.ends("hold", "1h", "pods/job", *options).returncode == 0
         until("the node reports the hold", lambda: deployment.status("up").get("fileHolds"))
-        data = Evicted(signal="memory.available", restore=Outlook.AUTOMATIC, outlook="soon")
-        data = structs.replace(data, pod=PodReference(namespace="pods", name="job", uid="gone"))
-        event = Event(
-            id="1",
-            source="test",
-            type="t",
-            time=datetime.now(UTC),
-            subject="pods/job",
-            data=encode_data(data),
-        )
-        node.workload.kill()
-        until(
-            "the workload is gone",
-            lambda: not deployment.subscriber.latest(f"{deployment.root}/observation")["pods"],
-        )
-        deployment.publish(
-            f"{deployment.root}/events/controller/Evicted", msgspec.to_builtins(event)
-        )
-        until("the notification arrives", lambda: messages, seconds=40)
+        node.cause_eviction()
+        until("the notification arrives", lambda: "stays stopped" in str(messages), seconds=40)
 
-    assert "A hold pauses its restore until " in messages[0]["message"]
-    assert "To start it, run `evictd hold --end pods/job`." in messages[0]["message"]
+    assert "A hold pauses its restore until " in messages[-1]["message"]
+    assert "To end it, run `evictd hold --end pods/job`." in messages[-1]["message"]
 
 
 def is_sending(pid):

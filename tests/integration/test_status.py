@@ -1,10 +1,12 @@
-"""`evictd status` when the container engine hangs or evictd is not running."""
+"""`evictd status` with an open problem, a container engine that hangs, or no evictd."""
 
 import json
 import socket
 from pathlib import Path
+from urllib.request import urlopen
 
 from tests.integration.deployment import Deployment, until
+from tests.integration.monitored_node import run_monitored_node
 from tests.sockets import short_path
 
 
@@ -29,7 +31,8 @@ def test_unresponsive_engine_is_reported(tmp_path: Path) -> None:
             output = deployment.call("status").stdout
             status = json.loads(deployment.call("status", "-o", "json").stdout)
             observation = deployment.subscriber.latest(f"{deployment.root}/observation")
-    assert [line for line in output.splitlines() if line.startswith("problem:     all: docker")]
+    assert output.splitlines()[1].startswith("urgent:      protection degraded")
+    assert output.splitlines()[2].lstrip().startswith("docker")
     assert any(text.startswith("all: docker") for text in status["late"])
     assert status["source"] == "bus"
     assert "memory.available" in observation["signals"]
@@ -43,3 +46,38 @@ def test_exits_with_5_when_evictd_is_not_running(tmp_path: Path) -> None:
     assert result.returncode == 5
     assert "conditions:  " in result.stdout
     assert "none running on this host" in result.stdout
+    assert deployment.ends("status", "--check").returncode == 5
+
+
+def test_every_surface_shows_an_urgent_problem_until_it_ends(tmp_path: Path) -> None:
+    with run_monitored_node(tmp_path) as node:
+        deployment = node.deployment
+
+        def fetch(path: str) -> str:
+            with urlopen(f"http://127.0.0.1:{node.port}{path}") as response:
+                return str(response.read().decode())
+
+        def check() -> int:
+            return deployment.ends("status", "--check").returncode
+
+        until("the check passes", lambda: check() == 0)
+        deployment.call("hold", "1h")
+        node.cause_eviction()
+        until("the check fails", lambda: check() == 1)
+
+        problem = json.loads(deployment.call("status", "-o", "json").stdout)["problems"][0]
+        (summary,) = json.loads(fetch("/api/v1/nodes"))["items"]
+        rows = json.loads(deployment.call("get", "problems", "-o", "json").stdout)
+        assert problem["message"] == "pods/job stays stopped"
+        assert rows[0] == {"node": summary["node"], **problem}
+        assert summary["problems"][0] == problem
+        assert 'evictd_problem{code="Stopped"' in fetch("/metrics")
+        for command in (
+            ("doctor",),
+            ("describe", "problems"),
+            ("watch", "problems", "--timeout=1s"),
+        ):
+            assert problem["message"] in deployment.ends(*command).stdout
+
+        deployment.call("forget", "pods/job")
+        until("the check passes again", lambda: check() == 0)

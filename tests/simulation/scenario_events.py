@@ -7,6 +7,7 @@ from evictd.simulation.loader import load_scenario
 from evictd.simulation.runner import ScenarioRunner
 from evictd_schemas import EvictionRequest
 from lab.incidents.controller import report_stop
+from lab.incidents.notifications import record_problems
 
 DIRECTORY = Path(__file__).parent / "scenarios"
 
@@ -14,7 +15,7 @@ DIRECTORY = Path(__file__).parent / "scenarios"
 class RecordingRunner(ScenarioRunner):
     def __init__(self, scenario):
         super().__init__(scenario)
-        self.events, self._specs = [], {}
+        self.events, self.problem_lists, self._specs = [], [], {}
         stop = self._pods.stop
 
         def report_and_stop(reference):
@@ -26,6 +27,7 @@ class RecordingRunner(ScenarioRunner):
         self._pods.stop = report_and_stop
 
     def _perform(self, role, effect, now):
+        record_problems(self.problem_lists, self._pipeline, now.utc)
         match effect:
             case Emit(event=event):
                 self.events.append(event)
@@ -34,10 +36,10 @@ class RecordingRunner(ScenarioRunner):
         super()._perform(role, effect, now)
 
 
-def list_events(name):
+def record_scenario(name):
     scenario = load_scenario(DIRECTORY / f"{name}.yaml")
     runner = RecordingRunner(scenario)
     for step in scenario.steps:
         for _ in range(step.form.times):
             runner.run_step(step)
-    return runner.events
+    return runner

@@ -114,7 +114,7 @@ async def test_only_the_first_two_nights_of_a_large_backup_are_mentioned():
     for day in range(30):
         host.run_day(day, 14_600)
     assert {event.data["reason"] for event in host.events} == {"DiskFilling"}
-    messages = await deliver_events(host.events)
+    messages = await deliver_events(host.events, lists=host.pipeline.problem_lists)
     assert [(item.seconds // DAY, item.severity) for item in messages] == [
         (0, "warning"),
         (1, "warning"),

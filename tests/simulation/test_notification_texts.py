@@ -33,24 +33,24 @@ from tests.gateway.notifications.events import (
     restore,
     stop,
 )
-from tests.simulation.scenario_events import list_events
+from tests.problems.examples import STATES
+from tests.simulation.scenario_events import record_scenario
 
 from evictd.core import structs
 from evictd.core.advice import suggest_setting
 from evictd.core.events import cleanups, evictions, kernel, pressure, restores, warnings, workers
 from evictd.core.events.definition import DEFINITIONS
-from evictd.core.events.restarts import RestartFailed, RestartFailure
 from evictd.core.host_features import NO_MEMORY_ACCOUNTING
 from evictd.core.restore_outlook import Outlook
 from evictd.core.signals.names import PSI_STARVED
 from evictd.gateway.notifications.drains import DrainSummaries
 from evictd.gateway.notifications.messages import compose, group_notices
-from evictd.gateway.notifications.situation import Hold
+from evictd.problems import find_problems
 from evictd.simulation.clock import START
-from evictd_schemas import AddressChange, Shortfall, StepOutcome
+from evictd_schemas import AddressChange, StepOutcome
 from lab.incidents.generator import CAUSES, generate
 from lab.incidents.host import Host
-from lab.incidents.notifications import FixedSituation
+from lab.incidents.notifications import FixedSituation, ProblemList
 from lab.incidents.policies import run_policy
 
 SNAPSHOT = Path(__file__).with_name("notifications.txt")
@@ -62,13 +62,6 @@ AT_LIMIT = structs.replace(offender(), normal=None, peak=400 * MIB, at_limit=Tru
 PROCESS = {"signal": MEMORY, "program": "gunicorn"}
 PROCESS_ENDED = evictions.ProcessEvicted(
     service=API, growth=growth(program="gunicorn", seconds=0), **PROCESS
-)
-STARVATION = Shortfall(
-    deficit=0,
-    evictable=0,
-    starved_pod=reference("shop/db"),
-    restriction="shop/import grew from 100Mi to 1.2Gi in 40 s",
-    consumer="shop/import uses 1.2Gi and cannot be evicted: limit or restart it",
 )
 
 
@@ -91,14 +84,12 @@ EVENTS = {
         restore=Outlook.BACK_OFF,
         outlook="it starts again in 2 min, because shop/db was starved",
     ),
-    "leak under a hold": [stop(0, "shop/held")],
     "leak without an automatic restore": [stop(0, **manual())],
     "leak on Kubernetes": [
         stop(0, restore=Outlook.EXTERNAL, outlook="", service="shop/Deployment/api")
     ],
     "leak on a demo node": [stop(0, restore=None, outlook="", simulated=True)],
     "eviction loop": [*outage(0), event(0, evictions.EvictionLoop(evictions=3, seconds=720))],
-    "lasting stop": [event(0, restores.StillStopped(seconds=HOUR, why="MemoryPressure is active"))],
     "runaway process": [event(0, PROCESS_ENDED)],
     "runaway process that is not replaced": [
         event(0, PROCESS_ENDED),
@@ -111,11 +102,9 @@ EVENTS = {
     "dry run": [
         event(0, evictions.EvictionRequested(signal=MEMORY, dry_run=True, growth=growth("shop/db")))
     ],
-    "starvation without a victim": [
+    "unrelieved pressure on an older release": [
         event(
-            0,
-            pressure.NothingLeftToEvict(signal=PSI_STARVED, why="x", shortfall=STARVATION),
-            None,
+            0, pressure.NothingLeftToEvict(signal=MEMORY, message="memory.available is 90Mi"), None
         )
     ],
     "stops that did not help": [
@@ -140,13 +129,6 @@ EVENTS = {
     "requested stop": [requested_stop(0, request_reason="maintenance")],
     "requested restart": [requested_restart(0, "shop/blog")],
     "requested restart of replicas": [requested_restart(0, "shop/web-1", service="shop/web")],
-    "requested restart that fails": [
-        requested_restart(0),
-        event(1, restores.StillStopped(why="x", start_error="port 8080 is already allocated")),
-    ],
-    "requested restart that does not become ready": [
-        event(0, RestartFailed(failure=RestartFailure.CRASHING, requested=True, seconds=20))
-    ],
     "drain after a reboot": [event(0, restores.StillDrained(workloads=(API, "shop/db")), None)],
     "new address": [*outage(0), event(1, restores.AddressChanged(address_changes=MOVE))],
     "new address with a reloadCommand": [
@@ -172,9 +154,6 @@ EVENTS = {
                 processes=3, seconds=300, limit="workload", remedy=suggest_setting(AT_LIMIT)
             ),
         )
-    ],
-    "stuck at a limit": [
-        event(0, warnings.StuckAtLimit(signal=MEMORY, limit=400 * MIB, offender=AT_LIMIT))
     ],
     "leak toward a limit": [
         event(
@@ -224,11 +203,14 @@ SCENARIOS = (
 )
 SEEDS = {generate(seed).cause: seed for seed in reversed(range(4, 20))}
 RESTARTED = {"shop/blog": "2", "shop/web-1": "2"}
-HOLDS = {"shop/held": Hold("until 14:00 UTC", "press End holds on the dashboard")}
 
 
-async def send_events(events):
-    return await receive(*events, situation=FixedSituation(holds=HOLDS, running=RESTARTED))
+async def send_events(events, lists=()):
+    return await receive(*events, situation=FixedSituation(running=RESTARTED), lists=lists)
+
+
+async def receive_problems(lists):
+    return await receive(lists=lists, situation=FixedSituation(running={API: "2"}))
 
 
 async def send_drain(*events):
@@ -264,6 +246,15 @@ def test_text_of_each_kind(compare, name):
     compare(name, run(send_events(EVENTS[name])))
 
 
+@pytest.mark.parametrize("name", STATES)
+def test_text_of_each_problem(compare, name):
+    lists = [
+        ProblemList(START, find_problems(STATES[name])),
+        ProblemList(START + timedelta(hours=1), ()),
+    ]
+    compare(f"problem: {name}", run(receive_problems(lists)))
+
+
 def test_text_of_a_drain(compare):
     stops = [
         requested_stop(0, drain="new kernel"),
@@ -275,7 +266,8 @@ def test_text_of_a_drain(compare):
 
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_text_of_a_scenario(compare, name):
-    compare(f"scenario {name}", run(send_events(list_events(name))))
+    recorded = record_scenario(name)
+    compare(f"scenario {name}", run(send_events(recorded.events, recorded.problem_lists)))
 
 
 @pytest.mark.slow
@@ -286,6 +278,6 @@ def test_text_of_each_benchmark_incident(compare, cause):
 
 
 def test_every_event_that_notifies_has_a_text():
-    events = [*chain(*EVENTS.values()), *list_events("disk-separate-data-root")]
+    events = [*chain(*EVENTS.values()), *record_scenario("disk-separate-data-root").events]
     notified = {reason for reason, item in DEFINITIONS.items() if item.notification}
     assert notified <= {item.data["reason"] for item in events}

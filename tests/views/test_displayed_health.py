@@ -5,39 +5,47 @@ import re
 import pytest
 
 from evictd.gateway.static_files import DIRECTORY
-from evictd.views.displayed_health import DisplayedHealth, refine_health
-from evictd.views.node_health import NodeHealth
+from evictd.problems import Code, Problem
+from evictd.views.displayed_health import (
+    DisplayedHealth,
+    assess_health,
+    display_health,
+)
 
 STATES = {
-    "has_stuck_workload": "Workload stuck",
-    "has_failed_restart": "Restart failed",
-    "is_drained": "Drained",
-    "has_stopped_workload": "Workload stopped",
-    "has_low_data_disk": "Data disk low",
-    "has_growth": "At risk",
-    "has_starting_workload": "Workload starting",
+    Code.SILENT: "Unknown",
+    Code.PRESSURE: "Pressure",
+    Code.WORKER_FAULT: "Degraded",
+    Code.STUCK: "Workload stuck",
+    Code.START_FAILED: "Restart failed",
+    Code.KILLED: "Workload down",
+    Code.DRAINED: "Drained",
+    Code.STOPPED: "Workload stopped",
+    Code.DATA_DISK_LOW: "Data disk low",
+    Code.NO_CANDIDATES: "Needs attention",
+    Code.GROWTH: "At risk",
+    Code.STARTING: "Workload starting",
+    Code.RECOVERING: "Recovering",
 }
 
 
-def refine(health: NodeHealth, *facts: str) -> str:
-    return refine_health(health, **{name: name in facts for name in (*STATES, "is_recovering")})
+def build_problems(*codes: Code) -> list[Problem]:
+    return [Problem(code=code, subject="", since=None, message="", remedy="") for code in codes]
 
 
 @pytest.mark.parametrize("first", range(len(STATES)))
-def test_most_urgent_state_of_a_healthy_or_recovering_node_is_shown(first: int) -> None:
-    facts = list(STATES)[first:]
-    assert refine(NodeHealth.HEALTHY, *facts) == STATES[facts[0]]
-    assert refine(NodeHealth.PRESSURE, "is_recovering", *facts) == STATES[facts[0]]
+def test_most_urgent_state_is_shown(first: int) -> None:
+    codes = list(STATES)[first:]
+    assert display_health(build_problems(*reversed(codes))) == STATES[codes[0]]
 
 
-def test_node_without_a_further_state_is_healthy_or_recovering() -> None:
-    assert refine(NodeHealth.HEALTHY) == "Healthy"
-    assert refine(NodeHealth.PRESSURE, "is_recovering") == "Recovering"
+def test_only_a_node_without_problems_is_shown_as_healthy() -> None:
+    assert display_health([]) == "Healthy"
+    assert "Healthy" not in {display_health(build_problems(code)) for code in Code}
 
 
-@pytest.mark.parametrize("health", [NodeHealth.UNKNOWN, NodeHealth.PRESSURE, NodeHealth.DEGRADED])
-def test_nothing_hides_pressure_or_a_failure(health: NodeHealth) -> None:
-    assert refine(health, *STATES) == health.value
+def test_coarse_health_ignores_workloads_and_settings() -> None:
+    assert assess_health(build_problems(Code.KILLED, Code.NO_CANDIDATES)) == ("Healthy", "")
 
 
 def test_dashboard_has_a_tone_for_each_value_in_the_same_order() -> None:

@@ -1,13 +1,16 @@
 """Silent and disconnected nodes are Unknown in every view."""
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 import pytest
 from tests.views.bus import NODE, NOW, FakeBus, ago
 
 from evictd.client import Cache
 from evictd.config import rules_of
-from evictd.views.nodes import assess_node, list_conditions, list_node_names, list_nodes
+from evictd.problems import find_problems
+from evictd.views.displayed_health import assess_health
+from evictd.views.nodes import list_conditions, list_node_names, list_nodes
+from evictd.views.problems import read_node_state
 from evictd.views.status import build_status
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
@@ -25,6 +28,10 @@ def build_bus(interval_seconds: float | None = 10, **workers: str) -> FakeBus:
     return bus
 
 
+def assess(bus: FakeBus, now: datetime) -> str:
+    return assess_health(find_problems(read_node_state(bus.cache, NODE, now)))[0]
+
+
 @pytest.mark.parametrize(
     ("workers", "health"),
     [
@@ -36,7 +43,7 @@ def build_bus(interval_seconds: float | None = 10, **workers: str) -> FakeBus:
     ],
 )
 def test_worker_statuses(workers: dict[str, str], health: str) -> None:
-    assert assess_node(build_bus(**workers).cache, NODE, NOW)[0] == health
+    assert assess(build_bus(**workers), NOW) == health
 
 
 @pytest.mark.parametrize(
@@ -53,7 +60,7 @@ def test_old_retained_observation(interval: float | None, age: float, is_silent:
 
 
 def test_live_observation_is_fresh_whatever_the_clocks_say() -> None:
-    assert assess_node(build_bus().cache, NODE, NOW + timedelta(hours=1))[0] == "Healthy"
+    assert assess(build_bus(), NOW + timedelta(hours=1)) == "Healthy"
 
 
 def test_host_with_only_a_gateway_is_not_a_node() -> None:

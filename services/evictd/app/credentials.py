@@ -6,6 +6,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 
+from evictd.app.single_container import is_single_container
 from evictd.client import Cache, connect
 from evictd.config import SYSTEM_STATE, default_state_directory, is_owned
 from evictd.config.validation.responders import responder_topics
@@ -86,7 +87,8 @@ async def connect_client(
         try:
             cache = await stack.enter_async_context(connect(address, node, seconds=seconds))
         except PeerError as error:
-            hint = "; is evictd running on this host? Start it with `evictd up`"
+            command = "docker start evictd" if is_single_container() else "evictd up"
+            hint = f"; is evictd running on this host? Start it with `{command}`"
             raise PeerError(f"{error}{hint if is_owned(configuration.broker) else ''}") from error
         yield cache
 

@@ -52,11 +52,6 @@ MACHINE_ID_PATHS = (
 log = structlog.get_logger(__name__)
 
 
-def is_single_container() -> bool:
-    """Return whether this process runs in the container of `deploy/compose.single.yml`."""
-    return os.environ.get(engine_mount.SINGLE_CONTAINER_VARIABLE) == "true"
-
-
 def address_from_environment(environment: Mapping[str, str]) -> str | None:
     """Return the engine address from `DOCKER_HOST` or `CONTAINER_HOST`, if any."""
     candidates = ((name, environment.get(name, "")) for name in ADDRESS_VARIABLES)

@@ -16,7 +16,7 @@ from evictd.app.credentials import (
     client_options_directory,
     operator_address,
 )
-from evictd.app.host_discovery import is_single_container
+from evictd.app.single_container import is_single_container
 from evictd.cli.config_loading import load_client_config
 from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Choice

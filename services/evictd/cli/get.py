@@ -51,9 +51,10 @@ def get_command(
 ) -> None:
     """List resources, or only those with the given NAMEs.
 
-    KIND is nodes, workloads (pods, containers), evictions, requests (evictionrequests), responders,
-    signals, conditions, workers, events, disk or all. Singular forms work too. `disk` lists what
-    uses the disk, and how to free it.
+    KIND is nodes, problems, workloads (pods, containers), evictions, requests (evictionrequests),
+    responders, signals, conditions, workers, events, disk or all. Singular forms work too.
+    `problems` lists what is wrong now, and with `-o wide` the remedies. `disk` lists what uses the
+    disk, and how to free it.
 
     \b
     Examples:
@@ -95,7 +96,7 @@ def build_document(results: Results) -> object:
     """Build the JSON or YAML output of `evictd get` and `evictd describe`.
 
     As in kubectl, it is one object if exactly one resource was named, and otherwise a list.
-    Events and disk items are always a list.
+    Events, problems and disk items are always a list.
     """
     selection, items = results[0]
     if len(results) == len(selection.names) == 1 and selection.kind not in GROUPED:

@@ -18,18 +18,22 @@ from evictd.cli.ranking_input import build_snapshot
 from evictd.config import rules_of
 from evictd.core import structs
 from evictd.core.errors import HostError
+from evictd.core.formatting import qualified_name
+from evictd.core.pods import is_active
 from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import RequestConditionType
 from evictd.core.workload_policy import allows_restore
 from evictd.evictor.commands.operator_commands import describe_hold
 from evictd.evictor.selection.explanation import explain_ranking
 from evictd.infra.runtime_directory import runtime_directory
+from evictd.problems import NodeState, Problem, find_problems
+from evictd.responder.builtin.policy import outages
 from evictd.views import history, workloads
 from evictd.views.eligibility import collect_label_problems, list_ignored_restarts
 from evictd.views.eviction_counts import LAST_DAY, classify_eviction, count_evictions
 from evictd.views.evictions import end_time, target_name
 from evictd.views.holds import HoldSummary
-from evictd.views.outages import read_failed_restarts
+from evictd.views.outages import read_outage_state, summarize_restarts
 from evictd.views.status import (
     NodeStatus,
     RecentEviction,
@@ -43,8 +47,10 @@ from evictd.views.status import (
     list_resources,
     summarize_running_eviction,
 )
+from evictd.views.stopped_records import read_stopped_records
 from evictd_schemas import Eviction, Observation
 from evictd_schemas.configuration import Configuration
+from evictd_schemas.outages import Outage
 
 STOPPED_WINDOW = timedelta(days=7)
 """Workloads evicted longer ago than this are no longer listed as stopped."""
@@ -106,13 +112,16 @@ def build_offline_status(
     )
     order = explain_ranking(structs.replace(snapshot, state=state))
     failing = (f"{source}: {reason}" for source, reason in sorted(sample.failures.items()))
-    running, ended, problem = _read_journal(journal)
+    running, ended, problem = _read_journal(journal, observation.node)
     manual = _read_manual_restores(journal)
     senders = {name: name.rpartition("/")[0] for name in stored}
     holds = tuple(
         HoldSummary(description=describe_hold(hold), origin=senders[name], sender=senders[name])
         for name, hold in stored.items()
     )
+    workers, followed = tuple(list_live_workers()), read_outage_state(directory)
+    failed = (item for item in outages.list_unready_restarts(followed) if item.failure)
+    stops = _infer_stopped(ended, manual, observation, now)
     return NodeStatus(
         node=observation.node,
         source="machine",
@@ -121,8 +130,11 @@ def build_offline_status(
         known=is_pressure_known(snapshot.update.pressure),
         conditions=tuple(list_notable_conditions(snapshot.update.pressure)),
         leaving=running,
-        down=tuple(_infer_stopped(ended, manual, observation, now)),
-        unready_restarts=read_failed_restarts(directory),
+        problems=_list_problems(
+            observation, outages.list_outages(followed), is_running=bool(workers)
+        ),
+        down=tuple(_confirm_stops(stops, directory, is_running=bool(workers))),
+        unready_restarts=summarize_restarts(failed),
         last_day=None if problem else count_evictions(ended, observation.node, now - LAST_DAY),
         holds=tuple(map(str, holds)),
         hold_details=holds,
@@ -131,7 +143,7 @@ def build_offline_status(
             snapshot.rules, snapshot.update.observation, order.ranking, order.signal
         ),
         resources=list_resources(snapshot.rules, observation),
-        workers=tuple(list_live_workers()),
+        workers=workers,
         late=(*describe_stalled_workers(), *failing, *sample.silent),
         evicted=tuple(_summarize_evictions(history.filter_ended_since(ended, now - LAST_DAY)))[
             -EVICTIONS_SHOWN_MAX:
@@ -142,16 +154,45 @@ def build_offline_status(
     )
 
 
-def _read_journal(journal: Path) -> tuple[tuple[RunningEviction, ...], list[Eviction], str]:
-    """Return the journal's running evictions, its successful ones and any read error message."""
+def _list_problems(
+    observation: Observation, stored: Iterable[Outage], *, is_running: bool
+) -> tuple[Problem, ...]:
+    """Return evictd's own absence, and the stored outages that the sample does not contradict."""
+    pods = filter(is_active, observation.pods or ())
+    ready = {qualified_name(pod) for pod in pods if pod.ready and not pod.restarting}
+    down = tuple(item for item in stored if qualified_name(item.pod) not in ready)
+    state = NodeState(node=observation.node, time=observation.time, outages=down)
+    silence = (
+        "evictd runs, but its broker does not answer" if is_running else "evictd does not answer"
+    )
+    return (*find_problems(structs.replace(state, silence=silence)), *find_problems(state))
+
+
+def _confirm_stops(
+    stops: Iterable[StoppedWorkload], directory: Path, *, is_running: bool
+) -> Iterator[StoppedWorkload]:
+    """Keep the stops that the responder still records. Only a running evictd ends them."""
+    records = read_stopped_records(directory)
+    condition = "" if is_running else ", if evictd runs again and it still exists"
+    for stop in stops:
+        if records is None or f"{stop.namespace}/{stop.name}" in records:
+            yield structs.replace(stop, returns=stop.returns + condition)
+
+
+def _read_journal(
+    journal: Path, node: str
+) -> tuple[tuple[RunningEviction, ...], list[Eviction], str]:
+    """Return the node's running evictions, its successful ones and any read error message."""
     if not history.is_readable(journal):
         return (), [], f"missing or unreadable: {journal}"
     try:
         running = [
             summarize_running_eviction(item, item.metadata.namespace)
             for item in history.read_running_evictions(journal)
+            if item.status.node == node
         ]
-        ended = [*_filter_successful(history.read_finished_evictions(journal))]
+        finished = history.read_finished_evictions(journal)
+        ended = [item for item in _filter_successful(finished) if item.status.node == node]
     except HostError as error:
         return (), [], str(error)
     return tuple(item for item in running if item is not None)[:EVICTIONS_SHOWN_MAX], ended, ""
@@ -197,12 +238,8 @@ def _infer_stopped(
     if not observation.pods_complete or observation.pods is None:
         return
     running = {(pod.namespace, pod.name) for pod in observation.pods}
-    local = [
-        item
-        for item in history.filter_ended_since(ended, now - STOPPED_WINDOW)
-        if item.status.node == observation.node
-    ]
-    last = {(item.metadata.namespace, target_name(item)): item for item in local}
+    recent = history.filter_ended_since(ended, now - STOPPED_WINDOW)
+    last = {(item.metadata.namespace, target_name(item)): item for item in recent}
     for (namespace, name), item in last.items():
         since = end_time(item.status)
         if (namespace, name) in running or since is None:

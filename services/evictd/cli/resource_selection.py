@@ -12,7 +12,7 @@ from evictd.cli.parameter_types import Choice, Command
 from evictd.client import Cache
 from evictd.infra.concurrency import in_thread
 from evictd.operations.name_lookup import compose_names, resolve_name
-from evictd.views import disk_inventory, evictions, nodes, responders, workloads
+from evictd.views import disk_inventory, evictions, nodes, problems, responders, workloads
 from evictd.views.formatting import Item, ResourceTable
 from evictd.views.history import (
     EVENT_COLUMNS,
@@ -25,6 +25,7 @@ EVENTS = "events"
 DISK = "disk"
 KINDS = {
     "nodes": nodes.NODES,
+    "problems": problems.PROBLEMS,
     "workloads": workloads.WORKLOADS,
     "evictions": evictions.EVICTIONS,
     "requests": evictions.REQUESTS,
@@ -39,7 +40,7 @@ KINDS = {
     ),
 }
 NAMESPACED = frozenset({"workloads", "evictions", "requests", EVENTS, DISK})
-GROUPED = frozenset({EVENTS, DISK})
+GROUPED = frozenset({EVENTS, DISK, "problems"})
 """The kinds in which a name selects a group of resources, and need not be a workload's."""
 ALL = ("nodes", "workloads", "evictions", "requests", "responders")
 """The kinds that `all` stands for."""

@@ -21,7 +21,7 @@ from evictd.client import Cache
 from evictd.core import structs
 from evictd.core.causes import describe_cause, describe_leak
 from evictd.core.compiled_config import Mode
-from evictd.core.errors import NotFoundError, PeerError
+from evictd.core.errors import HostError, NotFoundError, PeerError
 from evictd.core.formatting import sanitize_text
 from evictd.core.identity import identify_stopped
 from evictd.core.plain_words import name_participant
@@ -87,7 +87,8 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
     observed = "never" if status.observed is None else f"{format_age(status.observed, now)} ago"
     mode = format_mode(status.mode, status.configured_mode)
     yield f"{status.node}: mode {mode}, observed {observed}"
-    yield from _format_outages(status, now)
+    yield from _format_problems(status, now)
+    yield from _format_stops(status, now)
     for item in status.forecasts:
         yield f"forecast:    {sanitize_text(item.summary)}"
         yield f"             {sanitize_text(item.detail)}"
@@ -99,7 +100,6 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
         yield from rows
     yield from format_relief(status.signal, status.shortfall, status.reliefs, now)
     yield from (f"leak:        {describe_leak(leak, now)}" for leak in status.leaks)
-    yield from (f"stuck:       {sanitize_text(item.message)}" for item in status.stuck)
     for cause in status.steered:
         growth = sanitize_text(describe_cause(MEMORY_AVAILABLE, cause))
         yield f"steered:     {growth}; the kernel kills it first if memory runs out"
@@ -120,7 +120,7 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
         if status.bridge is BridgeState.DISCONNECTED:
             hint = "; run `evictd doctor` on the node"
         yield f"bridge:      {status.bridge}{hint}"
-    yield from (f"warning:     {text}" for text in status.warnings)
+    yield from (f"warning:     {text}" for text in _omit_problems(status.warnings, status))
     yield from (f"warning:     {sanitize_text(text)}" for text in status.ignored_restarts)
     for name, problems in status.label_problems.items():
         yield from (f"warning:     {name}: {sanitize_text(text)}" for text in problems)
@@ -163,13 +163,28 @@ def _format_running_eviction(entry: RunningEviction, now: datetime) -> str:
     return text if until is None else f"{text}, deadline {format_deadline(until, now)}"
 
 
-def _format_outages(status: NodeStatus, now: datetime) -> Iterator[str]:
+def _format_problems(status: NodeStatus, now: datetime) -> Iterator[str]:
+    """A routine problem takes one line, since its figures follow further down."""
+    if not status.problems:
+        yield "problems:    none"
+    for problem in status.problems:
+        age = f" (for {format_age(problem.since, now)})" if problem.since else ""
+        yield f"{problem.severity + ':':{LABEL_WIDTH}}{sanitize_text(problem.message)}{age}"
+        for text in filter(None, (problem.detail, problem.remedy)) if problem.is_urgent else ():
+            yield " " * LABEL_WIDTH + sanitize_text(text)
+    yield from (f"note:        {sanitize_text(text)}" for text in status.notes)
+
+
+def _omit_problems(texts: Iterable[str], status: NodeStatus) -> Iterator[str]:
+    """Leave out what the list at the top has said."""
+    details = tuple(item.detail for item in status.problems if item.is_urgent and item.detail)
+    return (text for text in texts if not text.endswith(details))
+
+
+def _format_stops(status: NodeStatus, now: datetime) -> Iterator[str]:
     if status.drained:
         yield f"drained:     {sanitize_text(status.drained.message)}"
         yield f"             to end the drain, run `{status.drained.command}`"
-    for restart in status.unready_restarts:
-        age = format_age(restart.time, now)
-        yield f"restarted:   {age} ago: {sanitize_text(restart.message)}"
     for entry in status.down:
         cause = f", {describe_stop_signal(entry.signal)}" if entry.signal else ""
         yield (
@@ -211,8 +226,8 @@ def _format_recent_eviction(entry: RecentEviction, now: datetime) -> str:
 def format_workers(status: NodeStatus) -> Iterator[str]:
     """Yield the status lines for running and missing workers, and their problems."""
     yield f"workers:     {_summarize_workers(status)}"
-    for text in status.late:
-        yield f"problem:     {text}"
+    for text in _omit_problems(status.late, status):
+        yield f"warning:     {text}"
     if status.missing:
         yield f"missing:     {format_list(status.missing)}"
 
@@ -244,24 +259,35 @@ def format_other_nodes(others: tuple[OtherNode, ...]) -> Iterator[str]:
 def format_fleet(nodes: tuple[OtherNode, ...]) -> Iterator[str]:
     """Yield the status at a central broker: its nodes, starting with those that need attention."""
     yield f"nodes:       {len(nodes)}; see `evictd get nodes` or `evictd status --node NAME`"
-    for entry in sorted(nodes, key=lambda entry: not entry.conditions)[:OTHER_NODES_MAX]:
+    for entry in sorted(nodes, key=lambda entry: not (entry.conditions or entry.urgent))[
+        :OTHER_NODES_MAX
+    ]:
         yield f"             {_describe_other_node(entry)}"
 
 
 def _describe_other_node(entry: OtherNode) -> str:
     states = (f"{kind} has ended" if kind in entry.clearing else kind for kind in entry.conditions)
-    return f"{entry.node}: {', '.join(states) or 'no pressure'}"
+    urgent = f"; urgent: {', '.join(entry.urgent)}" if entry.urgent else ""
+    return f"{entry.node}: {', '.join(states) or 'no pressure'}{urgent}"
 
 
 @click.command("status")
+@click.option(
+    "--check",
+    is_flag=True,
+    help="Exit with 0 only if evictd answers and no urgent problem is open.",
+)
 @output_option(Output.TABLE, *STRUCTURED)
 @bus_options(node="the local node", timeout="for the broker. Default: 3s")
-def status_command(bus: BusOptions, output: str) -> None:
-    """Show a node's pressure, stopped workloads, next eviction candidate and worker health.
+def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
+    """Show a node's open problems, pressure, stopped workloads, next victim and workers.
 
     If the broker is unreachable, reports on the local host from its journal, its liveness files and
     a fresh sample, and exits with code 5. A silent or disconnected node is Unknown, also with
     code 5.
+
+    With --check, a stalled worker also gives code 5, and an urgent problem gives code 1. At a
+    fleet's center, every node is checked.
     """
     file = find_active_file(bus.file)
     examined = examine_config(file, {"broker": bus.broker})
@@ -281,17 +307,23 @@ def status_command(bus: BusOptions, output: str) -> None:
         _print(_with_file_holds(offline, configuration), output)
         sys.exit(error.exit_code)
     if node == CENTRAL_NODE:
-        print_result(output, status, *_fit(format_fleet(status.others)))
+        own = _format_problems(status, utc_now()) if status.problems else ()
+        print_result(output, status, *_fit((*own, *format_fleet(status.others))))
+        if check and (status.has_urgent_problem or any(item.urgent for item in status.others)):
+            sys.exit(HostError.exit_code)
         return
-    if bus.node is None:  # A worker that is ready on the bus may have stalled since.
-        status = structs.replace(status, late=(*status.late, *describe_stalled_workers()))
+    # A worker that is ready on the bus may have stalled since.
+    stalled = tuple(describe_stalled_workers()) if bus.node is None else ()
+    status = structs.replace(status, late=(*status.late, *stalled))
     evictions = try_read_evictions(find_controller_journal(configuration))
     if any(item.status.node == node for item in evictions):
         counts = count_evictions(evictions, node, utc_now() - LAST_DAY)
         status = structs.replace(status, last_day=counts)
     _print(status, output)
-    if status.unreachable:
+    if status.unreachable or (check and (stalled or not status.known)):
         sys.exit(PeerError.exit_code)
+    if check and status.has_urgent_problem:
+        sys.exit(HostError.exit_code)
 
 
 def _with_file_holds(status: NodeStatus, configuration: Configuration) -> NodeStatus:

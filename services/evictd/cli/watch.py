@@ -38,6 +38,7 @@ COLUMN_WIDTHS = {
     "requests": (12, 24, 20, 20, 16, 20, 24),
     "responders": (12, 34, 14, 8, 20),
     "workloads": (12, 24, 17),
+    "problems": (12, 24, 20, 8, 6),
     "signals": (12, 24),
     "conditions": (12, 14, 7, 26),
     "nodes": (12, 8, 16),
@@ -55,6 +56,7 @@ MULTI_TOPIC_KINDS: dict[str, tuple[Topic[Any], ...]] = {
     "nodes": (topics.OBSERVATION, topics.PRESSURE, topics.DECISION, topics.EVICTION),
     "signals": (topics.OBSERVATION, topics.PRESSURE),
     "conditions": (topics.PRESSURE,),
+    "problems": (topics.PRESSURE, topics.DECISION, topics.STOPPED, topics.WORKER),
     "workers": (topics.WORKER,),
     "disk": (topics.DISK,),
 }
@@ -183,6 +185,8 @@ def _row_key(item: Item) -> tuple[str, str]:
     """Identify a row by its node and its topic or name."""
     if item.document.get("stopped") is True:  # A workload keeps its row when it is stopped.
         return item.cells[0], item.name
+    if "code" in item.document:  # One subject can have several problems.
+        return item.cells[0], f"{item.name} {item.document['code']}"
     return item.cells[0], str(item.document.get("topic", item.name))
 
 
@@ -199,6 +203,8 @@ def _build_deleted_item(item: Item) -> Item:
     document = {"node": item.cells[0], "gone": True}
     _, key = _row_key(item)
     identity = {"name" if key == item.name else "topic": key}
+    if "code" in item.document:
+        identity = {"subject": item.name, "code": item.document["code"]}
     cells = (*item.cells[:2], *[EMPTY_CELL] * (len(item.cells) - 3), DELETED)
     return Item(name=item.name, cells=cells, document={**document, **identity})
 

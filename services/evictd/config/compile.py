@@ -20,6 +20,7 @@ from evictd.config.profiles import (
     with_defaults,
 )
 from evictd.config.validation.budgets import compile_budgets
+from evictd.config.workload_entries import is_protection
 from evictd.core import structs
 from evictd.core.compiled_config import Candidates, LastResort, LogTruncation, Mode, Profile, Rules
 from evictd.core.demo_node_detection import DEMO_PATTERN, NodeKind, node_kind
@@ -151,6 +152,9 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
         if supports_last_resort(configuration, settings)
         else LastResort.NONE,
         last_resort_exclude=configuration.last_resort_exclude,
+        protecting_entries=tuple(
+            key for key, entry in configuration.workloads.items() if is_protection(entry)
+        ),
         evict_processes=configuration.evict_processes,
         skips_unhelpful=_skips_unhelpful(settings),
         soft_deadline_seconds=settings.eviction_soft_deadline_seconds or 0,

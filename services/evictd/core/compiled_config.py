@@ -248,6 +248,8 @@ class Rules(Struct, frozen=True, kw_only=True):
     """The operator has not set the transition period, so restores need not wait for it."""
     last_resort: LastResort = LastResort.NONE
     last_resort_exclude: tuple[str, ...] = ()
+    protecting_entries: tuple[str, ...] = ()
+    """The keys under `workloads` that are meant to protect a workload."""
     evict_processes: bool = False
     image_gc: ImageGCPolicy | None = None
     """When images are removed without pressure. None means never."""

@@ -31,6 +31,14 @@ product are named after it, as are `postgres-exporter` and `mongo-express`.
 """
 BUILD_SUFFIX = r"(-(\d+|alpine|debian|ubuntu|c\d+s|centos\d+|rhel\d+))*"
 """Some vendors put the version or base system in the name, as in `sclorg/postgresql-16-c9s`."""
+JOB_WORDS = "batch|cron|jobs?|workers?|runner|builder|backups?|exporter"
+DATA_STORE_WORDS = (
+    "db|database|pg|postgres(ql)?|postgis|mysql|mariadb|mssql|mongo(db)?|redis|valkey|"
+    "etcd|influxdb|timescaledb|clickhouse|cassandra|elasticsearch|opensearch|minio|"
+    "weaviate|chroma(db)?|milvus|oracle(db)?|kafka|rabbitmq"
+)
+CLIENT_WORDS = frozenset({"backup", "backups", "cron", "exporter"})
+"""A workload with such a name uses a server's image only for its client, such as `pg_dump`."""
 NGINX_RELOAD = "[nginx, -s, reload]"
 RELOAD_COMMANDS = {
     "nginx": NGINX_RELOAD,
@@ -46,6 +54,15 @@ def describe_image(image: str) -> str | None:
     """
     found = _identify_image(image)
     return None if found is None else f"runs {found[0]}, {found[1]}"
+
+
+def is_data_store(image: str, name: str) -> bool:
+    """Whether `evictd init` would protect the workload as a data store or a message broker."""
+    words = re.findall("[a-z]+", name.lower())
+    if CLIENT_WORDS.isdisjoint(words) and (found := _identify_image(image)):
+        return found[1] != "a proxy"
+    is_job = any(re.fullmatch(JOB_WORDS, word) for word in words)
+    return not is_job and any(re.fullmatch(DATA_STORE_WORDS, word) for word in words)
 
 
 def is_postgresql(image: str) -> bool:

@@ -32,7 +32,7 @@ def effective_rules(rules: Rules, state: EvictorState, update: PressureUpdate) -
     """
     if rules.mode is not Mode.ACT or rules.candidates is not Candidates.LABELLED:
         return rules
-    if rules.last_resort is LastResort.EVICT or _has_opt_in_reclaim(rules):
+    if rules.last_resort is LastResort.EVICT or has_opt_in_reclaim(rules):
         return rules
     pods = update.observation.pods or ()
     if _has_acted(state) or any(has_opted_in(rules, pod) for pod in pods):
@@ -75,7 +75,7 @@ def format_mode(mode: str, configured_mode: str | None) -> str:
     return mode if configured_mode in (None, mode) else f"{mode}, until a workload is opted in"
 
 
-def _has_opt_in_reclaim(rules: Rules) -> bool:
+def has_opt_in_reclaim(rules: Rules) -> bool:
     steps = rules.reclaim_steps or ()
     return rules.image_gc is not None or any(step in OPT_IN_RECLAIM_STEPS for step in steps)
 

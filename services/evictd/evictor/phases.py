@@ -24,6 +24,7 @@ from evictd.evictor.restore.plans import age_plans
 from evictd.evictor.state import EvictorState, Step, apply_restore_step, pressure_sort_key
 from evictd.evictor.usage import recording, verification
 from evictd.evictor.warnings.acceleration import check_acceleration
+from evictd.evictor.warnings.concerns import update_concerns
 from evictd.evictor.warnings.forecast.disk_warnings import warn_of_disks
 from evictd.evictor.warnings.forecast.disks import update_disk_trends
 from evictd.evictor.warnings.forecast.update import update_forecasts
@@ -50,6 +51,8 @@ def run_phases(
     state, limit_warnings = check_own_limits(context, state)
     state, restores = _restore(context, state)
     state, accelerations = check_acceleration(context, state)
+    if not _has_requested(state, before):  # A request does not wait for this.
+        state = update_concerns(context, state)
     warnings = (*futile_stops, *accelerations, *leak_warnings, *disk_warnings, *limit_warnings)
     return state, (*withdrawals, *evictions, *restores, *warnings)
 
@@ -132,10 +135,11 @@ def _select(context: PassContext, state: EvictorState) -> Step:
 def _steer(context: PassContext, state: EvictorState, before: EvictorState) -> EvictorState:
     """Point the kernel's OOM killer at the causes, and forecast what their growth will lead to."""
     state = update_steering(context, state, before.usage.samples.get(MEMORY_AVAILABLE))
-    has_requested = any(
-        request not in before.evictions.requests for request in state.evictions.requests
-    )
-    return update_forecasts(context, state, has_requested=has_requested)
+    return update_forecasts(context, state, has_requested=_has_requested(state, before))
+
+
+def _has_requested(state: EvictorState, before: EvictorState) -> bool:
+    return any(request not in before.evictions.requests for request in state.evictions.requests)
 
 
 def _restore(context: PassContext, state: EvictorState) -> Step:

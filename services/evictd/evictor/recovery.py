@@ -25,6 +25,7 @@ from evictd.evictor.requests.progress import is_from_other_mode, retract_matchin
 from evictd.evictor.restore.conditions import back_off_of
 from evictd.evictor.sampling import next_observation_seconds
 from evictd.evictor.state import EvictorState, Step
+from evictd.evictor.state.concerns import continue_concerns
 from evictd.evictor.state.disk import PendingReclaim
 from evictd.evictor.state.failures import export_failures, recover_failures, recover_victims
 from evictd.evictor.state.records import export_records, import_records
@@ -93,6 +94,7 @@ def _with_persistent_state(
         next_observation_seconds=next_observation_seconds(state, now),
         process_evictions=state.evictions.processes,
         forecasts=state.forecasts.published,
+        concerns=state.concerns,
         stuck=tuple(item.reported for item in state.own_limits.values() if item.reported)[
             :ROWS_MAX
         ],
@@ -150,6 +152,8 @@ def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, n
     if state.decision is None:
         state = _resume_pass(state, decision, now)
     state = recover_own_limits(state, decision.stuck[:ROWS_MAX], now)
+    earlier = decision.concerns or ()
+    state = structs.replace(state, concerns=continue_concerns(earlier, (*state.concerns, *earlier)))
     state = operator_commands.recover_answers(state, decision.wishes, decision.node)
     state, effects = _recover_records(rules, _merge_histories(state, decision, now), decision, now)
     if rules.profile.failed_victim_moves_on:

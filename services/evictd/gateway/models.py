@@ -6,6 +6,7 @@ from msgspec import Meta, Struct
 
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, Unit
 from evictd.operations.operator_commands import HOLD_SECONDS_MAX
+from evictd.problems import Problem
 from evictd.views.actions import ForecastActions
 from evictd.views.disk_incident import DiskIncident
 from evictd.views.displayed_health import DisplayedHealth
@@ -78,9 +79,8 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     `drained` is true while a workload that a drain stopped has not been restored.
     `recovering` is true while the conditions only await the end of their transition period.
     `dataDiskLow` is true while a data disk without a threshold is low.
-    `displayedHealth` refines the health of a healthy or recovering node with these five, with
-    `stopped`, and with the restarted workloads that are not ready.
-    `outage` names the workloads that are down in either way, and is empty if none is.
+    `problems` are the open problems, the urgent ones first, and `displayedHealth` sums them up.
+    `outage` names the workloads that are stopped or down, and is empty if none is.
     """
 
     node: str
@@ -103,6 +103,7 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     data_disk_low: bool = False
     displayed_health: DisplayedHealth = DisplayedHealth.UNKNOWN
     outage: str = ""
+    problems: tuple[Problem, ...] = ()
 
 
 class NodeList(Output, frozen=True, kw_only=True):

@@ -11,6 +11,7 @@ import structlog
 
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.client import Bus, Change
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.demo_node_detection import NodeKind, node_kind
 from evictd.core.formatting import qualified_name
@@ -20,12 +21,13 @@ from evictd.gateway.cache import DeferredCache
 from evictd.gateway.models import NodeList, NodeSummary, Signal
 from evictd.gateway.node_history import LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX, NodeHistory
 from evictd.gateway.usage_recorder import UsageRecorder
-from evictd.views.disk_inventory import list_unenforced_low_signals
-from evictd.views.displayed_health import refine_health
-from evictd.views.forecasts import list_current_forecasts
+from evictd.infra.clock import Clock, SystemClock
+from evictd.problems import Code, NodeState, examine_node
+from evictd.views.displayed_health import assess_health, display_health
 from evictd.views.node_health import SILENCE_SECONDS_MIN, NodeHealth, observation_age_seconds
-from evictd.views.nodes import assess_node, list_node_names
-from evictd.views.outages import describe_outage, list_unready_restarts
+from evictd.views.nodes import list_node_names
+from evictd.views.outages import describe_outage
+from evictd.views.problems import read_node_state
 from evictd.views.workloads import find_evicting_uids
 from evictd_schemas import GrowthForecast, Observation, SuspectedLeak, topics
 from evictd_schemas.configuration import Configuration
@@ -45,7 +47,9 @@ class GatewayState:
         bus: Bus,
         scope: str = "+",
         is_connected: Callable[[], bool] = lambda: True,
+        clock: Clock | None = None,
     ) -> None:
+        self.clock = clock or SystemClock()
         self._live = live
         self.local_node = live.home
         self.bus = bus
@@ -105,24 +109,22 @@ class GatewayState:
             for name, reading in observation.signals.items()
         )
 
+    def read_node(self, node: str) -> NodeState:
+        present = read_node_state(self.cache, node, self.clock.now().utc)
+        return structs.replace(present, is_demo=present.is_demo and node != self.local_node)
+
     def summarize(self, node: str) -> NodeSummary:
-        cache, now = self.cache, datetime.now(UTC)
+        cache, now, present = self.cache, self.clock.now().utc, self.read_node(node)
         observation = cache.get(topics.OBSERVATION, node)
-        pressure = cache.get(topics.PRESSURE, node)
-        decision = cache.get(topics.DECISION, node)
-        health, message = assess_node(cache, node, now)
-        leaks = () if decision is None else decision.leaks
+        pressure, decision, stopped = present.pressure, present.decision, present.stopped
+        problems = examine_node(present)  # A demo node's health shows its simulated state.
+        health, message = assess_health(problems)
         growing: list[GrowthForecast | SuspectedLeak] = [
-            *list_current_forecasts(cache, node, now),
-            *leaks,
+            *(item.forecast for item in present.forecasts),
+            *(decision.leaks if decision else ()),
         ]
-        thresholds = () if pressure is None else pressure.thresholds
-        inventory = cache.get(topics.DISK, node)
-        has_low_data_disk = bool(pressure and list_unenforced_low_signals(inventory, thresholds))
         stuck = () if decision is None else decision.stuck
-        stopped, restarts = cache.objects(topics.STOPPED, node), list_unready_restarts(cache, node)
-        is_drained = any(entry.message.drain for entry in stopped)
-        is_recovering = health is NodeHealth.PRESSURE and not any(item.met for item in thresholds)
+        has_pressure = any(problem.code is Code.PRESSURE for problem in problems)
         return NodeSummary(
             node=node,
             health=health,
@@ -141,21 +143,12 @@ class GatewayState:
             growing=tuple(dict.fromkeys(qualified_name(item.pod) for item in growing)),
             last_eviction=self.nodes[node].last_eviction if node in self.nodes else None,
             stuck=tuple(qualified_name(item.pod) for item in stuck),
-            drained=is_drained,
-            recovering=is_recovering,
-            data_disk_low=has_low_data_disk,
-            displayed_health=refine_health(
-                health,
-                is_recovering=is_recovering,
-                has_stuck_workload=bool(stuck),
-                has_failed_restart=any(item.failure for item in restarts),
-                is_drained=is_drained,
-                has_stopped_workload=bool(stopped),
-                has_low_data_disk=has_low_data_disk,
-                has_growth=bool(growing),
-                has_starting_workload=bool(restarts),
-            ),
-            outage=describe_outage([entry.place.namespaced_name for entry in stopped], restarts),
+            drained=any(record.drain for record in stopped.values()),
+            recovering=health is NodeHealth.PRESSURE and not has_pressure,
+            data_disk_low=bool(present.low_data_disks),
+            displayed_health=display_health(problems),
+            outage=describe_outage(problems, stopped),
+            problems=() if present.is_demo else problems,
         )
 
     def list_nodes(self, names: Iterable[str] | None = None) -> NodeList:

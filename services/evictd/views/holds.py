@@ -16,6 +16,7 @@ from evictd.core.holds import CommandVerb, is_hold_active
 from evictd.core.protocol.constants import CLI_PARTICIPANT
 from evictd.evictor.commands.operator_commands import CommandState, describe_hold, is_answer_to
 from evictd.infra.broker.acl import GATEWAY
+from evictd.problems.node_state import ActiveHold
 from evictd.views.node_health import explain_unreachable
 from evictd_schemas import OperatorCommand, topics
 
@@ -89,8 +90,7 @@ def explain_how_to_end(hold: Hold, node: str) -> str:
     if hold.sender == GATEWAY:
         return 'to end it, press "End holds" at the top of the dashboard'
     if hold.sender == CLI_PARTICIPANT:
-        target = f" {shlex.quote(hold.message.target)}" if hold.message.target else ""
-        return f"to end it, run `evictd hold --end{target}`"
+        return _suggest_end_command(hold.message)
     topic = f"{topics.ROOT}/{node}/wishes/{hold.sender}/{hold.name}"
     return f"to end it, publish an empty retained message to `{topic}`"
 
@@ -113,6 +113,19 @@ def list_all_holds(cache: Cache, node: str, now: datetime) -> list[OperatorComma
     """Return every hold that may block an eviction on a node."""
     commands = (hold.message for hold in list_holds(cache, node, now))
     return [*commands, *list_file_holds(cache, node, now)]
+
+
+def list_active_holds(cache: Cache, node: str, now: datetime) -> Iterator[ActiveHold]:
+    """Yield every hold on a node, with the way to end it."""
+    for hold in list_holds(cache, node, now):
+        yield ActiveHold(hold.message, explain_how_to_end(hold, node))
+    for command in list_file_holds(cache, node, now):
+        yield ActiveHold(command, _suggest_end_command(command))
+
+
+def _suggest_end_command(hold: OperatorCommand) -> str:
+    target = f" {shlex.quote(hold.target)}" if hold.target else ""
+    return f"to end it, run `evictd hold --end{target}`"
 
 
 def merge_holds(

@@ -9,7 +9,7 @@ import msgspec
 from evictd.client import Cache, CacheEntry
 from evictd.core.formatting import format_limit
 from evictd.core.observations import active_conditions, all_conditions_unknown
-from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
+from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.names import SIGNALS as KNOWN_SIGNALS
 from evictd.core.signals.names import condition_of
 from evictd.views.evictions import build_message_document, end_time
@@ -22,12 +22,8 @@ from evictd.views.formatting import (
     format_list,
 )
 from evictd.views.node_health import (
-    NodeHealth,
-    explain_unreachable,
-    find_offline_roles,
     get_bridge_state,
     get_current_pressure,
-    list_protecting_workers,
 )
 from evictd.views.workloads import find_evicting_uids
 from evictd_schemas import (
@@ -168,33 +164,6 @@ def list_clearing_conditions(pressure: Pressure | None) -> tuple[str, ...]:
         return ()
     met = {condition_of(item.signal) for item in pressure.thresholds if item.met}
     return tuple(kind for kind in active_conditions(pressure) if kind not in met)
-
-
-def assess_node(cache: Cache, node: str, now: datetime) -> tuple[NodeHealth, str]:
-    """Return a node's health, and what is wrong with evictd on it (empty if nothing is)."""
-    pressure, reason = cache.get(topics.PRESSURE, node), explain_unreachable(cache, node, now)
-    if reason or pressure is None or not pressure.conditions:
-        reason = reason or "no observation has been evaluated"
-        # A running gateway may know why the other workers cannot start.
-        gateway = cache.get(topics.WORKER, node, worker=Role.GATEWAY)
-        if gateway is not None and gateway.status in ONLINE_STATUSES and gateway.message:
-            reason = f"{reason}; {gateway.message}"
-        return NodeHealth.UNKNOWN, reason
-    if all_conditions_unknown(pressure):
-        return NodeHealth.UNKNOWN, pressure.conditions[0].message
-    problems = [
-        f"the {role} is not connected to the broker" for role in find_offline_roles(cache, node)
-    ]
-    problems += dict.fromkeys(
-        status.message
-        for status in list_protecting_workers(cache, node)
-        if status.message and status.status in ONLINE_STATUSES
-    )
-    if cache.is_bridge_connected(node) is False:
-        problems.append("the bridge to the central broker is disconnected")
-    if active_conditions(pressure):
-        return NodeHealth.PRESSURE, "; ".join(problems)
-    return NodeHealth.DEGRADED if problems else NodeHealth.HEALTHY, "; ".join(problems)
 
 
 def _build_node_item(cache: Cache, node: str, now: datetime) -> Item:

@@ -1,4 +1,4 @@
-"""Name the workloads that are down because of evictd: stopped, or not ready after a restart."""
+"""Name the workloads that are down after a stop, a start or a kernel kill."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
@@ -13,13 +13,25 @@ from evictd.client import Cache
 from evictd.core.events.restarts import FAILURE_PHRASES
 from evictd.core.formatting import qualified_name
 from evictd.infra.state_file import FILE_BYTES_MAX, read_limited
+from evictd.problems import Code, Problem
 from evictd.responder.builtin.policy import outages
 from evictd.views.history import find_journal
-from evictd_schemas import topics
+from evictd_schemas import WorkerStatus, topics
 from evictd_schemas.events import UnreadyRestart
 from evictd_schemas.topics import Role
 
 NAMES_MAX = 3
+OUTAGE_PHRASES = {
+    Code.START_FAILED: (
+        "did not become ready after its restart",
+        "did not become ready after their restarts",
+    ),
+    Code.KILLED: ("is down after a kernel kill", "are down after kernel kills"),
+    Code.REMOVED: ("was removed while it was stopped", "were removed while they were stopped"),
+    Code.CRASH_LOOP: ("is mostly down", "are mostly down"),
+    Code.STOPPED: ("is stopped", "are stopped"),
+    Code.STARTING: ("is not ready yet after its restart", "are not ready yet after their restarts"),
+}
 
 
 class RestartSummary(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -36,45 +48,30 @@ class RestartSummary(Struct, frozen=True, kw_only=True, rename="camel"):
     message: str
 
 
-def list_unready_restarts(cache: Cache, node: str) -> tuple[RestartSummary, ...]:
-    """Return what the node's newest responder reports, starting with the failures."""
+def find_responder(cache: Cache, node: str) -> WorkerStatus | None:
+    """Return the status of the node's newest responder."""
     statuses = (entry.message for entry in cache.objects(topics.WORKER, node))
     responders = [item for item in statuses if item.worker in (Role.RESPONDER, topics.ALL)]
-    newest = max(responders, key=lambda status: status.epoch, default=None)
-    return _summarize(() if newest is None else newest.unready_restarts)
+    return max(responders, key=lambda status: status.epoch, default=None)
 
 
-def read_failed_restarts(state_directory: Path) -> tuple[RestartSummary, ...]:
-    """Return the failures that the local responder last stored, or none if they are unreadable."""
+def read_outage_state(state_directory: Path) -> outages.OutageState:
+    """Return what the local responder last stored, which is nothing if it is unreadable."""
     path = find_journal(state_directory, Role.RESPONDER).with_name(outages.FILE_NAME)
     with suppress(OSError, ValueError, msgspec.DecodeError):
-        state = outages.decode_state(read_limited(path, FILE_BYTES_MAX))
-        return _summarize(item for item in outages.list_unready_restarts(state) if item.failure)
-    return ()
+        return outages.decode_state(read_limited(path, FILE_BYTES_MAX))
+    return outages.OutageState()
 
 
-def describe_outage(stopped: Sequence[str], restarts: Iterable[RestartSummary]) -> str:
+def describe_outage(problems: Iterable[Problem], stopped: Iterable[str]) -> str:
     """Name what is down in a few short sentences; empty if nothing is."""
-    names: dict[bool, list[str]] = defaultdict(list)
-    for item in restarts:
-        names[bool(item.failure)].append(f"{item.namespace}/{item.name}")
-    groups = (
-        (
-            names[True],
-            "did not become ready after its restart",
-            "did not become ready after their restarts",
-        ),
-        (sorted(stopped), "is stopped", "are stopped"),
-        (
-            names[False],
-            "is not ready yet after its restart",
-            "are not ready yet after their restarts",
-        ),
-    )
+    names: dict[Code, set[str]] = defaultdict(set, {Code.STOPPED: set(stopped)})
+    for problem in problems:
+        names[problem.code].add(problem.subject)
     return " ".join(
-        f"{join_names(group)} {one if len(group) == 1 else many}."
-        for group, one, many in groups
-        if group
+        f"{join_names(sorted(names[code]))} {one if len(names[code]) == 1 else many}."
+        for code, (one, many) in OUTAGE_PHRASES.items()
+        if names[code]
     )
 
 
@@ -85,7 +82,8 @@ def join_names(names: Sequence[str], names_max: int = NAMES_MAX) -> str:
     return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
 
 
-def _summarize(restarts: Iterable[UnreadyRestart]) -> tuple[RestartSummary, ...]:
+def summarize_restarts(restarts: Iterable[UnreadyRestart]) -> tuple[RestartSummary, ...]:
+    """Return the failures first."""
     return tuple(
         RestartSummary(
             namespace=item.pod.namespace,

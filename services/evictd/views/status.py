@@ -32,12 +32,14 @@ from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.mode import find_configured_mode
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.state import EvictorState
+from evictd.problems import Problem, find_problems
+from evictd.problems.coverage import UPDATE_ENTRIES, describe_unlisted, list_unlisted_services
 from evictd.views import workloads
 from evictd.views.disk_inventory import DiskExcerpt, list_excerpts
 from evictd.views.eligibility import collect_label_problems, list_ignored_restarts
 from evictd.views.eviction_counts import EvictionCounts, EvictionKind
 from evictd.views.evictions import end_time, next_deadline, target_name
-from evictd.views.forecasts import DescribedForecast, describe_forecasts
+from evictd.views.forecasts import DescribedForecast
 from evictd.views.gateway_health import is_gateway_working
 from evictd.views.holds import HoldSummary, list_all_holds, summarize_holds
 from evictd.views.node_health import (
@@ -49,7 +51,8 @@ from evictd.views.node_health import (
     list_protecting_workers,
 )
 from evictd.views.nodes import list_clearing_conditions, list_node_names, summarize_conditions
-from evictd.views.outages import RestartSummary, list_unready_restarts
+from evictd.views.outages import RestartSummary, summarize_restarts
+from evictd.views.problems import read_node_state
 from evictd.views.ranking import explain_only_as_cause
 from evictd.views.running_configuration import omit_file_error
 from evictd_schemas import (
@@ -138,11 +141,15 @@ class RecentEviction(Struct, frozen=True, kw_only=True, rename="camel", omit_def
 
 
 class OtherNode(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """Another node on the bus and its active pressure conditions, some of which are `clearing`."""
+    """Another node on the bus and its active pressure conditions, some of which are `clearing`.
+
+    `urgent` has the codes of its urgent problems.
+    """
 
     node: str
     conditions: tuple[str, ...] = ()
     clearing: tuple[str, ...] = ()
+    urgent: tuple[str, ...] = ()
 
 
 class Availability(Struct, frozen=True, kw_only=True):
@@ -156,6 +163,7 @@ class Availability(Struct, frozen=True, kw_only=True):
 class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     """Everything that `evictd status` reports about a node.
 
+    - `problems`: the open problems, the urgent ones first. `notes` affect nothing.
     - `source`: `bus`, or `machine` if the broker is unreachable and the host was sampled.
     - `known`: whether the node's pressure has been evaluated.
     - `unreachable`: why the node counts as silent or disconnected, or empty. If set, the other
@@ -222,6 +230,12 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     only_as_cause: tuple[str, ...] = ()
     unready_restarts: tuple[RestartSummary, ...] = ()
     last_day: EvictionCounts | None = None
+    problems: tuple[Problem, ...] = ()
+    notes: tuple[str, ...] = ()
+
+    @property
+    def has_urgent_problem(self) -> bool:
+        return any(problem.is_urgent for problem in self.problems)
 
 
 def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeStatus:
@@ -237,8 +251,12 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
     gateway = [own_process.worker] if own_process and is_gateway_working(own_process) else []
     ranking = get_ranking(cache, rules, node, now)
     holds = summarize_holds(cache, node, now)
+    present = read_node_state(cache, node, now)
+    unlisted = list_unlisted_services(present)
     return NodeStatus(
         node=node,
+        problems=find_problems(present),
+        notes=(f"{describe_unlisted(unlisted)}; {UPDATE_ENTRIES}",) if unlisted else (),
         source="bus",
         mode=decision.mode if decision is not None else rules.mode,
         configured_mode=None if decision is None else find_configured_mode(decision),
@@ -247,7 +265,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         conditions=tuple(list_notable_conditions(pressure)),
         leaving=running,
         down=tuple(_list_stopped(cache, node, now)),
-        unready_restarts=list_unready_restarts(cache, node),
+        unready_restarts=summarize_restarts(present.unready_restarts),
         drained=_summarize_drain(cache, node),
         holds=tuple(map(str, holds)),
         hold_details=holds,
@@ -272,7 +290,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         stuck=() if decision is None else decision.stuck,
         steered=() if decision is None else decision.steered,
         oom_kills=() if observation is None else observation.oom_kills,
-        forecasts=tuple(describe_forecasts(cache, node, now)),
+        forecasts=present.forecasts,
         ignored_restarts=tuple(list_ignored_restarts(observation, decision)),
         label_problems=collect_label_problems(observation),
         runs_gateway=bool(gateway) or any(map(is_gateway_working, statuses)),
@@ -471,8 +489,10 @@ def list_other_nodes(cache: Cache, node: str, now: datetime) -> Iterator[OtherNo
         machines = (entry.message.machine for entry in cache.objects(topics.WORKER, name))
         if name != node and node_kind(name, machines) is NodeKind.HOST:
             pressure = get_current_pressure(cache, name, now)
+            problems = find_problems(read_node_state(cache, name, now))
             yield OtherNode(
                 node=name,
+                urgent=tuple(dict.fromkeys(item.code for item in problems if item.is_urgent)),
                 conditions=summarize_conditions(pressure),
                 clearing=list_clearing_conditions(pressure),
             )

@@ -16,7 +16,14 @@ from evictd.config.workload_entries import (
 )
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import group_by_service, matches_name, name_entry, service_key
-from evictd.core.image_roles import describe_image, guess_reload_command, is_postgresql
+from evictd.core.image_roles import (
+    CLIENT_WORDS,
+    DATA_STORE_WORDS,
+    JOB_WORDS,
+    describe_image,
+    guess_reload_command,
+    is_postgresql,
+)
 from evictd.core.pods import OWN_COMPONENTS, is_active, is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
@@ -28,20 +35,8 @@ from evictd_schemas.configuration import Configuration
 Keys: TypeAlias = dict[str, Any]
 
 NAME_HINTS: tuple[tuple[str, Keys, str], ...] = (
-    (
-        "batch|cron|jobs?|workers?|runner|builder|backups?|exporter",
-        {"priority": "low"},
-        "a background job",
-    ),
-    (
-        (
-            "db|database|pg|postgres(ql)?|postgis|mysql|mariadb|mssql|mongo(db)?|redis|valkey|"
-            "etcd|influxdb|timescaledb|clickhouse|cassandra|elasticsearch|opensearch|minio|"
-            "weaviate|chroma(db)?|milvus|oracle(db)?|kafka|rabbitmq"
-        ),
-        {"protect": True},
-        "a data store",
-    ),
+    (JOB_WORDS, {"priority": "low"}, "a background job"),
+    (DATA_STORE_WORDS, {"protect": True}, "a data store"),
     (
         "proxy|ingress|traefik|caddy|haproxy|dns|pihole|vpn|wireguard|tailscaled?|cloudflared",
         {"protect": True},
@@ -51,8 +46,6 @@ NAME_HINTS: tuple[tuple[str, Keys, str], ...] = (
 """Words in a name, the setting and the role that they suggest. The first match applies, so that
 `db-backup` is a background job.
 """
-CLIENT_WORDS = frozenset({"backup", "backups", "cron", "exporter"})
-"""A workload with such a name uses a server's image only for its client, such as `pg_dump`."""
 BACKEND_COMMENT = "evictProcesses ends only the connection of a runaway query"
 
 

@@ -1,5 +1,7 @@
 """A drain or a requested restart sends one message, and a second only if it fails."""
 
+from datetime import timedelta
+
 import pytest
 from tests.gateway.notifications.events import (
     API,
@@ -13,12 +15,12 @@ from tests.gateway.notifications.events import (
 )
 
 from evictd.core.events.evictions import EvictionCanceled, EvictionLoop
-from evictd.core.events.restarts import RestartFailed, RestartFailure
-from evictd.core.events.restores import StillStopped
 from evictd.gateway.notifications.drains import DrainSummaries
 from evictd.gateway.notifications.messages import compose, group_notices
+from evictd.problems import NodeState, find_problems
 from evictd.simulation.clock import START
-from lab.incidents.notifications import FixedSituation
+from evictd_schemas import Stopped
+from lab.incidents.notifications import FixedSituation, ProblemList
 
 pytestmark = pytest.mark.looptime
 REASON = "new kernel"
@@ -66,21 +68,20 @@ async def test_replica_that_may_have_lost_work_gets_a_second_message():
 
 
 async def test_replica_that_fails_to_start_is_reported_and_so_is_its_return():
-    failure = event(121, StillStopped(why="x", start_error="port is taken"), "shop/web-3")
-    messages = await receive_restarts(
-        *restart_replicas(), failure, restore(900, "shop/web-3"), running=REPLICAS[:2]
+    stopped = {"shop/web-3": Stopped(uid="1", time=START, start_error="port is taken")}
+    problems = find_problems(NodeState(node="vps", time=START, stopped=stopped))
+    lists = [
+        ProblemList(START + timedelta(seconds=at), items)
+        for at, items in ((121, problems), (900, ()))
+    ]
+    situation = FixedSituation(running=dict.fromkeys(REPLICAS, "2"))
+    messages = await receive(
+        *restart_replicas(), restore(900, "shop/web-3"), lists=lists, situation=situation
     )
     assert summarize(messages)[1:] == [
-        (123, "shop/web-3 failed to start"),
-        (902, "shop/web-3 is running again"),
+        (127, "shop/web-3 failed to start"),
+        (932, "shop/web-3 is running again"),
     ]
-
-
-async def test_replica_that_does_not_become_ready_gets_a_second_message():
-    failure = event(140, RestartFailed(failure=RestartFailure.UNHEALTHY), "shop/web-3")
-    _, second = await receive_restarts(*restart_replicas(), failure)
-    assert second.title == "shop/web-3 fails its health check after its restart (vps)"
-    assert second.is_urgent
 
 
 async def test_eviction_loop_does_not_hide_the_warnings_of_a_request():

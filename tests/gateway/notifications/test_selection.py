@@ -38,7 +38,7 @@ def send(*notices):
         ("Evicted", {}, "evicted"),
         ("EvictionLoop", {}, "evicted"),
         ("EvictionDidNotHelp", {}, "unrelieved"),
-        ("StillStopped", {}, "evicted"),
+        ("StillStopped", {}, None),
         ("Restored", {}, "restored"),
         ("AddressChanged", {}, "address"),
         ("AddressChanged", {"isHarmless": True}, None),
@@ -69,7 +69,7 @@ def send(*notices):
         ("ProtectionDegraded", {}, "degraded"),
         ("RestartAboveIgnored", {}, "degraded"),
         ("SourceFailed", {}, None),
-        ("StuckAtLimit", {"signal": ["not", "text"]}, "unrelieved"),
+        ("DiskFull", {"signal": ["not", "text"]}, "unrelieved"),
         ("ResponderActive", {}, None),
     ],
 )
@@ -138,9 +138,7 @@ async def test_long_list_of_deleted_images_does_not_displace_the_effects_of_a_tr
         "Evicted",
         "ProcessEvicted",
         "EvictionLoop",
-        "StillStopped",
         "LeakSuspected",
-        "StuckAtLimit",
         "NothingLeftToEvict",
         "DiskFilling",
         "DiskFull",
@@ -192,6 +190,11 @@ async def test_kill_is_not_taken_for_a_repeat_of_an_unrelated_one(select):
     assert list(map(bool, notices)) == [True, True, True, False]
 
 
+async def test_fatal_kill_is_news_after_one_that_the_workload_survived(select):
+    notices = [select("SystemOOM", 0, limit="host", ended=ended) for ended in (False, True, True)]
+    assert list(map(bool, notices)) == [True, True, False]
+
+
 async def test_loop_notifies_once_a_day_and_when_it_gets_worse(select):
     def notify(
         seconds,
@@ -211,7 +214,6 @@ async def test_loop_notifies_once_a_day_and_when_it_gets_worse(select):
     assert notify(3_640, "backOff") == []
     assert notify(3_700, "manual") == ["Evicted", "Restored"]
     assert notify(3_800, reasons=["Evicted"]) == []
-    assert notify(3_900, reasons=["StillStopped", "Restored"]) == ["StillStopped", "Restored"]
     other_cause = {"workload": "shop/db", "excess": "memory"}
     assert notify(4_000, offender=other_cause) == ["Evicted", "Restored"]
     job = {"excess": "memory", "image": "etl:2"}

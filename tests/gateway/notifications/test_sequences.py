@@ -24,10 +24,9 @@ from tests.gateway.notifications.events import (
 from evictd.core.advice import advise
 from evictd.core.events.evictions import EvictionLoop
 from evictd.core.events.pressure import WouldEvict
-from evictd.core.events.restores import Forgotten, StillStopped
+from evictd.core.events.restores import Forgotten
 from evictd.core.events.warnings import DiskFull, LeakSuspected
 from evictd.core.restore_outlook import Outlook
-from evictd.gateway.notifications.situation import Hold
 from evictd_schemas import Pod
 from evictd_schemas.integrations import Notifications
 from lab.incidents.notifications import FixedSituation
@@ -35,7 +34,6 @@ from lab.incidents.notifications import FixedSituation
 pytestmark = pytest.mark.looptime
 BACK = "shop/api restarted"
 LASTING = "shop/api stays stopped"
-HOLD = Hold("until 14:00 UTC", "end the hold on the dashboard")
 
 
 async def test_plain_leak_is_one_short_message():
@@ -55,7 +53,7 @@ async def test_plain_leak_is_one_short_message():
         ([stop(0, **manual())], [(2, LASTING)]),
         (
             [*outage(0, 10), event(3, DiskFull(), None)],
-            [(5, "The disk is full"), (12, BACK)],
+            [(5, "Disk full"), (12, BACK)],
         ),
         (
             [*outage(0, 10), stop(1, "shop/web", **manual())],
@@ -112,21 +110,6 @@ async def test_operator_chooses_the_kinds(kinds, expected):
     assert [title for _, title in summarize(messages)] == expected
 
 
-async def test_held_stop_is_reported_at_once_even_in_a_loop():
-    situation = FixedSituation()
-    asyncio.get_running_loop().call_later(3 * HOUR - 1, situation.holds.update, {API: HOLD})
-    stops = [item for hour in range(3) for item in outage(hour * HOUR)]
-    messages = await receive(*stops, *outage(3 * HOUR, 600), situation=situation)
-    assert summarize(messages[2:]) == [
-        (3 * HOUR + 2, LASTING),
-        (3 * HOUR + 602, "shop/api is running again"),
-    ]
-    assert messages[2].is_urgent
-    assert "A hold pauses its restore until 14:00 UTC." in str(messages[2])[:160]
-    assert "`evictd restore shop/api`" in messages[2].body
-    assert "further such evictions" not in messages[2].body
-
-
 @pytest.mark.parametrize(
     ("end", "title", "state"),
     [
@@ -146,9 +129,9 @@ async def test_forgetting_a_workload_is_no_news():
 
 async def test_pressure_that_has_ended_asks_for_nothing():
     situation = FixedSituation(relieved={MEMORY})
-    data = {"reason": "NothingLeftToEvict", "signal": MEMORY, "why": "so restart something"}
+    data = {"reason": "EvictionFailed", "signal": MEMORY}
     (message,) = await receive(event(0, data, None), situation=situation)
-    assert str(message) == "Memory ran low (vps)\nThe pressure has ended since."
+    assert message.body == "Memory ran low. The pressure has ended since."
 
 
 @pytest.mark.parametrize("victim", [API, "shop/bystander"])
@@ -171,11 +154,10 @@ async def test_loop_without_a_known_cause_is_reported_once():
     assert messages[2].body.endswith("`evictd history`.")
 
 
-async def test_slow_loop_is_reported_daily_and_when_a_stop_lasts():
+async def test_slow_loop_is_reported_daily():
     stops = [item for hour in (0, 2, 4, 6, 27) for item in outage(hour * HOUR)]
-    reminder = event(9 * HOUR, StillStopped(seconds=HOUR, why="it does not fit"))
-    messages = await receive(*stops, *outage(8 * HOUR, 2 * HOUR), reminder)
-    assert [item.seconds // HOUR for item in messages] == [0, 2, 9, 10, 27]
+    messages = await receive(*stops)
+    assert [item.seconds // HOUR for item in messages] == [0, 2, 27]
     assert "further such evictions appear only in `evictd history`" in messages[1].body
 
 

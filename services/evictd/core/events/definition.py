@@ -88,6 +88,11 @@ class EventData(Struct, frozen=True, kw_only=True, rename="camel"):
         return self.notification
 
     @property
+    def mirrors_problem(self) -> bool:
+        """Whether an open problem says the same, except on a demo node or an older release."""
+        return False
+
+    @property
     def is_in_report(self) -> bool:
         """Whether `evictd report` lists this occurrence."""
         return self.report_role is not None

@@ -5,6 +5,7 @@ from msgspec import Struct
 from evictd.core.advice import Offender
 from evictd.core.cause_growth import CauseGrowth
 from evictd.core.events.definition import EventData, IfSet, Level, SignalEvent
+from evictd.core.formatting import qualified_name
 from evictd_schemas import Number, PodReference
 from evictd_schemas.common import Timestamp
 from evictd_schemas.observation import HostProcess
@@ -145,6 +146,16 @@ class NothingLeftToEvict(ThresholdEvent, frozen=True, kw_only=True):
     """Why nothing is evicted, with any remedy. Empty in earlier releases."""
     held: IfSet[tuple[str, ...]] = ()
     """The first few workloads that a hold covers."""
+
+    @property
+    def mirrors_problem(self) -> bool:
+        return True
+
+    @property
+    def culprit(self) -> str:
+        """The workload or host process that causes the pressure; empty if none is known."""
+        cause = self.shortfall.cause if self.shortfall else None
+        return self.writer or (qualified_name(cause.pod) if cause and cause.pod else "")
 
 
 class EvictionDidNotHelp(SignalEvent, frozen=True, kw_only=True):

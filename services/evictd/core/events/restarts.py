@@ -33,8 +33,6 @@ class RestartFailed(EventData, frozen=True, kw_only=True):
 
     title = "Restart failed"
     severity = Level.ERROR
-    notification = "unrelieved"
-    is_always_news = True
 
     pod: PodReference | None = None
     """The instance that was stopped, as in the `Evicted` event."""

@@ -35,8 +35,6 @@ class StillStopped(StoppedEvent, frozen=True, kw_only=True):
 
     title = "Still stopped"
     severity = Level.WARNING
-    notification = "evicted"
-    is_always_news = True
     in_home_assistant = True
 
     seconds: float = 0
@@ -81,12 +79,18 @@ class AddressChanged(EventData, frozen=True, kw_only=True):
     address_changes: IfSet[tuple[AddressChange, ...]] = ()
     proxies: tuple[str, ...] = ()
     """The workloads whose `reloadCommand` is run for it."""
+    stale_proxies: IfSet[tuple[str, ...]] = ()
+    """The proxies without one that the responder's status now lists."""
     is_harmless: IfSet[bool] = False
     """No running workload can have cached the former address, so it is not notified."""
 
     @property
     def notification_kind(self) -> NotificationKind | None:
         return None if self.is_harmless else self.notification
+
+    @property
+    def mirrors_problem(self) -> bool:
+        return bool(self.stale_proxies)
 
 
 class ProxyReloaded(EventData, frozen=True, kw_only=True):
@@ -102,6 +106,10 @@ class ProxyReloaded(EventData, frozen=True, kw_only=True):
     @property
     def notification_kind(self) -> NotificationKind | None:
         return self.notification if self.recovered else None
+
+    @property
+    def mirrors_problem(self) -> bool:
+        return True
 
 
 class ProxyReloadFailed(EventData, frozen=True, kw_only=True):
@@ -120,3 +128,7 @@ class ProxyReloadFailed(EventData, frozen=True, kw_only=True):
     @property
     def notification_kind(self) -> NotificationKind | None:
         return None if self.repeated else self.notification
+
+    @property
+    def mirrors_problem(self) -> bool:
+        return True

@@ -12,8 +12,6 @@ class StuckAtLimit(SignalEvent, frozen=True, kw_only=True):
 
     title = "Stuck at its limit"
     severity = Level.ERROR
-    notification = "unrelieved"
-    has_advice = True
     incident_nouns = ("hang", "hangs")
 
     pod: PodReference | None = None
@@ -110,3 +108,7 @@ class DiskFull(SignalEvent, frozen=True, kw_only=True):
     growth: IfSet[CauseGrowth | None] = None
     remedy: str = ""
     offender: IfSet[Offender | None] = None
+
+    @property
+    def mirrors_problem(self) -> bool:
+        return True

@@ -7,7 +7,7 @@ from evictd_schemas import OperatorCommandStatus, PodReference
 
 
 class SourceFailed(EventData, frozen=True, kw_only=True):
-    """The collector cannot read a `source`. The health check notifies of that if it lasts."""
+    """The collector cannot read a `source`. If that lasts, it is an open problem."""
 
     title = "Reading failed"
     severity = Level.ERROR

@@ -8,6 +8,8 @@ from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.doctor.checks.findings import Finding, note, ok, problem
+from evictd.problems import Code, Problem
+from evictd.problems.coverage import UPDATE_ENTRIES, describe_unlisted
 from evictd.views.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
 from evictd.views.node_health import REQUIRED_ROLES
 from evictd_schemas import Pod, WorkerStatus
@@ -15,6 +17,8 @@ from evictd_schemas.topics import ALL, Role
 
 START_REMEDY = "run `evictd up` or `docker compose up -d`"
 LOGS_REMEDY = "check the log (`docker compose logs`, `docker logs evictd`, `journalctl -u evictd`)"
+SETUP_PROBLEMS = (Code.NO_CANDIDATES, Code.EXPOSED_STORE, Code.NOTIFICATIONS_FAILING)
+"""The open problems that fail `doctor`. The others concern workloads, or have their own check."""
 
 
 class StackFacts(Struct, frozen=True, kw_only=True):
@@ -34,6 +38,8 @@ class StackFacts(Struct, frozen=True, kw_only=True):
     responders: tuple[str, ...] = ()
     responder_warnings: tuple[str, ...] = ()
     pods: tuple[Pod, ...] = ()
+    problems: tuple[Problem, ...] = ()
+    unlisted: tuple[str, ...] = ()
     unread_file: str = ""
     unread_mode: str | None = None
 
@@ -62,6 +68,7 @@ def check_stack(facts: StackFacts) -> Iterator[Finding]:
         )
         return
     yield from _check_workers(facts)
+    yield from _report_problems(facts)
     if facts.unread_file:
         yield _report_unread_file(facts)
     if facts.running_mode and facts.configured_mode not in (None, facts.running_mode):
@@ -117,9 +124,18 @@ def _check_workers(facts: StackFacts) -> Iterator[Finding]:
     elif facts.is_gateway_enabled and is_gateway_absent(facts.workers):
         text, _, remedy = ABSENT.partition("; ")
         yield note("gateway", text, remedy=remedy)
-    for status in facts.running:
-        if status.message:
-            yield note("workers", f"{status.worker}: {status.message}")
+
+
+def _report_problems(facts: StackFacts) -> Iterator[Finding]:
+    for item in facts.problems:
+        if item.code in SETUP_PROBLEMS:
+            yield problem("open problems", item.message, means=item.detail, remedy=item.remedy)
+        elif item.code is Code.WORKER_FAULT:
+            yield note("workers", str(item), remedy=LOGS_REMEDY)
+        else:
+            yield note("open problems", str(item), remedy=item.remedy)
+    if facts.unlisted:
+        yield note("unlisted", describe_unlisted(facts.unlisted), remedy=UPDATE_ENTRIES)
 
 
 def _check_disk_usage(pods: tuple[Pod, ...]) -> Iterator[Finding]:

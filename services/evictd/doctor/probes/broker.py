@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 
 from evictd.app.credentials import broker_address, state_directory_of
@@ -20,6 +21,9 @@ from evictd.infra.broker import apparmor
 from evictd.infra.broker.directory import BrokerDirectory
 from evictd.infra.bus.address import Address
 from evictd.infra.concurrency import in_thread
+from evictd.problems import find_problems
+from evictd.problems.coverage import list_unlisted_services
+from evictd.views.problems import read_node_state
 from evictd.views.responders import responder_warnings
 from evictd.views.status import list_serving_nodes
 from evictd_schemas import topics
@@ -99,8 +103,11 @@ async def read_stack(
         async with connect(address) as cache:
             decision = cache.get(topics.DECISION, node)
             observation = cache.get(topics.OBSERVATION, node)
+            present = read_node_state(cache, node, datetime.now(UTC))
             return StackFacts(
                 node=node,
+                problems=find_problems(present),
+                unlisted=list_unlisted_services(present),
                 workers=tuple(item.message for item in cache.objects(topics.WORKER, node)),
                 is_served_remotely=any(host != node for host in list_serving_nodes(cache, node)),
                 is_gateway_enabled=configuration.gateway.enabled,

@@ -12,6 +12,7 @@ from itertools import chain, filterfalse
 
 from evictd.core import structs
 from evictd.core.advice import offender_annotations
+from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import BusEffect, WakeAt
 from evictd.core.formatting import describe_breach, qualified_name
@@ -33,6 +34,7 @@ from evictd.evictor.inputs import (
 from evictd.evictor.pressure.futility import record_beneficiary
 from evictd.evictor.pressure.offenders import find_offender
 from evictd.evictor.pressure.process_attempts import record_attempt
+from evictd.evictor.pressure.unrelieved import record_unrelieved
 from evictd.evictor.reporting import decision as decision_message
 from evictd.evictor.reporting import events
 from evictd.evictor.reporting.decision import Action
@@ -50,7 +52,7 @@ from evictd.evictor.selection import timing
 from evictd.evictor.selection.candidates import next_victim
 from evictd.evictor.selection.policies.common import NoVictim, Selection
 from evictd.evictor.selection.victim import explain_no_victim, select_victim
-from evictd.evictor.state import EvictorState, Step
+from evictd.evictor.state import ENTRIES_MAX, EvictorState, Step
 from evictd.evictor.state.disk import PendingReclaim
 from evictd.evictor.state.evictions import TrackedRequest
 from evictd.evictor.state.failures import clear_failures, find_failure
@@ -439,9 +441,16 @@ def _publish_decision(
 
 def _is_unreported(state: EvictorState, signal: str, result: NoVictim) -> bool:
     """Return whether the lack of a victim calls for a `NothingLeftToEvict` event."""
-    has_new_cause = result.is_cause_known and f"{signal}/cause" not in state.breaches.announced
+    has_new_cause = any(key not in state.breaches.announced for key in _list_causes(signal, result))
     is_first = signal not in state.breaches.no_victim_boot_seconds
     return not result.is_waiting and (is_first or has_new_cause)
+
+
+def _list_causes(signal: str, result: NoVictim) -> tuple[str, ...]:
+    """Return the keys of `announced` for knowing any cause, and for knowing this one."""
+    if culprit := result.details.culprit:
+        return f"{signal}/cause", f"{signal}/cause/{culprit}"
+    return (f"{signal}/cause",) if result.is_cause_known else ()
 
 
 def _report_nothing_left(
@@ -453,13 +462,13 @@ def _report_nothing_left(
 ) -> Step:
     """Report that no pod can be evicted, or that no eviction would help.
 
-    While that remains so, the event is repeated only once, if the cause becomes known later: host
-    processes are measured, or disk growth is confirmed.
+    While the condition lasts, the event is repeated once for each cause that becomes known: host
+    processes are measured, disk growth is confirmed, or another workload grows.
     """
     is_news = _is_unreported(state, threshold.signal, result)
-    if result.is_cause_known:
-        announced = {**state.breaches.announced, f"{threshold.signal}/cause": ""}
-        state = state.with_breaches(announced=announced)
+    announced = state.breaches.announced | dict.fromkeys(_list_causes(threshold.signal, result), "")
+    state = state.with_breaches(announced=keep_newest(announced, ENTRIES_MAX))
+    state = record_unrelieved(context, state, threshold, choice, result)
     exhausted = {
         **state.breaches.no_victim_boot_seconds,
         threshold.signal: context.now.boot_seconds,

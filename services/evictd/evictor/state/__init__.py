@@ -36,6 +36,7 @@ from evictd_schemas import (
     Pressure,
     Registration,
 )
+from evictd_schemas.concerns import Concern
 
 ENTRIES_MAX = 1_000
 """Size limit of maps filled by external input, such as operator commands; the oldest are
@@ -99,6 +100,7 @@ class EvictorState(Struct, frozen=True, kw_only=True):
     """The latest restart of a replica, by service."""
     steering: SteeringState = SteeringState()
     forecasts: ForecastState = ForecastState()
+    concerns: tuple[Concern, ...] = ()
     commands: CommandRecords = CommandRecords()
     responders: dict[str, Registration] = {}
 

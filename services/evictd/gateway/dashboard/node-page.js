@@ -13,7 +13,7 @@ import { eventsPanel, historyPanel } from "./history.js";
 import { resourcesPanel } from "./resources.js";
 import { canWrite } from "./session.js";
 import { signalsPanel } from "./signals.js";
-import { HEALTH_TONES, summaryPanels } from "./summary.js";
+import { healthTone, summaryPanels } from "./summary.js";
 import { usagePanel } from "./usage.js";
 import { workloadsPanel } from "./workloads.js";
 
@@ -39,8 +39,9 @@ function demoNotice(nodes, now) {
   );
 }
 
-function outageBanner({ outage, displayedHealth }) {
-  return outage !== "" && h("p", { class: `notice outage ${HEALTH_TONES[displayedHealth]}`, "data-key": "outage" }, outage);
+function outageBanner(summary) {
+  const { outage } = summary;
+  return outage !== "" && h("p", { class: `notice outage ${healthTone(summary)}`, "data-key": "outage" }, outage);
 }
 
 export function nodePage(state, name, now) {

@@ -3,7 +3,7 @@
 import { age, badge, button, nodeLink, note, panel, placeholder, searchBox, table } from "./components.js";
 import { h } from "./dom.js";
 import { compareNames, formatCount } from "./format.js";
-import { describeHealth, HEALTH_TONES } from "./summary.js";
+import { describeHealth, HEALTH_TONES, healthTone } from "./summary.js";
 
 const PAGE_SIZE = 50;
 const HEALTH_ORDER = Object.keys(HEALTH_TONES);
@@ -64,11 +64,12 @@ function compareNodes(a, b) {
 
 function nodeRow(summary, localNode, now) {
   const { node, growing, message, outage, mode, demo, workloads, evictions, stopped, observed } = summary;
+  const urgent = summary.problems.find(({ severity }) => severity === "urgent");
   return {
     key: node,
     cells: [
       h("div", { class: "row" }, nodeLink(node), node === localNode && badge("local"), demo && badge("demo")),
-      [badge(describeHealth(summary), HEALTH_TONES[summary.displayedHealth]), note(message), outage && note(outage), growing.length > 0 && note(`Growing: ${growing.join(", ")}`)],
+      [badge(describeHealth(summary), healthTone(summary)), note(message || (!outage && urgent?.message) || ""), outage && note(outage), growing.length > 0 && note(`Growing: ${growing.join(", ")}`)],
       mode ?? "–",
       workloads,
       evictions,

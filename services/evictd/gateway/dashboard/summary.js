@@ -13,10 +13,15 @@ const RESOURCES = { MemoryPressure: "Memory", DiskPressure: "Disk", PIDPressure:
 
 /** The tone of each value of `displayedHealth`, most urgent first. */
 export const HEALTH_TONES = {
-  Pressure: "critical", "Workload stuck": "critical", "Restart failed": "critical",
+  Pressure: "critical", "Workload stuck": "critical", "Restart failed": "critical", "Workload down": "critical", "Needs attention": "critical",
   Unknown: "warning", Degraded: "warning", Drained: "warning", "Workload stopped": "warning",
   "Data disk low": "warning", "At risk": "warning", "Workload starting": "warning", Recovering: "warning", Healthy: "good",
 };
+
+export function healthTone({ displayedHealth, problems }) {
+  const isUrgent = displayedHealth !== "Unknown" && problems.some(({ severity }) => severity === "urgent");
+  return isUrgent ? "critical" : HEALTH_TONES[displayedHealth];
+}
 
 export function describeHealth(summary) {
   return summary.displayedHealth === "Pressure" ? describePressure(summary) : summary.displayedHealth;
@@ -49,62 +54,43 @@ function staleHealth({ observed }, now) {
   ];
 }
 
-function describeOutlook({ status: { forecasts: [first] }, lowDataDisks: [low] }) {
-  if (first) return `No pressure yet, but ${describeGrowth(first.forecast)}.`;
-  return low ? `${describeSignal(low).label}: low, but without a threshold.` : "No memory, disk or PID pressure.";
-}
-
-function describeRecovery({ summary, status: { forecasts: [first] } }) {
-  const outlook = first ? `, but ${describeGrowth(first.forecast)}` : ". The condition clears after its transition period";
-  return `${describePressure(summary)} has ended${outlook}.`;
-}
-
 function health(node, now) {
   const { summary, status } = node.detail;
-  const isForecast = (leak) => status.forecasts.some(({ forecast }) => forecast.pod.uid === leak.pod.uid && forecast.signal === leak.signal);
-  const isUnrelieved = !status.next && status.leaving.length === 0;
   const unreported = status.conditions.filter(({ message }) => message === "NoObservation");
-  const reported = status.conditions.filter((condition) => !unreported.includes(condition));
+  const simulated = status.conditions.filter((condition) => summary.demo && !unreported.includes(condition));
   return [
-    headline(describeHealth(summary), HEALTH_TONES[summary.displayedHealth]),
-    noteList("stuck workload", status.stuck, ({ message }) => note(message)),
-    noteList("restarted workload", status.unreadyRestarts, ({ message, time }) => note(message, ". It was restarted ", age(time, now), ".")),
-    !status.drained && noteList("stopped workload", status.down, (entry) => note(`${qualifiedName(entry)} is stopped, and will be restored ${entry.returns}.`), "stopped-health"),
-    status.drained && note(`${status.drained.message}. To end the drain, run `, h("code", {}, status.drained.command), "."),
-    summary.health === "Healthy" && note(describeOutlook(node.detail)),
-    noteList("suspected leak", status.leaks.filter((leak) => !isForecast(leak)), (leak) => leakNote(leak, now)),
-    summary.recovering
-      ? note(describeRecovery(node.detail))
-      : reported.map(({ message, since }) => note(message, since && [" · began ", age(since, now)])),
+    headline(describeHealth(summary), healthTone(summary)),
+    noteList("problem", summary.problems, (problem) => problemNote(problem, now)),
+    simulated.map(({ message, since }) => note(message, since && [" · began ", age(since, now)])),
+    summary.displayedHealth === "Healthy" && note("No memory, disk or PID pressure, and no open problem."),
     unreported.length > 0 && note(`Not reported by this node: ${unreported.map(({ type }) => RESOURCES[type] ?? type).join(" and ")} signals.`),
-    [summary.message, isUnrelieved && status.shortfall?.consumer].filter(Boolean).map((text) => note(text)),
-    noteList("warning", status.warnings, (text) => note(text)),
+    status.notes.map((text) => note(sentence(text))),
     labelNote(Object.keys(status.labelProblems)),
   ];
+}
+
+function problemNote({ severity, since, message, detail, remedy }, now) {
+  return note(
+    h("strong", {}, severity === "urgent" && "Urgent: ", sentence(message)),
+    detail && sentence(detail),
+    sentence(remedy),
+    since && ["It began ", age(since, now), "."],
+  );
+}
+
+/** Makes a sentence of a clause, and shows its `commands` as code. A name keeps its case. */
+function sentence(clause) {
+  const text = clause.replace(/^(?!evictd)[a-z](?=[a-z]*[ ,;])/, (letter) => letter.toUpperCase());
+  return [text.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part)), ". "];
 }
 
 function nameGrower({ pod, exemption }) {
   return exemption === "Unattributed" ? "disk usage" : qualifiedName(pod);
 }
 
-function describeGrowth(forecast) {
-  const isWriter = isDiskSignal(forecast.signal) && forecast.exemption !== "Unattributed";
-  return `${nameGrower(forecast)} keeps ${isWriter ? "filling the disk" : "growing"}`;
-}
-
 function labelNote(names) {
   const subject = names.length === 1 ? `${names[0]} has` : `${names.length} workloads have`;
   return names.length > 0 && note(`${subject} label problems; see Workloads.`);
-}
-
-function leakNote({ pod, signal, before, usage, limit, expectedTime }, now) {
-  const time = Date.parse(expectedTime);
-  const end = limit ? `its limit of ${formatAmount(signal, limit)}` : "the hard threshold";
-  return note(
-    h("strong", {}, "Suspected leak: "),
-    `${qualifiedName(pod)} grew from ${formatAmount(signal, before)} to ${formatAmount(signal, usage)}. `,
-    `At that rate it reaches ${end} at about ${formatMinute(time)} (${formatDay(time, now)}).`,
-  );
 }
 
 function nextVictim(node, diskIncident) {

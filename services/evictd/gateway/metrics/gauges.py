@@ -12,6 +12,7 @@ from evictd_schemas import Pressure, topics
 GAUGES = {
     "node_info": "The node's mode, and whether it is a demo node.",
     "node_status": "1 for the node's current status: Healthy, Pressure, Degraded or Unknown.",
+    "problem": "1 for each open problem.",
     "observation_age_seconds": "Time since the node's latest observation.",
     "worker_up": "Whether the worker is connected to the broker.",
     "bridge_connected": "Whether the node's bridge reaches the central broker. Absent without one.",
@@ -40,6 +41,10 @@ def read_gauges(state: GatewayState, node: str) -> Iterator[Sample]:
     yield "node_info", {"mode": summary.mode or "", "demo": str(summary.demo).lower()}, 1
     for health in NodeHealth:
         yield "node_status", {"status": health.value}, health is summary.health
+    for code, subject, severity in sorted(
+        {(p.code, p.subject, p.severity) for p in summary.problems}
+    ):
+        yield "problem", {"code": code, "subject": subject, "severity": severity}, 1
     if summary.age_seconds is not None:
         yield "observation_age_seconds", {}, summary.age_seconds
     # A revoked node, or one whose center crashed, leaves the state `connected` behind.

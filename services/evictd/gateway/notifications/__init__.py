@@ -7,5 +7,8 @@ An event passes through these modules:
 3. `messages` combines the notices of one incident, and leaves out what is no longer true.
 4. `apprise_process` sends the message.
 
+A lasting state takes another first step. `problem_watch` passes each node's open problems to
+`alarms`, which makes a Notice of each difference from what the operator has been told.
+
 `notifier` connects them to the gateway.
 """

@@ -11,6 +11,7 @@ from evictd.core.events.envelope import read_data
 from evictd.core.events.evictions import Evicted, EvictionCanceled
 from evictd.core.events.restores import Restored, StillDrained
 from evictd.core.restore_outlook import Outlook
+from evictd.gateway.notifications.alarm_rules import DRAIN
 from evictd.gateway.notifications.notices import (
     NAME_LENGTH_MAX,
     TEXT_LENGTH_MAX,
@@ -19,9 +20,10 @@ from evictd.gateway.notifications.notices import (
     Wording,
 )
 from evictd.gateway.notifications.wording.sentences import join_names, join_sentences
+from evictd.problems import Code
 from evictd_schemas import Event
 
-DRAIN_TOPIC = "drain"
+DRAIN_TOPIC = DRAIN.key
 QUIET_SECONDS = 3.0
 """A drain has ended once none of its evictions has run for this long. A reboot may follow soon."""
 RESTORE_SECONDS = 45.0
@@ -114,6 +116,7 @@ def describe_reminder(node: str, data: StillDrained) -> Wording:
         past_state=ENDED_STATE,
         role=Role.REMINDER,
         is_urgent=True,
+        announces=(Code.DRAINED, node),
         stopped=dict.fromkeys(names[:WATCHED_MAX], ""),
     )
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from evictd.core.bounded import store_recent
 from evictd.core.events.definition import EventData
 from evictd.core.events.evictions import Evicted, EvictionLoop, ProcessEvicted
-from evictd.core.events.restores import Restored, StillStopped
+from evictd.core.events.restores import Restored
 from evictd.core.restore_outlook import Outlook
 from evictd.core.usage_history import DAY_SECONDS
 from evictd.gateway.notifications.wording.stops import has_left_files
@@ -39,7 +39,7 @@ class LoopFilter:
         self, node: str, data: EventData, name: str, now_seconds: float, *, is_repeat: bool = False
     ) -> bool:
         """`is_repeat` means that the event's cause has had the same effect before."""
-        if not isinstance(data, Evicted | ProcessEvicted | EvictionLoop | StillStopped | Restored):
+        if not isinstance(data, Evicted | ProcessEvicted | EvictionLoop | Restored):
             return True
         # Only events about single processes have a loop of their own, which hides no stop.
         service = data.service if isinstance(data, ProcessEvicted | EvictionLoop) else None
@@ -49,9 +49,7 @@ class LoopFilter:
             reported.quiet_until_seconds = now_seconds + DAY_SECONDS
         if isinstance(data, EvictionLoop):
             return not is_quiet
-        if isinstance(data, StillStopped):
-            reported.is_stop_known = True
-        elif isinstance(data, Evicted | ProcessEvicted):
+        if isinstance(data, Evicted | ProcessEvicted):
             if not is_quiet:
                 reported.facts.clear()
             news = _list_facts(data) - reported.facts.keys()
@@ -60,9 +58,9 @@ class LoopFilter:
             reported.is_stop_known = bool(news) or not _is_routine_stop(data)
         return reported.is_stop_known
 
-    def record_stop(self, node: str, name: str, *, is_reported: bool) -> None:
-        """Note that a stop is reported or not for another reason, so that its restore is too."""
-        self._find(node, name, is_process=False).is_stop_known = is_reported
+    def hide_restore(self, node: str, name: str) -> None:
+        """Note that a stop is not reported for another reason, and so neither is its restore."""
+        self._find(node, name, is_process=False).is_stop_known = False
 
     def _find(self, node: str, name: str, *, is_process: bool) -> _Reported:
         key = hash((node, name, is_process))

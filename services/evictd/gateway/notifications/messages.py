@@ -7,6 +7,7 @@ from datetime import datetime
 from evictd.core.causes import format_period
 from evictd.gateway.notifications.notices import Notice, Role, Wording
 from evictd.gateway.notifications.situation import Situation, format_time
+from evictd.gateway.notifications.wording.problems import describe_alarm
 from evictd.gateway.notifications.wording.sentences import RUNNING_AGAIN
 from evictd_schemas.integrations import NotificationKind
 
@@ -76,11 +77,12 @@ class Incident:
     def has_ended(self, situation: Situation) -> bool:
         """Whether what the `state` of its wordings says no longer holds."""
         node, status = self.leader.node, self.status
+        if status.is_alarm:
+            return situation.find_alarm(node, self.leader.topic) is None
         return bool(
             self.find(Role.END)
             or (status.stopped and situation.is_running_again(node, status.stopped))
             or (status.signal and situation.has_pressure_ended(node, status.signal))
-            or (status.is_unhealthy and situation.is_healthy(node))
         )
 
     def is_unsettled(self, situation: Situation) -> bool:
@@ -124,12 +126,15 @@ def group_notices(notices: Iterable[Notice]) -> list[Incident]:
 
 
 def _continues(incident: Incident, wording: Wording) -> bool:
-    """A forecast or a second stop begins a new incident, as does a state after the end."""
+    """A forecast or a second stop begins a new incident, as does a state after the end.
+
+    An alarm joins even one that has ended, whose good news must not arrive after it.
+    """
     if wording.role is Role.STOP:
-        return not (incident.find(Role.STOP) or incident.find(Role.END))
+        return not (incident.find(Role.STOP) or incident.find(Role.END) or incident.status.is_alarm)
     if Role.FORECAST in (wording.role, incident.status.role):
         return False
-    return not (wording.state and incident.find(Role.END))
+    return wording.is_alarm or not (wording.state and incident.find(Role.END))
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -196,7 +201,11 @@ def _label(entry: _Entry, main_node: str) -> str:
 def _describe(incident: Incident, situation: Situation) -> _Entry:
     leader, status, end = incident.leader.wording, incident.status, incident.find(Role.END)
     title, state = leader.title, status.state
-    if has_ended := incident.has_ended(situation):
+    has_ended = incident.has_ended(situation)
+    if has_ended and (problem := situation.find_alarm(incident.leader.node, incident.leader.topic)):
+        alarm = describe_alarm(problem)  # The good news is no longer the whole truth.
+        title, state, has_ended = alarm.title, alarm.state, False
+    elif has_ended:
         state = leader.state if leader is end else (end or status).past_state
         if end is None or end.stopped or not status.stopped:  # A removed workload stays stopped.
             title = leader.past_title or title

@@ -3,8 +3,9 @@
 from datetime import datetime
 from enum import IntEnum
 
-from msgspec import Struct
+from msgspec import Struct, field
 
+from evictd.problems import Code
 from evictd_schemas.integrations import NotificationKind
 
 TEXT_LENGTH_MAX = 1_000
@@ -22,7 +23,7 @@ class Role(IntEnum):
     STOP = 3
     LOOP = 4
     REMINDER = 5
-    """The stop lasts."""
+    """The stop lasts, or a problem is open."""
 
 
 class Wording(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -34,7 +35,7 @@ class Wording(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=T
 
     - `stopped`: the stops of these workloads, each with the UID of its stopped instance, if known.
     - `signal`: the pressure on this signal.
-    - `is_unhealthy`: all problems with the node's health, since the text of one can change.
+    - `is_alarm`: the open problems of its topic. Nothing else ends an alarm.
     """
 
     title: str
@@ -56,7 +57,9 @@ class Wording(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=T
     """The workloads whose stops are imminent, and belong in the same message."""
     stopped: dict[str, str] = {}
     signal: str = ""
-    is_unhealthy: bool = False
+    is_alarm: bool = field(default=False, name="isUnhealthy")
+    announces: tuple[Code, str] | None = None
+    """If it is urgent, the code and subject of the problem that then needs no message."""
 
 
 class Notice(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -1,8 +1,7 @@
-"""Follow the gateway's events and node health, and pass notices to `Deliveries`."""
+"""Follow the gateway's events and open problems, and pass notices to `Deliveries`."""
 
 import asyncio
 from pathlib import Path
-from uuid import uuid4
 
 import anyio
 
@@ -15,15 +14,13 @@ from evictd.gateway.notifications.drains import DrainSummaries
 from evictd.gateway.notifications.limitations import Limitations
 from evictd.gateway.notifications.live_situation import LiveSituation
 from evictd.gateway.notifications.notices import Notice
+from evictd.gateway.notifications.problem_watch import ProblemWatch
 from evictd.gateway.notifications.selection import DEMO_KEYS, NoticeSelector
-from evictd.gateway.notifications.wording.pressure import describe_health_problem
 from evictd.gateway.state import GatewayState
 from evictd.views.evictions import end_time
 from evictd_schemas import topics
 
 DRAIN_CHECK_SECONDS = 0.5
-HEALTH_CHECK_SECONDS = 20.0
-"""A node must fail two checks in a row, so that restarting a worker notifies no one."""
 
 
 class Notifier:
@@ -38,6 +35,7 @@ class Notifier:
         self._selector = NoticeSelector(state.configuration.notifications, self._situation)
         self.deliveries = Deliveries(directory, self._situation, self._list_unfinished_drains)
         self._limitations = Limitations(directory, self.deliveries.add)
+        self._problems = ProblemWatch(state, self._situation, directory, self.deliveries.add)
         self._drains = DrainSummaries()
         self._drain_began = asyncio.Event()
         state.subscribe(self._handle_change)
@@ -50,12 +48,13 @@ class Notifier:
         return self.deliveries.configure(settings.urls)
 
     async def run(self) -> None:
+        await self._problems.load()  # Saved notices are brought up to date with the alarms.
         try:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._limitations.run)
                 tasks.start_soon(self.deliveries.run)
                 tasks.start_soon(self._summarize_drains)
-                await self._watch_health()
+                await self._problems.run()
         finally:
             self._state.cache.flush()  # The last result of a drain may have only just arrived.
             await self.deliveries.saved.close()
@@ -66,6 +65,7 @@ class Notifier:
     def _handle_change(self, change: Change) -> None:
         if not self.deliveries:
             return
+        self._problems.mark_changed(change.place.node)
         if change.place.kind is topics.OBSERVATION and change.found is not None:
             self._selector.observe(change.place.node, change.found.message.pods or ())
         if change.place.kind is not topics.EVENT or change.found is None or change.listed:
@@ -75,13 +75,15 @@ class Notifier:
             self._drain_began.set()
             self.deliveries.saved.mark_changed()
             return
+        if (data := read_data(event)).mirrors_problem and self._lists_problems(node):
+            return
         notice = self._selector.select(node, event, now_seconds, is_demo=self._state.is_demo(node))
         if notice is None:
             return
-        if isinstance(data := read_data(event), ProtectionDegraded) and data.permanent:
+        if isinstance(data, ProtectionDegraded) and data.permanent:
             self._limitations.add(data.message, notice)
         else:
-            self.deliveries.add(notice)
+            self._add(notice)
 
     async def _summarize_drains(self) -> None:
         while await self._drain_began.wait():
@@ -92,7 +94,7 @@ class Notifier:
             ):
                 keys = DEMO_KEYS if self._state.is_demo(notice.node) else (notice.id,)
                 if self._selector.accept(notice, keys, now_seconds):
-                    self.deliveries.add(notice)
+                    self._add(notice)
             if not self._drains:
                 self._drain_began.clear()
                 self.deliveries.saved.mark_changed()
@@ -107,19 +109,12 @@ class Notifier:
         entries = self._state.cache.objects(topics.STOPPED, node)
         return [entry.place.namespaced_name for entry in entries if entry.message.drain]
 
-    async def _watch_health(self) -> None:
-        """Report a lasting problem once. A worker that has crashed cannot publish an event."""
-        failed_checks: dict[tuple[str, str], int] = {}
-        while True:
-            await anyio.sleep(HEALTH_CHECK_SECONDS)
-            problems = self._situation.list_problems() if self.deliveries else ()
-            failed_checks = {key: failed_checks.get(key, 0) + 1 for key in problems}
-            for (node, problem), count in failed_checks.items():
-                if count == 2:
-                    self._report_problem(node, problem)
+    def _lists_problems(self, node: str) -> bool:
+        """Whether the node publishes the state behind the events that mirror a problem."""
+        decision = self._state.cache.get(topics.DECISION, node)
+        is_current = decision.concerns is not None if decision else node == self._state.local_node
+        return is_current and not self._state.is_demo(node)
 
-    def _report_problem(self, node: str, problem: str) -> None:
-        wording, now = describe_health_problem(problem), self._situation.now
-        notice = Notice(id=uuid4().hex, node=node, kind="degraded", time=now, wording=wording)
-        if self._selector.accept(notice, (problem,), anyio.current_time()):
-            self.deliveries.add(notice)
+    def _add(self, notice: Notice) -> None:
+        self._problems.overhear(notice)
+        self.deliveries.add(notice)

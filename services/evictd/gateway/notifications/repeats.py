@@ -1,4 +1,4 @@
-"""Report the same problem at most once per `repeatInterval`."""
+"""Report the same event at most once per `repeatInterval`."""
 
 from math import inf
 from typing import TypeAlias
@@ -10,7 +10,7 @@ from evictd.core.events.evictions import EvictionLoop, EvictionRequested
 from evictd.core.events.kernel import SystemOOM
 from evictd.core.events.pressure import NothingLeftToEvict, WouldEvict
 from evictd.core.events.restores import AddressChanged
-from evictd.core.events.warnings import DiskFilling, StuckAtLimit
+from evictd.core.events.warnings import DiskFilling
 from evictd.core.events.workers import ProtectionDegraded
 from evictd.core.orders import TRUNCATE_LOGS
 from evictd.gateway.notifications.notices import Notice
@@ -30,10 +30,10 @@ def build_keys(data: EventData, subject: str, event_id: str) -> Keys:
                 for step in data.steps
                 for name in step.taken
             )
-        case NothingLeftToEvict():  # A confirmed writer is worse news.
-            key = f"{data.signal} {data.writer}"
+        case NothingLeftToEvict():  # Another cause is news.
+            key = f"{data.signal} {data.culprit}"
         case SystemOOM():
-            key = f"{subject} {data.limit}"
+            key = f"{subject} {data.limit} {data.ended}"
         case EvictionLoop(service=None):
             key = f"loop {data.owner or subject}"
         case ProtectionDegraded():
@@ -41,8 +41,6 @@ def build_keys(data: EventData, subject: str, event_id: str) -> Keys:
         case WouldEvict(offender=cause) | EvictionRequested(offender=cause):
             is_process = cause and cause.program and not cause.is_pool  # The subject has its PID.
             key = f"process of {cause.workload}" if cause and is_process else subject
-        case StuckAtLimit():
-            key = f"{subject} {data.signal}"
         case DiskFilling(urgent=True) if data.victims:  # A further writer will be stopped too.
             key = str(data.signal)
         case AddressChanged() if data.proxies:  # It needs no operator.

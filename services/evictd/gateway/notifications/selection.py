@@ -15,7 +15,6 @@ from evictd.core.events.evictions import (
     ProcessEvictionFailed,
 )
 from evictd.core.events.kernel import SystemOOM
-from evictd.core.events.restarts import RestartFailed
 from evictd.core.events.restores import (
     AddressChanged,
     Forgotten,
@@ -23,24 +22,22 @@ from evictd.core.events.restores import (
     ProxyReloadFailed,
     Restored,
     StillDrained,
-    StillStopped,
 )
 from evictd.core.events.warnings import DiskFilling, LeakSuspected
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import is_unnamed_job
-from evictd.core.restore_outlook import Outlook
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.signals.quantities import parse_duration
 from evictd.core.usage_history import DAY_SECONDS
+from evictd.gateway.notifications.alarm_rules import PROXY
 from evictd.gateway.notifications.drains import DRAIN_TOPIC, describe_reminder
 from evictd.gateway.notifications.loops import LOOP_NOTE, LoopFilter, shows_loop
 from evictd.gateway.notifications.notices import NAME_LENGTH_MAX, Notice, Role
 from evictd.gateway.notifications.repeats import Keys, RepeatFilter, build_keys
 from evictd.gateway.notifications.restarts import RESTART_NOTE, RestartRounds, is_replica_restart
-from evictd.gateway.notifications.situation import Hold, Situation
+from evictd.gateway.notifications.situation import Situation
 from evictd.gateway.notifications.wording import describe_event
 from evictd.gateway.notifications.wording.sentences import Subject, join_sentences
-from evictd.gateway.notifications.wording.stops import add_hold, is_requested
 from evictd_schemas import Event, Pod
 from evictd_schemas.integrations import Notifications
 
@@ -56,10 +53,8 @@ INCIDENT_EVENTS = (
     ProcessEvictionFailed,
     Evicted,
     EvictionLoop,
-    StillStopped,
     Restored,
     Forgotten,
-    RestartFailed,
     AddressChanged,
 )
 """The events around a workload's stop. Any other event is an incident of its own."""
@@ -131,17 +126,13 @@ class NoticeSelector:
     def _find_news(
         self, notice: Notice, data: EventData, subject: Subject, now_seconds: float
     ) -> Notice | None:
-        """Add what earlier events and holds mean for this one. None if it is to be expected."""
+        """Add what earlier events mean for this one. None if it is to be expected."""
         node, name, workload = notice.node, subject.name, _name_workload(data, subject.name)
         offender = self._find_repeat_offender(node, data, workload, now_seconds)
         is_news = self._loops.accept(node, data, name, now_seconds, is_repeat=bool(offender))
         wording = notice.wording
-        if hold := self._find_hold(node, data, name):
-            is_urgent = not (isinstance(data, Evicted) and is_requested(data))
-            wording, is_news = add_hold(wording, subject, hold, is_urgent=is_urgent), True
-            self._loops.record_stop(node, name, is_reported=True)
         if self._restarts.is_expected(node, data, name, now_seconds):
-            self._loops.record_stop(node, name, is_reported=False)
+            self._loops.hide_restore(node, name)
             return None
         if not is_news or isinstance(data, Forgotten):
             return None
@@ -152,14 +143,6 @@ class NoticeSelector:
             wording = structs.replace(wording, advice=join_sentences(wording.advice, fix))
         note = self._choose_note(data, is_repeat=bool(offender))
         return structs.replace(notice, wording=wording, note=note)
-
-    def _find_hold(self, node: str, data: EventData, name: str) -> Hold | None:
-        if isinstance(data, StillStopped):
-            is_startable = not (data.start_error or data.unstartable)
-            return self._situation.find_hold(node, name, "") if is_startable else None
-        if isinstance(data, Evicted) and data.restore not in (Outlook.EXTERNAL, None):
-            return None if data.restarting else self._situation.find_hold(node, name, data.service)
-        return None
 
     def _choose_note(self, data: EventData, *, is_repeat: bool) -> str:
         # The pods of a Kubernetes owner have changing names, so each of them is reported.
@@ -216,7 +199,7 @@ def _name_workload(data: EventData, name: str) -> str:
 def _choose_topic(data: EventData, name: str) -> str:
     """Return what an event shares with the others of its incident; empty if it stands alone."""
     if isinstance(data, ProxyReloaded | ProxyReloadFailed):
-        return f"reload of {name}"
+        return PROXY.key.format(name)
     if isinstance(data, StillDrained):
         return DRAIN_TOPIC
     return _name_workload(data, name) if isinstance(data, INCIDENT_EVENTS) else ""

@@ -1,14 +1,9 @@
 """What holds on the nodes now, so that a message does not say what is no longer true."""
 
 from datetime import datetime
-from typing import NamedTuple, Protocol
+from typing import Protocol
 
-
-class Hold(NamedTuple):
-    """A hold in words: "until 14:00 UTC", and "end the hold on the dashboard"."""
-
-    expiry: str
-    release: str
+from evictd.problems import Problem
 
 
 class Situation(Protocol):
@@ -27,11 +22,8 @@ class Situation(Protocol):
     def has_pressure_ended(self, node: str, signal: str) -> bool:
         """Whether the signal has a threshold, and none for its resource is met."""
 
-    def is_healthy(self, node: str) -> bool:
-        """Whether the node reports, and none of its workers or sources has a problem."""
-
-    def find_hold(self, node: str, name: str, service: str) -> Hold | None:
-        """Return the hold that keeps a stopped workload from being restored, if any."""
+    def find_alarm(self, node: str, topic: str) -> Problem | None:
+        """Return the urgent problem of a topic, from its notice until its all-clear."""
 
 
 def format_time(time: datetime, now: datetime) -> str:

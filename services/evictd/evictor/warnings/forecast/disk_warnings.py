@@ -5,6 +5,7 @@ operator who is not looking.
 """
 
 import math
+from collections.abc import Iterator
 from enum import IntEnum
 
 from evictd.core import structs
@@ -32,16 +33,20 @@ from evictd.evictor.inputs import PassContext
 from evictd.evictor.pressure.offenders import describe_writer
 from evictd.evictor.reporting import events
 from evictd.evictor.state import EvictorState, Step
+from evictd.evictor.state.concerns import ConcernKind
 from evictd.evictor.state.disk import DiskWarning
 from evictd.evictor.state.forecasts import Boundary, Obstacle, Outcome
 from evictd.evictor.warnings.forecast.descriptions import describe_forecast
 from evictd.evictor.warnings.forecast.disks import RECOVERY_FRACTION, Disk, find_trend, list_disks
 from evictd_schemas import GrowthForecast
+from evictd_schemas.concerns import Concern
+from evictd_schemas.disk import Growth
 
 EVIDENCE_ABOVE_THRESHOLD = 3.0
 """Recent growth is reported once it has used three quarters of the room above the threshold."""
 EVIDENCE_BELOW_THRESHOLD = 1.0
 """Below the threshold, it is reported once it has used half of the free space."""
+FULL_BY_DESIGN = "it is full by design, list it in sources.fileSystems.exclude"
 URGENT_SECONDS = 3 * 3_600.0
 MEMORY_SECONDS_MIN = 600.0
 """A warning is remembered at least this long after its growth has paused."""
@@ -70,6 +75,27 @@ def warn_of_disks(context: PassContext, state: EvictorState) -> Step:
         warnings |= {disk.key: warning} if warning else {}
         effects += [event] if event else []
     return state.with_disk(warnings=warnings), tuple(effects)
+
+
+def list_disk_emergencies(context: PassContext, state: EvictorState) -> Iterator[Concern]:
+    """Yield the disks that are full, and those whose urgent warning still holds."""
+    for disk in list_disks(context) if state.disk.warnings else ():
+        known = state.disk.warnings.get(disk.key)
+        forecasts = (item for item in state.forecasts.published if item.signal == disk.signal)
+        urgency = max((_find_urgency(item, context.now) for item in forecasts), default=0)
+        if disk.is_full:
+            writer = _find_writer(context, state, disk)
+            name = qualified_name(writer.pod) if writer else ""
+            yield Concern(
+                kind=ConcernKind.DISK_FULL,
+                subject=disk.signal,
+                since=context.now.utc,
+                workload=name,
+                detail=f"{name} {format_writes(disk.signal, writer)}" if writer else "",
+                advice="" if disk.has_threshold else f"if {FULL_BY_DESIGN}",
+            )
+        elif known and min(known.urgency, urgency) >= Urgency.WITHIN_HOURS:
+            yield Concern(kind=ConcernKind.DISK_FILLING, subject=disk.signal, since=context.now.utc)
 
 
 def _warn(
@@ -169,6 +195,13 @@ def _report_filling(
     )
 
 
+def _find_writer(context: PassContext, state: EvictorState, disk: Disk) -> Growth | None:
+    loss = find_loss(context.layout, state, disk.signal)
+    if loss and loss.growing and loss.unattributed <= EXPLAINED_SHARE * loss.lost:
+        return loss.growing[0]
+    return None
+
+
 def _report_full(context: PassContext, state: EvictorState, disk: Disk) -> Emit:
     left, capacity = (format_rounded(disk.signal, part) for part in (disk.available, disk.capacity))
     place, is_inodes = describe_place(disk.signal), resource_of(disk.signal) is Resource.INODES
@@ -176,10 +209,8 @@ def _report_full(context: PassContext, state: EvictorState, disk: Disk) -> Emit:
     amount = f"{left} of {capacity}"
     reading = f"it has {amount} free" if place else f"{disk.signal} is {amount}"
     sentences = [f"{opening}, so writes fail: {reading}."]
-    loss, subject = find_loss(context.layout, state, disk.signal), None
-    growth, offender = None, build_disk_offender(disk.signal, None)
-    if loss and loss.growing and loss.unattributed <= EXPLAINED_SHARE * loss.lost:
-        writer = loss.growing[0]
+    subject, growth, offender = None, None, build_disk_offender(disk.signal, None)
+    if writer := _find_writer(context, state, disk):
         subject = qualified_name(writer.pod)
         written, seconds = max(0, int(writer.grown)), round(writer.seconds)
         growth = CauseGrowth(workload=subject, amount=written, seconds=seconds)
@@ -188,7 +219,7 @@ def _report_full(context: PassContext, state: EvictorState, disk: Disk) -> Emit:
         sentences.append(f"{subject} {format_writes(disk.signal, writer)}.")
     remedy = f"{INSPECT_ADVICE}."
     if not disk.has_threshold:
-        remedy += " If it is full by design, list it in sources.fileSystems.exclude."
+        remedy += f" If {FULL_BY_DESIGN}."
     data = DiskFull(
         message=" ".join((*sentences, remedy)),
         signal=disk.signal,

@@ -29,12 +29,17 @@ MESSAGE_LENGTH_MAX = 4 * TEXT_LENGTH_MAX
 
 
 def describe_event(data: EventData, subject: Subject) -> Wording:
-    """Return the wording of any event, with parts of a bounded length and one line each."""
+    """Return the wording of any event."""
     wording = _find_wording(data, subject) or Wording(
         title=": ".join(filter(None, (data.title, subject.label))),
         cause=quote_message(data),
         is_urgent=data.notification_kind in URGENT_KINDS,
     )
+    return limit_wording(wording)
+
+
+def limit_wording(wording: Wording) -> Wording:
+    """Give each part a bounded length and one line."""
     return structs.replace(
         wording,
         title=capitalize(_limit(wording.title, TITLE_LENGTH_MAX)),

@@ -3,7 +3,7 @@
 from evictd.core.causes import format_period
 from evictd.core.events.cleanups import CleanupEvent
 from evictd.core.events.definition import EventData
-from evictd.core.events.warnings import DiskFilling, DiskFull
+from evictd.core.events.warnings import DiskFilling
 from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.core.orders import TRUNCATE_LOGS
 from evictd.core.reclaim_descriptions import describe_taken, list_names, unit_of
@@ -14,19 +14,18 @@ from evictd.evictor.state.forecasts import Boundary
 from evictd.gateway.notifications.notices import TEXT_LENGTH_MAX, Role, Wording
 from evictd.gateway.notifications.wording.sentences import (
     Subject,
-    describe_growth,
     describe_shortage,
     join_sentences,
     quote_message,
 )
+from evictd.problems import Code
+from evictd.problems.resources import name_resource
 
 
 def describe(data: EventData, subject: Subject) -> Wording | None:
     match data:
         case DiskFilling():
             return _describe_forecast(data, subject)
-        case DiskFull():
-            return _describe_full(data, subject)
         case CleanupEvent():
             return _describe_cleanup(data)
     return None
@@ -52,23 +51,7 @@ def _describe_forecast(data: DiskFilling, subject: Subject) -> Wording:
         advice=data.remedy,
         role=Role.FORECAST,
         is_urgent=data.urgent,
-    )
-
-
-def _describe_full(data: DiskFull, subject: Subject) -> Wording:
-    signal = data.signal or ""
-    place, is_inodes = describe_place(signal), resource_of(signal) is Resource.INODES
-    node = Subject(name="", label="", time=subject.time)
-    growth = describe_growth(signal, data.growth, node) if data.growth else ""
-    return Wording(
-        title=f"no inode is left{place}" if is_inodes else f"the disk{place} is full",
-        cause=quote_message(data, growth if data.remedy else ""),
-        state="Writes fail until you free some space.",
-        advice=data.remedy,
-        past_title=f"no inode was left{place}" if is_inodes else f"the disk{place} was full",
-        past_state="Writes may have failed, but space has been freed since.",
-        is_urgent=True,
-        signal=signal,
+        announces=(Code.DISK_FILLING, name_resource(signal[:TEXT_LENGTH_MAX])),
     )
 
 

@@ -5,7 +5,7 @@ from evictd.core.cause_growth import CauseGrowth
 from evictd.core.causes import format_amount, format_period
 from evictd.core.events.definition import EventData
 from evictd.core.events.kernel import OOMKillLoop, SystemOOM
-from evictd.core.events.warnings import LeakSuspected, RestartAboveIgnored, StuckAtLimit
+from evictd.core.events.warnings import LeakSuspected, RestartAboveIgnored
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.gateway.notifications.notices import Role, Wording
 from evictd.gateway.notifications.wording.sentences import (
@@ -25,8 +25,6 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
     match data:
         case LeakSuspected():
             return _describe_leak(data, subject)
-        case StuckAtLimit():
-            return _describe_hang(data, subject)
         case RestartAboveIgnored():
             cause = f"evictd does not restart it above {data.restart_above}, because {data.why}"
             title = f"restartAbove is ignored for {subject}"
@@ -67,24 +65,6 @@ def _describe_leak(data: LeakSuspected, subject: Subject) -> Wording:
         state=join_sentences(state),
         advice=join_sentences(data.remedy),
         role=Role.FORECAST,
-    )
-
-
-def _describe_hang(data: StuckAtLimit, subject: Subject) -> Wording:
-    is_pids = data.signal == PID_AVAILABLE
-    title = f"{subject} is stuck at its {'PID' if is_pids else 'memory'} limit"
-    if data.offender is None:
-        return Wording(title=title, cause=quote_message(data), is_urgent=True)
-    effect = "cannot start processes or threads" if is_pids else "runs very slowly"
-    return Wording(
-        title=title,
-        cause=f"At {format_amount(data.signal or '', data.limit)}, it {effect}.",
-        state="evictd does not restart it.",
-        advice=join_sentences(
-            "Look for zombie processes in it" if is_pids else "",
-            f"If it needs more, {suggest_setting(data.offender)}",
-        ),
-        is_urgent=True,
     )
 
 

@@ -2,19 +2,15 @@
 
 from evictd.core.causes import format_period
 from evictd.core.events.definition import EventData
-from evictd.core.events.restarts import FAILURE_PHRASES, RestartFailed
 from evictd.core.events.restores import (
     AddressChanged,
     Forgotten,
     ProxyReloaded,
     ProxyReloadFailed,
     Restored,
-    StillStopped,
 )
-from evictd.core.restore_outlook import suggest_restore
 from evictd.gateway.notifications.notices import Role, Wording
 from evictd.gateway.notifications.wording.sentences import (
-    RUNNING_AGAIN,
     Subject,
     join_names,
     join_sentences,
@@ -37,16 +33,6 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
             why = "An operator had evictd forget it" if data.wished else "It has been removed"
             state = f"{why}, so evictd does not start it again."
             return Wording(title=f"{subject} stopped", past_state=state, role=Role.END)
-        case StillStopped():
-            return _describe_lasting_stop(data, subject)
-        case RestartFailed() if data.failure is not None:
-            return Wording(
-                title=f"{subject} {FAILURE_PHRASES[data.failure]} after its restart",
-                cause=f"It was restarted {format_period(data.seconds)} ago, and is not ready.",
-                state="evictd cannot fix that, so check its log.",
-                role=Role.REMINDER,
-                is_urgent=True,
-            )
         case AddressChanged():
             return _describe_address(data, subject)
         case ProxyReloadFailed():
@@ -66,25 +52,6 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
                 title=f"{subject} was reloaded", state=state, past_state=state, role=Role.END
             )
     return None
-
-
-def _describe_lasting_stop(data: StillStopped, subject: Subject) -> Wording:
-    remedy = "" if data.unstartable else suggest_restore(subject.name)
-    title, cause = f"{subject} is still stopped", ""
-    state = f"it has been down for {format_period(data.seconds)}: {data.why}"
-    if data.start_error:
-        title, state = f"{subject} failed to start", "It stays stopped until that is fixed"
-        cause = f"the runtime reported: {data.start_error}"
-    return Wording(
-        title=title,
-        cause=join_sentences(cause),
-        state=join_sentences(state, remedy) if data.why else quote_message(data),
-        past_title=f"{subject} is running again",
-        past_state=RUNNING_AGAIN,
-        role=Role.REMINDER,
-        is_urgent=True,
-        stopped={subject.name: ""},
-    )
 
 
 def _describe_address(data: AddressChanged, subject: Subject) -> Wording:

@@ -1,7 +1,5 @@
 """Word the events about stopped workloads and ended processes."""
 
-import shlex
-
 from evictd.core import structs
 from evictd.core.causes import format_period
 from evictd.core.drains import NAMES_MAX
@@ -17,7 +15,6 @@ from evictd.core.protocol.constants import LOCAL_STORAGE, PRESSURE_REQUESTERS
 from evictd.core.restore_outlook import Outlook
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.gateway.notifications.notices import NAME_LENGTH_MAX, Role, Wording
-from evictd.gateway.notifications.situation import Hold
 from evictd.gateway.notifications.wording.sentences import (
     RUNNING_AGAIN,
     Subject,
@@ -26,6 +23,7 @@ from evictd.gateway.notifications.wording.sentences import (
     join_sentences,
     quote_message,
 )
+from evictd.problems import Code
 from evictd_schemas import PodReference
 
 
@@ -60,17 +58,6 @@ def is_requested(data: Evicted) -> bool:
     return data.signal is None
 
 
-def add_hold(wording: Wording, subject: Subject, hold: Hold, *, is_urgent: bool) -> Wording:
-    """Say that a hold keeps a stopped workload from returning, and how to end it."""
-    state = join_sentences(
-        f"A hold pauses its restore {hold.expiry}",
-        f"To start it, {hold.release}",
-        f"If that does not start it, run `evictd restore {shlex.quote(subject.name)}`",
-    )
-    title = f"{subject} stays stopped" if is_urgent and wording.role is Role.STOP else wording.title
-    return structs.replace(wording, title=title, state=state, is_urgent=is_urgent, may_return=False)
-
-
 def identify_instance(subject: Subject, pod: PodReference | None) -> dict[str, str]:
     """Return the `stopped` of a wording about one instance."""
     return {subject.name: pod.uid[:NAME_LENGTH_MAX] if pod else ""}
@@ -88,6 +75,7 @@ def _describe_stop(data: Evicted, subject: Subject) -> Wording:
         past_note=f"Its start had to wait, because {data.back_off}." if data.back_off else "",
         role=Role.STOP,
         is_urgent=is_urgent,
+        announces=(Code.STOPPED, subject.name),
         may_return=data.restore in (Outlook.AUTOMATIC, Outlook.BACK_OFF) and not is_lasting,
         followers=tuple(name[:NAME_LENGTH_MAX] for name in data.followers[:NAMES_MAX]),
         stopped=identify_instance(subject, data.pod),

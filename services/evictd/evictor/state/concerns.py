@@ -1,0 +1,36 @@
+"""The lasting states that the evictor publishes, and since when each of them has held."""
+
+from collections.abc import Iterable
+from enum import StrEnum
+
+from evictd.core import structs
+from evictd_schemas.concerns import Concern
+
+CONCERNS_MAX = 100
+
+
+class ConcernKind(StrEnum):
+    """The values of `Concern.kind`."""
+
+    UNRELIEVED = "Unrelieved"
+    DISK_FULL = "DiskFull"
+    DISK_FILLING = "DiskFilling"
+    CRASH_LOOP = "CrashLoop"
+    STUCK = "Stuck"
+    GROWTH = "Growth"
+    NO_CANDIDATES = "NoCandidates"
+    EXPOSED_STORE = "ExposedStore"
+    UNLISTED = "Unlisted"
+
+
+def continue_concerns(
+    earlier: Iterable[Concern], present: Iterable[Concern]
+) -> tuple[Concern, ...]:
+    """Return the first of the `present` concerns of each kind and subject, with its first start."""
+    starts = {(item.kind, item.subject): item.since for item in earlier}
+    concerns: dict[tuple[str, str], Concern] = {}
+    for item in present:
+        key = item.kind, item.subject
+        since = min(item.since, starts.get(key, item.since))
+        concerns.setdefault(key, structs.replace(item, since=since))
+    return tuple(concerns.values())[:CONCERNS_MAX]

@@ -1,0 +1,223 @@
+"""The problems of workloads that evictd or the kernel has stopped, started or held back.
+
+What an operator stops, removes or deploys is no problem. The responder tells that apart, and lists
+only the rest as outages.
+"""
+
+from collections.abc import Iterator
+from enum import StrEnum
+
+from evictd.core import structs
+from evictd.core.causes import format_period
+from evictd.core.drains import describe_drain, format_names, format_restore_command
+from evictd.core.events.restarts import FAILURE_PHRASES
+from evictd.core.formatting import qualified_name, quote_for_shell
+from evictd.core.holds import format_hold_expiry, is_covered
+from evictd.core.identity import identify_stopped
+from evictd.core.outages import OutageCause
+from evictd.core.reclaim_descriptions import INSPECT_ADVICE
+from evictd.core.restore_outlook import suggest_restore
+from evictd.core.signals.names import PID_AVAILABLE
+from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
+from evictd.evictor.restore.orders import STILL_STOPPED_SECONDS
+from evictd.evictor.state.concerns import ConcernKind
+from evictd.evictor.state.restores import BlockerKind
+from evictd.problems.model import Code, Problem, Severity
+from evictd.problems.node_state import NodeState
+from evictd_schemas import Stopped
+from evictd_schemas.outages import Outage
+
+RECOVERING = "it is ready again, and evictd checks that it stays so"
+
+
+class StopCause(StrEnum):
+    """Why a stop is urgent."""
+
+    REFUSED = "Refused"
+    NEEDS_OPERATOR = "NeedsOperator"
+    OVERDUE = "Overdue"
+
+
+def find_failed_starts(state: NodeState) -> Iterator[Problem]:
+    for name, outage in _list_outages(state, OutageCause.START):
+        failure = FAILURE_PHRASES.get(outage.failure, "is not ready")
+        age = format_period(state.measure_seconds(outage.time))
+        yield Problem(
+            code=Code.START_FAILED,
+            subject=name,
+            since=outage.since,
+            message=f"{name} {failure} after its restart",
+            detail=RECOVERING if outage.recovering else f"evictd started it {age} ago",
+            remedy=f"check its log{_suggest_command(outage, 'logs')}; {_suggest_forget(name)}",
+        )
+
+
+def find_killed_services(state: NodeState) -> Iterator[Problem]:
+    for name, outage in _list_outages(state, OutageCause.OOM_KILL):
+        yield Problem(
+            code=Code.KILLED,
+            subject=name,
+            since=outage.time,
+            message=f"{name} is down since the kernel killed it",
+            detail=RECOVERING if outage.recovering else "it has not returned by itself",
+            remedy=f"start it{_suggest_command(outage, 'start')}; {_suggest_forget(name)}",
+        )
+
+
+def find_removed_victims(state: NodeState) -> Iterator[Problem]:
+    for name, outage in _list_outages(state, OutageCause.STOP):
+        yield Problem(
+            code=Code.REMOVED,
+            subject=name,
+            since=outage.since,
+            message=f"{name} was removed and cannot be restored",
+            detail="something, such as a prune, deleted it while evictd kept it stopped",
+            remedy=f"deploy it again, as with `docker compose up -d`; {_suggest_forget(name)}",
+        )
+
+
+def find_crash_loops(state: NodeState) -> Iterator[Problem]:
+    for concern in state.list_concerns(ConcernKind.CRASH_LOOP):
+        yield Problem(
+            code=Code.CRASH_LOOP,
+            subject=concern.subject,
+            since=concern.since,
+            message=f"{concern.subject} is mostly down",
+            detail=f"it keeps being evicted, and {concern.detail}",
+            remedy="fix it or roll it back; `evictd history` shows how it grows",
+        )
+
+
+def find_stuck_workloads(state: NodeState) -> Iterator[Problem]:
+    for stuck in state.decision.stuck if state.decision else ():
+        name, limit = (
+            qualified_name(stuck.pod),
+            "PID" if stuck.signal == PID_AVAILABLE else "memory",
+        )
+        yield Problem(
+            code=Code.STUCK,
+            subject=name,
+            since=state.find_start(ConcernKind.STUCK, name),
+            message=f"{name} is stuck at its {limit} limit",
+            detail=stuck.message,
+            remedy="raise the limit or restart it, which evictd does not do",
+            cause=stuck.signal,
+        )
+
+
+def find_stale_proxies(state: NodeState) -> Iterator[Problem]:
+    for proxy in state.stale_proxies:
+        name, upstreams = qualified_name(proxy.pod), format_names(proxy.upstreams)
+        failure = f", and its reloadCommand gave: {proxy.reload_error}" * bool(proxy.reload_error)
+        reload = f"run `{proxy.command}`" if proxy.command else "reload it"
+        yield Problem(
+            code=Code.RELOAD_FAILED if proxy.reload_error else Code.STALE_PROXY,
+            subject=name,
+            since=proxy.since,
+            message=f"{name} may have an old address of {upstreams or 'a workload'}",
+            detail=f"its requests may fail or go astray{failure}",
+            remedy=f"{reload}, and then `evictd forget {quote_for_shell(name)}`",
+            cause=upstreams,
+        )
+
+
+def find_drain(state: NodeState) -> Iterator[Problem]:
+    """A drain is urgent once the reboot that it was presumably made for has happened."""
+    if times := [record.time for record in state.stopped.values() if record.drain]:
+        uptime = state.uptime_seconds
+        has_rebooted = uptime is not None and state.measure_seconds(min(times)) > uptime
+        yield Problem(
+            code=Code.DRAINED,
+            subject=state.node,
+            severity=Severity.URGENT if has_rebooted else Severity.ROUTINE,
+            since=min(times),
+            message=f"the host is {'still drained after a reboot' if has_rebooted else 'drained'}",
+            detail=describe_drain(state.stopped),
+            remedy=f"to end the drain, run `{format_restore_command(state.node)}`",
+        )
+
+
+def find_stopped_workloads(state: NodeState) -> Iterator[Problem]:
+    """A stop is routine while it is what an operator has asked for, or is about to end."""
+    for name, record in state.stopped.items():
+        stop, needs_operator = _describe_stop(state, name, record)
+        is_requested = record.signal is None
+        if record.start_error or (is_requested and record.attempts):
+            error = record.start_error or "see its log"
+            stop = structs.replace(
+                stop, detail=error, remedy=f"correct that; {_suggest_start(name)}"
+            )
+            yield _make_urgent(stop, StopCause.REFUSED, "failed to start")
+        elif not is_requested and state.measure_seconds(record.time) >= STILL_STOPPED_SECONDS:
+            yield _make_urgent(stop, StopCause.OVERDUE, "is still stopped")
+        elif not is_requested and needs_operator:
+            yield _make_urgent(stop, StopCause.NEEDS_OPERATOR, "stays stopped")
+        elif not record.drain:
+            yield stop
+
+
+def find_starting_workloads(state: NodeState) -> Iterator[Problem]:
+    for restart in state.unready_restarts:
+        if not restart.failure:
+            yield Problem(
+                code=Code.STARTING,
+                subject=qualified_name(restart.pod),
+                severity=Severity.ROUTINE,
+                since=restart.time,
+                message=f"{qualified_name(restart.pod)} is not ready yet after its restart",
+                remedy="wait for it to become ready",
+            )
+
+
+def _describe_stop(state: NodeState, name: str, record: Stopped) -> tuple[Problem, bool]:
+    """Return a stop as a routine problem, and whether only an operator can end it."""
+    decision, pod = state.decision, identify_stopped(name, record)
+    restores, plans = (decision.absent, decision.restore_plans) if decision else ((), ())
+    blockers = ((item.code, item.why) for item in restores if item.pod.uid == record.uid)
+    blocker, detail = next(blockers, ("", ""))
+    has_left_files = any(plan.left_files for plan in plans if plan.pod.uid == record.uid)
+    remedy, needs_operator = _suggest_start(name), True
+    if hold := next((item for item in state.holds if is_covered(item.command, pod)), None):
+        detail = f"a hold pauses its restore {format_hold_expiry(hold.command)}"
+        remedy = hold.release
+    elif record.restore != RestorePolicy.AUTO or not is_auto_restorable(record.signal):
+        detail = "evictd does not start it by itself"
+    elif blocker == BlockerKind.HEADROOM and has_left_files:
+        remedy = f"its files remain, so free some space; {INSPECT_ADVICE}"
+    elif blocker == BlockerKind.RUNTIME:
+        remedy, needs_operator = f"start it without evictd; {_suggest_forget(name)}", False
+    elif blocker != BlockerKind.OPERATOR:
+        remedy, needs_operator = f"evictd restores it when it can; {remedy}", False
+    stop = Problem(
+        code=Code.STOPPED,
+        subject=name,
+        severity=Severity.ROUTINE,
+        since=record.time,
+        message=f"{name} is stopped",
+        detail=detail,
+        remedy=remedy,
+    )
+    return stop, needs_operator
+
+
+def _make_urgent(stop: Problem, cause: StopCause, predicate: str) -> Problem:
+    message = f"{stop.subject} {predicate}"
+    return structs.replace(stop, severity=Severity.URGENT, cause=cause, message=message)
+
+
+def _list_outages(state: NodeState, cause: OutageCause) -> Iterator[tuple[str, Outage]]:
+    return ((qualified_name(item.pod), item) for item in state.outages if item.cause == cause)
+
+
+def _suggest_command(outage: Outage, verb: str) -> str:
+    if outage.runtime not in ("docker", "podman") or not outage.runtime_name:
+        return ""
+    return f" with `{outage.runtime} {verb} {quote_for_shell(outage.runtime_name)}`"
+
+
+def _suggest_start(name: str) -> str:
+    return f"{suggest_restore(name)}; {_suggest_forget(name)}"
+
+
+def _suggest_forget(name: str) -> str:
+    return f"if it may stay down, run `evictd forget {quote_for_shell(name)}`"

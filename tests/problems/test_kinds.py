@@ -1,0 +1,80 @@
+"""Which states are problems, and how urgent they are."""
+
+from pathlib import Path
+
+import pytest
+from tests.problems.examples import HOLD, REFUSAL, STATES, node, stopped
+from tests.views.bus import NODE, NOW, FakeBus, ago
+
+from evictd.core import structs
+from evictd.doctor.checks.running_workers import StackFacts, check_stack
+from evictd.gateway.notifications.alarm_rules import RULES
+from evictd.problems import Code, find_problems
+from evictd.simulation.clock import START
+from evictd.views.problems import list_problems
+from evictd_schemas import WorkerStatus, topics
+from evictd_schemas.orders import DrainRecord
+
+PROBLEMS = tuple(problem for state in STATES.values() for problem in find_problems(state))
+
+
+@pytest.mark.parametrize("name", STATES)
+def test_example_is_one_urgent_problem_except_on_a_demo_node(name):
+    (problem,) = find_problems(STATES[name])
+    assert problem.is_urgent
+    assert not find_problems(structs.replace(STATES[name], is_demo=True))
+
+
+def test_every_code_is_documented_and_each_urgent_one_has_an_example():
+    page = (Path(__file__).parents[2] / "docs/operating/open-problems.md").read_text()
+    assert [code for code in Code if f"`{code}`" not in page] == []
+    assert RULES.keys() - {problem.code for problem in PROBLEMS} == {Code.STARTING, Code.PRESSURE}
+
+
+@pytest.mark.parametrize(
+    "state",
+    [
+        node(stopped=stopped()),
+        node(stopped=stopped(START.replace(year=2025), signal=None), holds=(HOLD,)),
+        node(stopped=stopped(signal=None, drain=DrainRecord()), uptime_seconds=900),
+    ],
+)
+def test_brief_or_requested_stop_is_routine(state):
+    assert [problem.severity for problem in find_problems(state)] == ["routine"]
+
+
+def test_brief_failure_of_a_delivery_is_no_problem():
+    assert not find_problems(node(delivery_failures=(structs.replace(REFUSAL, since=START),)))
+
+
+def test_silent_node_is_only_unknown():
+    state = structs.replace(STATES["kernel kill"], silence="it is disconnected")
+    assert [problem.code for problem in find_problems(state)] == [Code.SILENT]
+
+
+def test_older_release_keeps_its_failed_restart():
+    bus, pod = FakeBus(), {"namespace": "shop", "name": "api", "uid": "1"}
+    restarts = [{"pod": pod, "time": ago(60), "failure": "Exited"}]
+    bus.publish_pressure("False")
+    bus.publish(
+        topics.WORKER,
+        {"worker": "all", "status": "ready", "unreadyRestarts": restarts},
+        worker="all",
+    )
+    (row,) = list_problems(bus.cache, NOW)
+    assert row.cells[:4] == (NODE, "shop/api", "StartFailed", "urgent")
+
+
+def test_host_with_only_a_gateway_is_not_silent():
+    bus = FakeBus()
+    bus.publish(topics.WORKER, {"worker": "gateway", "status": "ready"}, worker="gateway")
+    assert not list(list_problems(bus.cache, NOW))
+
+
+@pytest.mark.parametrize("problem", PROBLEMS, ids=STATES)
+def test_doctor_shows_each_problem_but_fails_only_for_the_setup(problem):
+    workers = (WorkerStatus(worker="all", status="ready"),)
+    _, finding = check_stack(StackFacts(node=NODE, workers=workers, problems=(problem,)))
+    is_setup = problem.code in ("NoCandidates", "DataStoreExposed", "NotificationsFailing")
+    assert problem.message in finding.text
+    assert finding.state == ("problem" if is_setup else "note")
