@@ -11,7 +11,12 @@ from evictd.core.pods import MEMORY, is_critical, pod_reference
 from evictd.core.restore_outlook import NOTABLE_WAIT_SECONDS
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import add_seconds
-from evictd.core.workload_policy import EvictionAction, RestorePolicy, is_restarted
+from evictd.core.workload_policy import (
+    EvictionAction,
+    RestorePolicy,
+    is_freed_by_stop,
+    is_restarted,
+)
 from evictd.evictor.attribution.tracking import TRACKED_SIGNALS
 from evictd.evictor.disk import reclaim
 from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, is_evictable
@@ -131,6 +136,7 @@ class _Breach:
             is_hard = is_hard_threshold(threshold)
             outcome = _find_outcome(victims.get(pod.uid, unit[0]), reason, is_hard=is_hard)
             is_prompt = outcome is Outcome.STOP and context.rules.restores_early(threshold.signal)
+            is_prompt &= is_freed_by_stop(threshold.signal)
             returns_soon = is_prompt and all(_returns_soon(context, planned, item) for item in unit)
         is_dry_run = context.rules.mode is not Mode.ACT
         if (
