@@ -423,6 +423,7 @@ async def test_proxy_without_a_command_is_listed_as_stale(shop: Shop, ending: st
         await shop.move("web", 3, 4)
         (stale,) = responder.list_stale_proxies()
         assert (stale.pod, stale.upstreams) == (front, ("shop/web",))
+        assert shop.events("AddressChanged")[0]["staleProxies"] == ["shop/front"]
         assert stale.command == "docker exec shop-front-1 nginx -s reload"
         if ending == "restarted":
             await shop.begin("front", 7, image="nginx:1.27")

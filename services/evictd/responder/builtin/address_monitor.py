@@ -186,11 +186,13 @@ class AddressMonitor:
         concerned = (item for item in proxies if returned.concerns(item.pod, item.networks))
         names = tuple(qualified_name(proxy.pod) for proxy in concerned)
         name, is_harmless = qualified_name(returned.pod), returned.is_harmless
+        stale = returned.exposed.keys() - {proxy.pod.uid for proxy in proxies}
         data = AddressChanged(
             message=describe_changes(name, returned.changes, names, is_harmless=is_harmless),
             pod=returned.pod,
             address_changes=returned.changes,
             proxies=names,
+            stale_proxies=tuple(qualified_name(pod) for pod in self._pods if pod.uid in stale),
             is_harmless=is_harmless,
         )
         moves = (format_key(change.network, change.new) for change in returned.changes)
