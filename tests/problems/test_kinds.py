@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from tests.problems.examples import HOLD, REFUSAL, STATES, node, stopped
+from tests.problems.examples import EARLIER, HOLD, REFUSAL, STATES, node, stopped
 from tests.views.bus import NODE, NOW, FakeBus, ago
 
 from evictd.core import structs
@@ -45,6 +45,13 @@ def test_brief_or_requested_stop_is_routine(state):
 
 def test_brief_failure_of_a_delivery_is_no_problem():
     assert not find_problems(node(delivery_failures=(structs.replace(REFUSAL, since=START),)))
+
+
+@pytest.mark.parametrize(("time", "is_open"), [(EARLIER, False), (START, True)])
+def test_lack_of_candidates_is_explained_only_by_an_outage_before_it(time, is_open):
+    outages = tuple(structs.replace(item, time=time) for item in STATES["kernel kill"].outages)
+    problems = find_problems(structs.replace(STATES["no candidates"], outages=outages))
+    assert any(problem.code is Code.NO_CANDIDATES for problem in problems) is is_open
 
 
 def test_silent_node_is_only_unknown():

@@ -20,7 +20,7 @@ from evictd.responder.builtin.policy import outages
 from evictd_schemas import OperatorCommand, topics
 
 ROUNDS, QUIET_SECONDS, RETRY_SECONDS = 8, 120, 900
-QUICK_SEEDS, SEEDS = range(4), range(40)
+QUICK_SEEDS, SEEDS = range(2), range(40)
 OUTAGES = {
     State.CRASHED: ("StartFailed", "has exited after its restart"),
     State.KILLED: ("KilledByKernel", "is down since the kernel killed it"),
@@ -46,7 +46,9 @@ class Machine:
 
     @property
     def hog(self):
-        return next((x for x in self.host.select(STORES, State.RUNNING) if x.growing_since), None)
+        """What keeps the host full: a store, or a leaking application that evictd skips."""
+        running = self.host.select((*APPS, *STORES), State.RUNNING)
+        return next((x for x in running if x.growing_since and not x.always_leaks), None)
 
     @property
     def looping(self):

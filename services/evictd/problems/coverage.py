@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterator
 
 from evictd.core.drains import format_names
+from evictd.core.time import add_seconds
 from evictd.evictor.state.concerns import ConcernKind
 from evictd.problems.model import Code, Problem
 from evictd.problems.node_state import NodeState
@@ -15,10 +16,11 @@ UPDATE_ENTRIES = "run `evictd init --update`, check the new entries, and run `ev
 
 
 def find_lack_of_candidates(state: NodeState) -> Iterator[Problem]:
-    if state.outages:  # The candidate may be what is down, and then the settings are right.
-        return
     remedy = "start or list a workload that may be stopped, or set `mode: observe`"
     for concern in state.list_concerns(ConcernKind.NO_CANDIDATES, DEPLOYMENT_SECONDS):
+        opened = add_seconds(concern.since, DEPLOYMENT_SECONDS)
+        if any(outage.time < opened for outage in state.outages):
+            continue  # The candidate may be what is down, and then the settings are right.
         yield Problem(
             code=Code.NO_CANDIDATES,
             subject=state.node,
