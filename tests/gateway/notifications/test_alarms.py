@@ -93,6 +93,12 @@ async def test_no_all_clear_while_the_workload_may_still_be_down(other):
     assert [title for _, title in summarize(messages) if API in title] == [CRASH.message]
 
 
+async def test_forecast_that_comes_and_goes_is_one_message():
+    filling = problem(Code.DISK_FILLING, "Filling", "disk space")
+    messages = await follow({0: [filling], 300: [], 900: [filling], 1_200: [], 2 * HOUR: []})
+    assert summarize(messages) == [(6, "Filling")]
+
+
 async def test_restart_of_a_worker_notifies_no_one():
     assert await follow({0: [SILENCE], 15: []}) == []
 

@@ -21,6 +21,8 @@ LIMIT = Topic("limit of {}", "{} is no longer stuck")
 PROXY = Topic("reload of {}", "{} no longer needs a reload")
 DRAIN = Topic("drain", "host is back from a drain")
 RESOURCE = Topic("lack of {}", "no longer running out of {}")
+FORECAST = Topic("forecast of {}", "")
+"""It has no all-clear, since nothing has broken, and a growth that ends may only have paused."""
 CANDIDATES = Topic("candidates", "evictd no longer lacks a service to stop")
 STORE = Topic("protection of {}", "{} is no longer exposed")
 PROTECTION = Topic("protection", "protection works again")
@@ -64,7 +66,7 @@ RULES = {
     Code.BRIDGE_DOWN: Rule("degraded", BRIDGE, RESTART_SECONDS),
     # These wait for the event that usually announces them, and that knows more about the cause.
     Code.STOPPED: Rule("evicted", WORKLOAD, 4),
-    Code.DISK_FILLING: Rule("disk", RESOURCE, 4),
+    Code.DISK_FILLING: Rule("disk", FORECAST, 4),
     Code.DRAINED: Rule("evicted", DRAIN, 60),
     # These are never urgent, but they delay the all-clear.
     Code.PRESSURE: Rule("unrelieved", RESOURCE),

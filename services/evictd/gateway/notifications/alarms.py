@@ -145,12 +145,15 @@ class NodeAlarms:
     def _clear_alarms(self, settings: Notifications, interval: float) -> Iterator[Notice]:
         for topic, closed in self._closed.items():
             alarm = self.record.alarms[topic]
-            may_flap = alarm.is_relapse and not self._has_passed(alarm.time, interval)
-            if alarm.is_cleared or may_flap or not self._has_passed(closed, CLEAR_SECONDS):
+            rule = RULES[alarm.problem.code]
+            may_flap = alarm.is_relapse or not rule.topic.ending
+            if may_flap and not self._has_passed(alarm.time, interval):
+                continue
+            if alarm.is_cleared or not self._has_passed(closed, CLEAR_SECONDS):
                 continue
             problem, now = alarm.problem, self._situation.now
             self.record.alarms[topic] = Alarm(problem=problem, time=now, is_cleared=True)
-            if RULES[problem.code].ending_kind in settings.events:
+            if rule.topic.ending and rule.ending_kind in settings.events:
                 is_running = self._situation.is_running_again(self._node, {problem.subject: ""})
                 words = wording.describe_all_clear(problem, is_running=is_running)
                 yield self._build_notice("restored", topic, words)
