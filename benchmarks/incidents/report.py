@@ -4,9 +4,11 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from lab.incidents.generator import CAUSES, SYSTEM
+from lab.incidents.patterns import HOUR
 from lab.incidents.scoring import FirstVictim, Score
 
 OUTCOMES = ("Healthy, with an eviction", "Needless", "Avoidable", "Relieved", "Restored")
+HARM = ("Healthy stops", "Worst incident", "As the cause", "Worst workload", "Hours stopped", "Protected losses")
 HOST_LEAK = "exempt-leak of a host process"
 
 Scores = Mapping[str, Sequence[Score]]
@@ -18,6 +20,7 @@ def format_tables(scores: Scores) -> str:
         (("Policy", "Cause", *FirstVictim, "Warned"), _list_leaks(scores)),
         (("Policy", "Hosts", "False warnings", "Healthy workload-days"), _list_warnings(scores)),
         (("Policy", "Cause", *OUTCOMES), _list_outcomes(scores)),
+        (("Policy", *HARM), _list_harm(scores)),
         (("Policy", "Notifications", "Incidents"), _list_notifications(scores)),
     )
     return "\n\n".join(_format_table(header, rows) for header, rows in tables)
@@ -55,6 +58,27 @@ def _list_warnings(scores: Scores) -> Iterator[Row]:
         warnings = sum(len(score.false_warnings) for score in results)
         if results:
             yield "host", hosts, str(warnings), f"{sum(item.healthy_days for item in results):.0f}"
+
+
+def _list_harm(scores: Scores) -> Iterator[Row]:
+    for policy, results in scores.items():
+        stops = {score.incident.seed: score.healthy_stops.total() for score in results}
+        blamed = {score.incident.seed: max(score.blamed_stops.values(), default=0) for score in results}
+        yield (
+            policy,
+            str(sum(stops.values())),
+            _format_worst(stops),
+            str(sum(score.blamed_stops.total() for score in results)),
+            _format_worst(blamed),
+            f"{sum(score.healthy_stopped_seconds for score in results) / HOUR:.0f}",
+            str(sum(score.has_protected_loss for score in results)),
+        )
+
+
+def _format_worst(counts: Mapping[int, int]) -> str:
+    """Format the highest count with its seed."""
+    seed, count = max(counts.items(), key=lambda item: item[1], default=(0, 0))
+    return f"{count} (seed {seed})" if count else "-"
 
 
 def _list_notifications(scores: Scores) -> Iterator[Row]:

@@ -50,6 +50,7 @@ class HostPods(PodRegistry):
                 {
                     "name": consumer.name,
                     "labelled": consumer.evictable,
+                    "protected": consumer.is_protected,
                     "priority": consumer.priority,
                     "requests": {"memory": int(consumer.memory * 1.2)}
                     if consumer.has_request
@@ -70,9 +71,8 @@ class HostPods(PodRegistry):
         return stopped
 
     def restore(self, pod: PodReference) -> bool:
-        if restored := super().restore(pod):
-            self._host.start(pod.name)
-        return restored
+        is_stopped = self._host.usages[pod.name].stopped_at is not None
+        return is_stopped and self._host.start(pod.name) and super().restore(pod)
 
     def pod(self, name: Name) -> Pod:
         usage = self._host.usages[name[1]]

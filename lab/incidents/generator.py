@@ -8,6 +8,10 @@ database and three to seven candidates, whose sizes differ by up to 300 times. H
 priorities, and a quarter of the candidates ignore SIGTERM. At its busiest, the normal usage of
 `patterns` leaves 25-60% of memory available. The incident begins after 10 minutes to a week.
 
+Half of the databases are protected, and the others unlisted. One candidate in eight leaves 30-100%
+of its memory behind for half an hour after a stop, like files in a tmpfs. As many fail their first
+one to three restores.
+
 Of every sixteen seeds, five are evictable leaks, and one is each other cause:
 
 - `evictable-leak`: a candidate fills memory and swap at up to 1Gi/s, in 30 s to a week. A third of
@@ -108,6 +112,10 @@ class Consumer:
     writes_to: str = "layer"
     limit_stall: float = 0
     """The fraction of time for which it stalls at its own memory limit."""
+    is_protected: bool = False
+    unreleased_fraction: float = 0
+    """The part of its memory that a stop does not free."""
+    failing_starts: int = 0
     growth: Growth | None = None
     pattern: Pattern = field(default_factory=Pattern)
     surge: Surge = field(default_factory=Surge)
@@ -211,7 +219,19 @@ def generate(seed: int) -> Incident:
     _scale_memory(incident, available=memory * random.uniform(0.25, 0.6))
     CAUSES[cause](incident, random)
     _add_restarts(incident, random)
+    _add_complications(incident, random)
     return incident
+
+
+def _add_complications(incident: Incident, random: Random) -> None:
+    """Protect the database, and let some stops free too little and some starts fail."""
+    _system, database, *candidates = incident.consumers
+    database.is_protected = random.random() < 0.5
+    for consumer in candidates:
+        if random.random() < 1 / 8:
+            consumer.unreleased_fraction = random.uniform(0.3, 1)
+        if random.random() < 1 / 8:
+            consumer.failing_starts = random.randint(1, 3)
 
 
 def _add_patterns(incident: Incident, random: Random) -> None:

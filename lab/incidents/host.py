@@ -22,6 +22,7 @@ SWAP_RATES = {"no": inf, "disk": 200 * MIB, "zram": GIB}
 """The swap-out rate per second at which swapping causes its longest stalls."""
 SWAP_STALL_MAX = 0.4
 CACHE_STALL_MAX = 0.9
+UNRELEASED_SECONDS = 30 * MINUTE
 LIVELOCK_STALL = 0.5
 LIVELOCK_SECONDS = 60.0
 """A host that stalls more than `LIVELOCK_STALL` of the time for this long is exhausted."""
@@ -45,6 +46,9 @@ class Usage:
     written: float = 0
     grown: float = 0
     stopped_at: float | None = None
+    stopped_seconds: float = 0
+    """The total time for which it has been stopped."""
+    failed_starts: int = 0
 
     def amount(self, resource: Resource) -> float:
         if resource is Resource.MEMORY:
@@ -104,6 +108,8 @@ class Host:
         self.stops: list[Stop] = []
         self.stall = self.stall_average = self.stall_seconds = 0.0
         self._livelock_seconds = 0.0
+        self._unreleased: list[tuple[float, float]] = []
+        """Until when each amount of memory outlasts the workload that used it."""
         self._update_totals()
 
     @property
@@ -152,12 +158,26 @@ class Host:
         self.changed_at = self.seconds
         memory = {key: item.amount(Resource.MEMORY) for key, item in self.usages.items()}
         self.stops.append(Stop(self.seconds, name, memory))
+        if kept := usage.resident * usage.consumer.unreleased_fraction:
+            usage.resident -= kept
+            self._unreleased.append((self.seconds + UNRELEASED_SECONDS, kept))
 
-    def start(self, name: str) -> None:
-        """Start a stopped workload, which then warms up."""
-        self.usages[name].start(self.seconds)
-        self.usages[name].update(self.seconds)
+    def omit(self, name: str) -> None:
+        """Run the incident without a workload."""
+        usage = self.usages[name]
+        usage.stopped_at = self.seconds
+        usage.growth = None
+
+    def start(self, name: str) -> bool:
+        """Try to start a stopped workload, which then warms up. Return whether it runs."""
+        usage = self.usages[name]
+        if usage.failed_starts < usage.consumer.failing_starts:
+            usage.failed_starts += 1
+            return False
+        usage.start(self.seconds)
+        usage.update(self.seconds)
         self._update_totals()
+        return True
 
     def advance(self, until: float) -> None:
         while self.seconds < until:
@@ -171,6 +191,8 @@ class Host:
                 usage.update(self.seconds + elapsed)
                 if self.seconds < self.incident.onset:
                     usage.earlier_peak = max(usage.earlier_peak, usage.normal)
+            else:
+                usage.stopped_seconds += elapsed
             if usage.growth:
                 self._grow(usage, usage.growth, elapsed)
             if usage.stopped_at is not None and usage.resident:
@@ -218,7 +240,8 @@ class Host:
             if usage.stopped_at is None:
                 limit_stall += usage.consumer.limit_stall
         incident = self.incident
-        self.memory_free = incident.memory - resident - swapped * incident.swap_cost
+        unreleased = sum(amount for until, amount in self._unreleased if self.seconds < until)
+        self.memory_free = incident.memory - resident - unreleased - swapped * incident.swap_cost
         self.swap_free = incident.swap - incident.cold_swap - swapped
         self.pids_free = incident.pids - pids
         self.disk_free = incident.disk_free - written

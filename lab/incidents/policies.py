@@ -15,10 +15,12 @@ from math import inf
 
 from evictd.collector.schedule import DROP_FRACTION, delay_after_pressure
 from evictd.config import load_text, rules_of
+from evictd.core.causes import CAUSE_ANNOTATION, cause_annotations
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
 from evictd.core.events.envelope import read_data
 from evictd.core.events.warnings import LeakSuspected
+from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import PROCESS_NAMESPACE
 from evictd.core.time import Now
 from evictd.evictor.inputs import is_hard_threshold
@@ -257,6 +259,8 @@ class ProfileRunner:
 
     def _report_stop(self, pod: Pod) -> None:
         spec = self._requests.pop(pod.uid)
+        if cause_annotations(spec.reason).get(CAUSE_ANNOTATION) == qualified_name(pod):
+            self._outcome.blamed[pod.name] += 1
         self._events += report_stop(self._pipeline.rules, spec, pod, self._time.now)
 
     def _log(self, message: str) -> None:

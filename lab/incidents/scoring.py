@@ -1,6 +1,7 @@
 """Score a policy's stops by rerunning the incident with other sets of workloads stopped.
 
-Nothing here depends on evictd. "Restored" counts workloads, and the other terms count incidents.
+Nothing here depends on evictd. "Restored" counts workloads, "healthy stop" counts stops, and the
+other terms count incidents.
 
 - Exhausted: memory, PIDs or disk space reach zero, or a memory shortage stalls the host more than
   half of the time for 60 s.
@@ -12,16 +13,21 @@ Nothing here depends on evictd. "Restored" counts workloads, and the other terms
 - Needless: an avoidable stop that also postponed exhaustion by less than 60 s, given the earlier
   victims. The two differ because a policy cannot know when growth will end, and because priorities
   ask for some workloads to yield.
+- Healthy stop: any stop of a workload that has no part in the incident's growth. It is *blamed* if
+  the policy named that workload as the cause.
+- Protected loss: a host with a protected workload was exhausted. The model does not say what the
+  kernel then kills, so it assumes the worst.
 - Restored: a victim runs again within two hours after the cause is gone. Stops for disk pressure
   are not counted.
-- Lower priority, by the rule: the first victim has a lower priority than the leaker. If the leaker
-  is a candidate, the victim also holds its growth above its earlier peak, and 60 s more of it. In a
-  boot storm, the victim has the lowest priority.
+- Lower priority, by the rule: the first victim has a lower priority than the leaker, or that is
+  protected. If the leaker is a candidate, the victim also holds its growth above its earlier peak,
+  and 60 s more of it. In a boot storm, the victim has the lowest priority.
 - Warned: a leak needs over 12 hours to its first hard threshold or eviction, and `LeakSuspected`
   names the leaker at least an hour before that.
 - False warning: `LeakSuspected` names a consumer in which no incident's growth has begun.
 """
 
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -39,6 +45,7 @@ YIELD_HORIZON_SECONDS = 60.0
 SLOW_LEAK_SECONDS = 12 * HOUR
 NOTICE_SECONDS = HOUR
 NOTIFICATIONS_MAX = 3
+BLAMED_STOPS_MAX = 3
 
 
 @dataclass
@@ -46,12 +53,14 @@ class Outcome:
     """What a policy did besides stopping workloads.
 
     - `restorable`: the victims that it is to restore automatically.
+    - `blamed`: how often it stopped each workload as the cause.
     - `warnings`: the time and workload of each leak warning.
     - `breached_at`: when it first found a hard threshold met, from the onset on.
     - `notifications`: the title and body of each message to the operator.
     """
 
     restorable: set[str] = field(default_factory=set)
+    blamed: Counter[str] = field(default_factory=Counter)
     warnings: list[tuple[float, str]] = field(default_factory=list)
     breached_at: float = inf
     notifications: list[Delivery] = field(default_factory=list)
@@ -86,6 +95,13 @@ class Score:
     false_warnings: list[str]
     healthy_days: float
     notifications: int
+    healthy_stops: Counter[str]
+    blamed_stops: Counter[str]
+    healthy_stopped_seconds: float
+
+    @property
+    def has_protected_loss(self) -> bool:
+        return self.exhausted and any(item.is_protected for item in self.incident.consumers)
 
     @property
     def misses(self) -> list[str]:
@@ -99,6 +115,11 @@ class Score:
             *(["not relieved"] if self.relievable and self.exhausted else []),
             *(["eviction on a healthy host"] if self.healthy and self.victims else []),
             *(f"{name} stopped needlessly" for name in self.needless),
+            *(
+                f"the healthy {name} stopped {count} times as the cause"
+                for name, count in self.blamed_stops.items()
+                if count > BLAMED_STOPS_MAX
+            ),
             *(f"{name} not restored" for name in self.unrestored),
             *([f"{self.notifications} notifications"] * (self.notifications > NOTIFICATIONS_MAX)),
         ]
@@ -117,8 +138,7 @@ class GroundTruth:
         if names not in self._times:
             host = Host(self._incident)
             for name in names:
-                host.stop(name)
-                host.usages[name].growth = None
+                host.omit(name)
             while host.has_cause and host.exhausted_at == inf:
                 host.advance(host.seconds + host.pace_seconds)
             self._times[names] = host.exhausted_at
@@ -138,6 +158,7 @@ class GroundTruth:
             for consumer in self._incident.consumers
         }
         workloads = healthy_until.keys() - {SYSTEM}
+        bystanders = [item.name for item in self._incident.candidates if item.growth is None]
         return Score(
             incident=self._incident,
             healthy=healthy,
@@ -153,6 +174,9 @@ class GroundTruth:
             false_warnings=[name for at, name in outcome.warnings if at <= healthy_until[name]],
             notifications=len(outcome.notifications),
             healthy_days=sum(healthy_until[name] for name in workloads) / DAY,
+            healthy_stops=Counter(stop.name for stop in host.stops if stop.name in bystanders),
+            blamed_stops=Counter({name: outcome.blamed[name] for name in bystanders}),
+            healthy_stopped_seconds=sum(host.usages[name].stopped_seconds for name in bystanders),
         )
 
     def _is_needed(self, name: str, victims: list[str]) -> bool:
@@ -185,7 +209,7 @@ def _classify_first_victim(host: Host) -> FirstVictim | None:
         return FirstVictim.LEAKER
     growth = stop.memory[leaker.name] - host.usages[leaker.name].earlier_peak
     needed = growth + leaker.growth.mean_rate * YIELD_HORIZON_SECONDS if leaker.evictable else 0
-    is_lower = host.usages[stop.name].consumer.priority < leaker.priority
+    is_lower = leaker.is_protected or host.usages[stop.name].consumer.priority < leaker.priority
     is_yielding = is_lower and stop.memory[stop.name] >= needed
     return FirstVictim.YIELDING if is_yielding else FirstVictim.OTHER
 
