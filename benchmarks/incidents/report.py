@@ -8,7 +8,14 @@ from lab.incidents.patterns import HOUR
 from lab.incidents.scoring import FirstVictim, Score
 
 OUTCOMES = ("Healthy, with an eviction", "Needless", "Avoidable", "Relieved", "Restored")
-HARM = ("Healthy stops", "Worst incident", "As the cause", "Worst workload", "Hours stopped", "Protected losses")
+HARM = (
+    "Healthy stops",
+    "Worst incident",
+    "As the cause",
+    "Worst workload",
+    "Hours stopped",
+    "Protected losses",
+)
 HOST_LEAK = "exempt-leak of a host process"
 
 Scores = Mapping[str, Sequence[Score]]
@@ -63,7 +70,9 @@ def _list_warnings(scores: Scores) -> Iterator[Row]:
 def _list_harm(scores: Scores) -> Iterator[Row]:
     for policy, results in scores.items():
         stops = {score.incident.seed: score.healthy_stops.total() for score in results}
-        blamed = {score.incident.seed: max(score.blamed_stops.values(), default=0) for score in results}
+        blamed = {
+            score.incident.seed: max(score.blamed_stops.values(), default=0) for score in results
+        }
         yield (
             policy,
             str(sum(stops.values())),

@@ -40,7 +40,7 @@ def record_beneficiary(
     if pod is None or is_own_process or any(victim.uid == pod.uid for victim in victims):
         return state
     record = state.restores.record_of(beneficiary_key(pod))
-    if record.explain_futility(context.now):  # An earlier request has only become hard.
+    if record.find_futility_end(context.now):  # An earlier request has only become hard.
         return state
     entry = Beneficiary(
         pod=pod_reference(pod),

@@ -16,7 +16,7 @@ from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
-from evictd.core.time import Now, format_time, past_boot_seconds
+from evictd.core.time import Now, past_boot_seconds
 from evictd_schemas import Decision, PastEvictions, Pod, PodReference, StopHistory
 from evictd_schemas.decision import RestorePlan
 from evictd_schemas.relief import Beneficiary
@@ -85,13 +85,12 @@ class ReplicaRecord(Struct, frozen=True, kw_only=True):
         latest = max((item.boot_seconds for item in times if item), default=-math.inf)
         return math.inf if self.plan or self.beneficiary else latest
 
-    def explain_futility(self, now: Now) -> str:
-        """Say why nothing may be stopped for this replica; empty if something may."""
+    def find_futility_end(self, now: Now) -> datetime | None:
+        """Return until when nothing may be stopped for this replica; None if something may."""
         entry = self.beneficiary
         if entry is None or entry.outcome == Fate.PENDING or entry.until <= now.utc:
-            return ""
-        until = format_time(entry.until)
-        return f"nothing is stopped for it until {until}, because the last stop did not help"
+            return None
+        return entry.until
 
     def list_evictions(self, now: Now) -> tuple[EvictionTime, ...]:
         """Return the evictions within the last hour."""

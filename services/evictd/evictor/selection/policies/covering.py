@@ -6,6 +6,9 @@ therefore applies this rule under `skipUnhelpfulEvictions`. It needs no usage hi
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import takewhile
+
+from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.causes import Rule, format_amount
@@ -27,7 +30,7 @@ from evictd.evictor.selection.policies.common import (
 from evictd.evictor.selection.ranking import RankingEntry
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.evictions import OWNER_ANNOTATION
-from evictd_schemas import RankedPod, Shortfall
+from evictd_schemas import RankedPod, Shortfall, ThresholdStatus
 
 EVICTIONS_MAX = 10
 """A pod is too small if this many of its size would not cover the shortfall."""
@@ -55,54 +58,83 @@ def explain(subject: Subject, selection: Selection) -> NoVictim:
     return wait_for_list(subject) or explain_shortfall(subject, selection, reason, advice)
 
 
+class _Coverage(Struct, frozen=True, kw_only=True):
+    """Which candidates can help to free what is `needed`. All collections hold UIDs.
+
+    `sizes` has every measured candidate, in ranking order. Those `within_request` are spared
+    because the pod named by `blocked` exceeds its request.
+    """
+
+    deficit: int
+    needed: int
+    candidates: dict[str, RankingEntry]
+    sizes: dict[str, int]
+    too_small: set[str]
+    within_request: set[str]
+    blocked: str | None
+
+    @property
+    def useful(self) -> dict[str, int]:
+        spared = self.too_small | self.within_request
+        return {uid: size for uid, size in self.sizes.items() if uid not in spared}
+
+
 def _cover(
     subject: Subject, entries: Sequence[RankingEntry], order: Sequence[RankedPod]
 ) -> tuple[tuple[RankedPod, ...], Shortfall]:
     """Mark the victim in `order`, and give the reason for each skipped pod."""
-    context, state, threshold = subject.context, subject.state, subject.highest
-    signal, amount = threshold.signal, threshold.quantity or 0
-    deficit = max(0, int(amount - (threshold.available or 0))) if threshold.met else 0
-    needed = max(deficit, int(amount * MARGIN_FRACTION), 1)
-    eligible = {row.pod.uid for row in order if row.verdict in ELIGIBLE_VERDICTS}
-    candidates = {entry.pod.uid: entry for entry in entries if entry.pod.uid in eligible}
-    sizes = {uid: int(entry.freed) for uid, entry in candidates.items() if entry.freed is not None}
-    goal = f"the {format_amount(signal, needed)} needed"
-    skipped = {
-        uid: f"too small for {goal}" if uid in sizes else "it is not measured yet"
-        for uid in candidates
-        if sizes.get(uid, 0) * EVICTIONS_MAX < needed
-    }
-    omitted = ["use less than a tenth of that"] if skipped.keys() & sizes.keys() else []
-    if blocked := _find_blocked_excess(entries, order, needed):
-        within = [uid for uid in sizes if candidates[uid].exceeds is False and uid not in skipped]
-        skipped |= dict.fromkeys(within, f"it is within its request, unlike {blocked}")
-        omitted += ["are within their requests"] if within else []
-    useful = {uid: size for uid, size in sizes.items() if uid not in skipped}
-    victim, restriction = _find_requested(state, signal, candidates), ""
-    if victim is None:
-        victim = _find_largest_needed(useful, needed)
-        if victim is None:
-            restriction = f"the pods that can be evicted would not free {goal}"
-            if sum(sizes.values()) >= needed:
-                restriction += f" without those that {' or '.join(omitted)}"
-        elif restriction := describe_back_off(state.restores, candidates[victim].pod, context.now):
-            victim = None  # a more important pod must not be evicted in its place
-    skipped.pop(victim or "", None)
-    for uid in useful:
-        if uid == victim:
-            break
-        skipped[uid] = restriction or f"too small for {goal}"
+    signal = subject.highest.signal
+    coverage = _measure_coverage(subject.highest, entries, order)
+    victim, restriction = _choose_victim(subject, coverage)
+    skipped = _describe_skipped(signal, coverage, victim, restriction)
+    sizes = coverage.sizes
     rows = (_annotate(row, sizes.get(row.pod.uid), skipped.get(row.pod.uid)) for row in order)
     shortfall = Shortfall(
         rule=Rule.COVERING,
-        deficit=deficit,
+        deficit=coverage.deficit,
         evictable=sum(sizes.values()),
-        minimum_relief=needed,
+        minimum_relief=coverage.needed,
         restriction=restriction,
         skips_unmeasured=True,
         consumer=_describe_blocked(signal, order),
     )
     return mark_victim(tuple(rows), victim), shortfall
+
+
+def _measure_coverage(
+    threshold: ThresholdStatus, entries: Sequence[RankingEntry], order: Sequence[RankedPod]
+) -> _Coverage:
+    amount = threshold.quantity or 0
+    deficit = max(0, int(amount - (threshold.available or 0))) if threshold.met else 0
+    needed = max(deficit, int(amount * MARGIN_FRACTION), 1)
+    eligible = {row.pod.uid for row in order if row.verdict in ELIGIBLE_VERDICTS}
+    candidates = {entry.pod.uid: entry for entry in entries if entry.pod.uid in eligible}
+    sizes = {uid: int(entry.freed) for uid, entry in candidates.items() if entry.freed is not None}
+    too_small = {uid for uid, size in sizes.items() if size * EVICTIONS_MAX < needed}
+    blocked = _find_blocked_excess(entries, order, needed)
+    within_request = {uid for uid in sizes if blocked and candidates[uid].exceeds is False}
+    return _Coverage(
+        deficit=deficit,
+        needed=needed,
+        candidates=candidates,
+        sizes=sizes,
+        too_small=too_small,
+        within_request=within_request - too_small,
+        blocked=blocked,
+    )
+
+
+def _choose_victim(subject: Subject, coverage: _Coverage) -> tuple[str | None, str]:
+    """Return the victim's UID, or None with the reason."""
+    signal = subject.highest.signal
+    if (requested := _find_requested(subject.state, signal, coverage.candidates)) is not None:
+        return requested, ""
+    if (victim := _find_largest_needed(coverage.useful, coverage.needed)) is None:
+        return None, _describe_lack(signal, coverage)
+    pod = coverage.candidates[victim].pod
+    if back_off := describe_back_off(subject.state.restores, pod, subject.context.now):
+        return None, back_off  # A more important pod must not be evicted in its place.
+    return victim, ""
 
 
 def _find_blocked_excess(
@@ -148,6 +180,31 @@ def _find_largest_needed(sizes: Mapping[str, int], needed: int) -> str | None:
         if total >= needed:
             return max(first, key=sizes.__getitem__)
     return None
+
+
+def _describe_lack(signal: str, coverage: _Coverage) -> str:
+    amount = format_amount(signal, coverage.needed)
+    text = f"the pods that can be evicted would not free the {amount} needed"
+    if sum(coverage.sizes.values()) < coverage.needed:
+        return text
+    omitted = ["use less than a tenth of that"] if coverage.too_small else []
+    omitted += ["are within their requests"] if coverage.within_request else []
+    return f"{text} without those that {' or '.join(omitted)}"
+
+
+def _describe_skipped(
+    signal: str, coverage: _Coverage, victim: str | None, restriction: str
+) -> dict[str, str]:
+    """Say, by UID, why each candidate is of no use, or is not evicted although it ranks higher."""
+    too_small = f"too small for the {format_amount(signal, coverage.needed)} needed"
+    ahead = takewhile(lambda uid: uid != victim, coverage.useful)
+    reasons = (
+        (coverage.candidates.keys() - coverage.sizes.keys(), "it is not measured yet"),
+        (coverage.too_small, too_small),
+        (coverage.within_request, f"it is within its request, unlike {coverage.blocked}"),
+        (ahead, restriction or too_small),
+    )
+    return {uid: reason for uids, reason in reasons for uid in uids if uid != victim}
 
 
 def _annotate(row: RankedPod, size: int | None, reason: str | None) -> RankedPod:

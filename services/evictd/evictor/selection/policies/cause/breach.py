@@ -1,5 +1,7 @@
 """Describe a met memory or PID threshold: what is lacking, its causes, and earlier evictions."""
 
+from collections.abc import Sequence
+from datetime import datetime
 from functools import cached_property
 
 from evictd.core.causes import Rule
@@ -7,9 +9,10 @@ from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.evictor.attribution.causes import Consumer, reserve_of
-from evictd.evictor.attribution.samples import UsageSample, gauge_of, take_sample
+from evictd.evictor.attribution.samples import UsageSample, expected_relief, gauge_of, take_sample
 from evictd.evictor.inputs import PassContext, is_hard_threshold
 from evictd.evictor.selection.policies.cause.starvation import find_sufferer, list_starved
+from evictd.evictor.selection.policies.common import MARGIN_FRACTION
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.records import beneficiary_key
 from evictd.evictor.usage import verification
@@ -46,6 +49,11 @@ class Breach:
             self.amount = self.deficit = assumed
         self.reserve = reserve_of(self.amount, sample.capacity)
         self.began = threshold.first_observed or sample.moment
+
+    @property
+    def needed(self) -> float:
+        """What an eviction on a full host should free."""
+        return max(self.deficit, self.amount * MARGIN_FRACTION)
 
     @property
     def large_relief(self) -> float:
@@ -102,10 +110,21 @@ class Breach:
         completed = verification.completed_stops(self.state, self.signal)
         return tuple(stop for stop in completed if qualified_name(stop.pod) not in running)
 
-    def explain_futility(self, pod: Pod | None) -> str:
-        """Say why nothing may be stopped for a workload; empty if something may."""
+    @cached_property
+    def requested(self) -> frozenset[str]:
+        """The UIDs of the workloads whose eviction is requested, and so costs nothing more."""
+        return frozenset(
+            item.pod.uid for item in self.state.evictions.requests if not item.withdrawn
+        )
+
+    def measure_relief(self, pods: Sequence[Pod]) -> int | None:
+        """Return what stopping these workloads would free; None if that is unknown."""
+        return expected_relief(pods, self.signal)
+
+    def find_futility_end(self, pod: Pod | None) -> datetime | None:
+        """Return until when nothing may be stopped for a workload; None if something may."""
         record = self.state.restores.record_of(beneficiary_key(pod) if pod else "")
-        return record.explain_futility(self.context.now)
+        return record.find_futility_end(self.context.now)
 
     def is_unchanged_since(self, stop: Relief) -> bool:
         """Return whether this breach predates the stop, and half of what was free still is."""

@@ -1,9 +1,6 @@
 """Evict the workload whose growth causes memory or PID pressure.
 
-See docs/operating/choosing-the-victim.md.
-
-`attribution` measures the growth and finds the causes, `shortfall` picks the rule, and `rules`
-applies it to the ranking, unless `processes` finds a single process to end.
+This module ranks the workloads, applies the `rules` to them, and builds the Selection.
 """
 
 from collections.abc import Mapping
@@ -20,6 +17,7 @@ from evictd.core.causes import (
     describe_cause,
 )
 from evictd.core.formatting import qualified_name
+from evictd.core.signals.names import PSI_STARVED
 from evictd.core.time import elapsed_seconds
 from evictd.evictor.attribution.samples import expected_relief
 from evictd.evictor.inputs import is_hard_threshold
@@ -29,12 +27,11 @@ from evictd.evictor.selection.groups import EvictionUnit
 from evictd.evictor.selection.policies.cause.breach import Breach, find_breach
 from evictd.evictor.selection.policies.cause.last_resort import admit_causes
 from evictd.evictor.selection.policies.cause.processes import select_process
-from evictd.evictor.selection.policies.cause.rules import Units, choose_victim
-from evictd.evictor.selection.policies.cause.shortfall import (
-    REFILL_SECONDS,
-    assess,
-    describe_excess,
-)
+from evictd.evictor.selection.policies.cause.rules import Case, Units, assess
+from evictd.evictor.selection.policies.cause.shortfall import publish_case, read_case
+from evictd.evictor.selection.policies.cause.situation import Situation, measure_excess
+from evictd.evictor.selection.policies.cause.starved_rule import REFILL_SECONDS, assess_starvation
+from evictd.evictor.selection.policies.cause.wording import describe_skip
 from evictd.evictor.selection.policies.common import (
     NoVictim,
     Ranking,
@@ -122,18 +119,29 @@ def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> S
         exited = {uid: NOT_RUNNING for uid in units if ranking.pods[uid].restarting}
         unit = next((members for uid, members in units.items() if uid not in exited), ())
         return Selection(ranking=_annotate(subject, ranking, units, unit, exited), unit=unit)
-    shortfall = assess(breach, {row.pod.uid: row.verdict for row in ranking.rows})
+    case, shortfall = _assess(breach, ranking)
     if (selection := select_process(breach, shortfall, ranking.rows)) is not None:
         return selection
-    requested = {
-        request.pod.uid for request in subject.state.evictions.requests if not request.withdrawn
-    }
-    uid, skipped = choose_victim(breach, shortfall, units, requested)
+    choice = case.choose(breach, units)
+    uid = choice.victim
     unit = () if uid is None else units[uid]
     if shortfall.cause is None and uid is not None and uid in shortfall.growing:
-        shortfall = structs.replace(shortfall, cause=describe_excess(breach, ranking.pods[uid]))
+        shortfall = structs.replace(shortfall, cause=measure_excess(breach, ranking.pods[uid]))
+    skipped = {
+        key: describe_skip(breach, skip, shortfall.restriction)
+        for key, skip in choice.skipped.items()
+    }
     rows = _annotate(subject, ranking, units, unit, skipped)
     return Selection(ranking=rows, unit=unit, shortfall=shortfall)
+
+
+def _assess(breach: Breach, ranking: Ranking) -> tuple[Case, Shortfall]:
+    """Return the case that applies, with its published form."""
+    if breach.published is not None:
+        return read_case(breach.published), breach.published
+    situation = Situation(breach, {row.pod.uid: row.verdict for row in ranking.rows})
+    case = assess_starvation(situation) if breach.signal == PSI_STARVED else assess(situation)
+    return case, publish_case(situation, case)
 
 
 def _annotate(

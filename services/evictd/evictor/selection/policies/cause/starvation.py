@@ -49,7 +49,7 @@ def find_sufferer(
         is_caused |= _takes_freed_memory(state, cause.pod, pod)
         is_spared = service_key(pod) not in map(service_key, unit)
         is_worthwhile = max(map(_rank, unit)) <= _rank(pod) and is_spared
-        if is_caused and is_worthwhile and not record.explain_futility(context.now):
+        if is_caused and is_worthwhile and not record.find_futility_end(context.now):
             return pod
     return None
 
