@@ -39,6 +39,13 @@ FORMAT_VERSION = 1
 DECODED_BYTES_MAX = 32 << 20
 
 
+class HeldLevel(Struct, frozen=True, array_like=True):
+    """A `usage` that a workload kept without pressure, and the `seconds` that it spent near it."""
+
+    usage: float
+    seconds: float
+
+
 class Series(Struct, frozen=True, kw_only=True):
     """One consumer's usage. The array is copied before every change.
 
@@ -48,6 +55,7 @@ class Series(Struct, frozen=True, kw_only=True):
     - `initial`: the baseline that it inherited at that time; 0 for a new workload. None if it was
       already running when it was first measured.
     - `steady`: the steady usage that it inherited with `initial`; None if there was none.
+    - `held`: the level above `initial` that an earlier instance had held; None if there was none.
     """
 
     uid: str | None
@@ -55,6 +63,7 @@ class Series(Struct, frozen=True, kw_only=True):
     since_seconds: float
     initial: float | None = None
     steady: float | None = None
+    held: HeldLevel | None = None
 
 
 class UsageHistory(Struct, frozen=True, kw_only=True):
@@ -154,6 +163,7 @@ class _StoredSeries(Struct, array_like=True):
     since_seconds: float
     initial: float | None
     steady: float | None = None
+    held: HeldLevel | None = None
 
 
 class _StoredHistory(Struct):
@@ -175,7 +185,12 @@ def encode(histories: UsageHistories) -> bytes:
             history.times,
             {
                 name: _StoredSeries(
-                    item.uid, item.usage.tobytes(), item.since_seconds, item.initial, item.steady
+                    item.uid,
+                    item.usage.tobytes(),
+                    item.since_seconds,
+                    item.initial,
+                    item.steady,
+                    item.held,
                 )
                 for name, item in history.series.items()
             },
@@ -213,11 +228,13 @@ def _restore(stored: _StoredHistory) -> UsageHistory:
             since_seconds=item.since_seconds,
             initial=item.initial,
             steady=item.steady,
+            held=item.held,
         )
         for name, item in stored.series.items()
     }
     for name, item in series.items():
-        is_finite = math.isfinite(sum(item.usage) + (item.initial or 0) + (item.steady or 0))
+        held = item.held.usage + item.held.seconds if item.held else 0
+        is_finite = math.isfinite(sum(item.usage) + (item.initial or 0) + (item.steady or 0) + held)
         if not (0 < len(item.usage) <= len(times) and is_finite and min(item.usage) >= 0):
             raise ValueError(f"the usage of {name!r} is invalid")
     return UsageHistory(moment=stored.moment, times=times, series=series)

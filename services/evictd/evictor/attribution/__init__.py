@@ -11,6 +11,8 @@ incident goes wrong without it. Their tests are in `tests/evictor/`:
 - Growth that was cut short stays out of the baseline:
   `test_leak_that_was_killed_at_its_own_limit_is_found_again`
 - An inherited baseline applies until two days are known: `test_baseline_is_the_same_in_every_round`
+- A return to a level that was held is no new growth:
+  `test_leaker_is_preferred_to_a_service_that_has_regained_its_level`
 - A build has no usual size: `test_build_that_fitted_every_day_is_the_cause_when_it_no_longer_fits`
 - Everything grows together: `test_priority_decides_when_everything_grows_together`
 - Replicas count as one service: `test_splitting_into_replicas_never_moves_the_eviction`

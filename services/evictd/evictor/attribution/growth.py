@@ -18,7 +18,7 @@ from typing import Self
 from msgspec import Struct
 
 from evictd.core.baseline import BASELINE_DAYS, WINDOW_SECONDS, YOUNG_PERIODS
-from evictd.core.usage_history import DAY_SECONDS, SPACING_SECONDS_MIN, UsageHistory
+from evictd.core.usage_history import DAY_SECONDS, SPACING_SECONDS_MIN, HeldLevel, UsageHistory
 from evictd.evictor.attribution.trend import SPACINGS_SECONDS
 
 SETTLED_FRACTION = 0.25
@@ -37,6 +37,8 @@ STEADY_SECONDS = 60.0
 """Usage is steady once it has stayed level for this long."""
 STEADY_FRACTION = 0.25
 """Usage is level while it rises at no more than this fraction of the rate of its growth."""
+HELD_SECONDS = 3_600.0
+"""A level that has fitted for this long is remembered across a stop."""
 BUILD_SECONDS = 3_600.0
 """A build's baseline is its lowest usage in this time, which is that of its idle builder.
 
@@ -154,6 +156,7 @@ class Timeline:
             self.times = (started, *self.times)
             self.usage.insert(0, series.initial)
         self._initial, self._inherited_steady = series.initial, series.steady
+        self._held = series.held
         self.fitted_until = history.times[-1] - shortage_seconds
 
     def _find_peak(self, start: float, end: float) -> float:
@@ -213,6 +216,56 @@ class Timeline:
         if baseline != self._initial:
             return baseline or None
         return max(min(baseline, later), self._inherited_steady or 0) or None
+
+    def find_held_level(self) -> HeldLevel | None:
+        """Return the highest level of the growth that has fitted for an hour, if any.
+
+        If this instance has not held a higher one, that is the level which it has inherited.
+        """
+        baseline = self.baseline
+        inherited = self._held if baseline == self._initial else None
+        growth = self._end_at_final_peak().measure_growth(baseline)
+        if growth is None:
+            return inherited
+        intervals = zip(self.usage[1:], pairwise(self.times), strict=True)
+        spans = sorted(
+            (
+                (usage, min(end, self.fitted_until) - start)
+                for usage, (start, end) in intervals
+                if growth.times[0] <= start < self.fitted_until and usage > baseline
+            ),
+            reverse=True,
+        )
+        totals = list(accumulate(seconds for _, seconds in spans))
+        if (index := bisect_left(totals, HELD_SECONDS)) == len(spans):
+            return inherited
+        level = spans[index][0]
+        if inherited is not None and inherited.usage >= level:
+            return inherited
+        near = level - (level - baseline) * SETTLED_FRACTION
+        return HeldLevel(level, sum(seconds for usage, seconds in spans if usage >= near))
+
+    def find_regained_level(self) -> float | None:
+        """Return the level of an earlier instance, if the usage has done no more than return to it.
+
+        This settles a rise across a restart: the return must take at most a quarter of the time
+        that the earlier instance spent near the level. That tells a need from a slow leak, which
+        spends an hour at every level too. Usage is near a level within a quarter of the rise to it.
+
+        For example, a service has gone from 100Mi to 500Mi, and is stopped after four hours above
+        400Mi. If it is back at 400Mi within an hour, up to 600Mi is only a return. A leak that had
+        spent those four hours above 400Mi would need twelve to get there again.
+        """
+        held = self._held
+        if held is None or (baseline := self.baseline) != self._initial:
+            return None
+        margin = (held.usage - baseline) * SETTLED_FRACTION
+        samples = zip(self.times, self.usage, strict=True)
+        reached = next(
+            (time for time, usage in samples if usage >= held.usage - margin), self.times[-1]
+        )
+        is_prompt = reached - self.times[0] <= held.seconds * SETTLED_FRACTION
+        return held.usage if is_prompt and self.usage[-1] <= held.usage + margin else None
 
     def _end_at_final_peak(self) -> Self:
         """Drop the samples of an exit. Growth is capped at the last one, which would look level."""

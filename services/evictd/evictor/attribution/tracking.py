@@ -185,7 +185,11 @@ def forget_growth(
             since = before.history.times[-1] + SPACING_SECONDS_MIN / 2
             steady = timeline.find_steady(below=peak * SIMILAR_FRACTION)
             reset[name] = structs.replace(
-                series, since_seconds=since, initial=baseline, steady=steady
+                series,
+                since_seconds=since,
+                initial=baseline,
+                steady=steady,
+                held=timeline.find_held_level(),
             )
     return structs.replace(history, series=history.series | reset) if reset else history
 

@@ -68,6 +68,14 @@ def find_measurement(state: EvictorState, gauge: str, pod: Pod) -> Measurement |
     return measurement if measurement and measurement.has(qualified_name(pod), pod.uid) else None
 
 
+def find_regained_level(state: EvictorState, gauge: str, pod: Pod) -> float | None:
+    """Return the level that a restarted workload had held, if it has only returned to that."""
+    measurement = None if is_build(pod) else find_measurement(state, gauge, pod)
+    return (
+        measurement.timeline_of(qualified_name(pod)).find_regained_level() if measurement else None
+    )
+
+
 def find_cause_measurement(state: EvictorState, signal: str, cause: Cause) -> Measurement | None:
     """Return the measurement that has the instance which a cause names, if it is still running."""
     if (pod := cause.pod) is None:

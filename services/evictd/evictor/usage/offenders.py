@@ -10,7 +10,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.evictor.attribution.samples import SIMILAR_FRACTION
 from evictd.evictor.inputs import PassContext, effective_amount
 from evictd.evictor.state import EvictorState
-from evictd.evictor.usage.lookup import find_measurement
+from evictd.evictor.usage.lookup import find_measurement, find_regained_level
 from evictd_schemas import Pod
 
 
@@ -26,6 +26,7 @@ def measure_offender(
     if (measurement := find_measurement(state, gauge, pod)) is not None:
         below = peak * SIMILAR_FRACTION if at_limit else inf
         steady = measurement.timeline_of(qualified_name(pod)).find_steady(below)
+        steady = max(steady or 0, find_regained_level(state, gauge, pod) or 0)
         steady = steady if steady and steady < below else None
     if (reading := context.update.observation.signals.get(gauge)) is not None:
         available = effective_amount(context.rules, reading)

@@ -1,6 +1,6 @@
 """Describe a met memory or PID threshold: what is lacking, its causes, and earlier evictions."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from datetime import datetime
 from functools import cached_property
 
@@ -16,7 +16,7 @@ from evictd.evictor.selection.policies.common import MARGIN_FRACTION
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.records import beneficiary_key
 from evictd.evictor.usage import verification
-from evictd.evictor.usage.lookup import attribute
+from evictd.evictor.usage.lookup import attribute, find_regained_level
 from evictd_schemas import Pod, Relief, Shortfall, ThresholdStatus
 
 LARGE_FRACTION = 0.1
@@ -30,7 +30,8 @@ class Breach:
     """A met memory or PID threshold, with the sample that shows it and the growth behind it.
 
     `amount` is the threshold's amount, `deficit` the distance to it, and `reserve` the headroom
-    that an eviction should leave above it.
+    that an eviction should leave above it. The growth of the `settled` workloads, by UID, does not
+    count.
     """
 
     def __init__(
@@ -39,7 +40,9 @@ class Breach:
         state: EvictorState,
         threshold: ThresholdStatus,
         sample: UsageSample,
+        settled: Collection[str] = (),
     ) -> None:
+        self._settled = settled
         self.context, self.state, self.threshold, self.sample = context, state, threshold, sample
         self.signal = threshold.signal
         self.amount = threshold.quantity or 0
@@ -80,7 +83,7 @@ class Breach:
             self.context.rules,
             self.state,
             gauge_of(self.signal),
-            pods=self.context.active_pods,
+            pods=[pod for pod in self.context.active_pods if pod.uid not in self._settled],
             processes=self.context.host_processes,
             reserve=self.reserve,
         )
@@ -116,6 +119,20 @@ class Breach:
         return frozenset(
             item.pod.uid for item in self.state.evictions.requests if not item.withdrawn
         )
+
+    def without_regained_levels(self) -> "Breach | None":
+        """Return this breach without the restarted workloads that have only regained their level.
+
+        None if no cause is such a workload.
+        """
+
+        def has_regained(pod: Pod | None) -> bool:
+            return bool(pod and find_regained_level(self.state, gauge_of(self.signal), pod))
+
+        if not any(has_regained(item.pod) for item in self.named_causes):
+            return None
+        settled = {pod.uid for pod in self.context.active_pods if has_regained(pod)}
+        return Breach(self.context, self.state, self.threshold, self.sample, settled)
 
     def measure_relief(self, pods: Sequence[Pod]) -> int | None:
         """Return what stopping these workloads would free; None if that is unknown."""

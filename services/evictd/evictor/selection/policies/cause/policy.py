@@ -27,7 +27,14 @@ from evictd.evictor.selection.groups import EvictionUnit
 from evictd.evictor.selection.policies.cause.breach import Breach, find_breach
 from evictd.evictor.selection.policies.cause.last_resort import admit_causes
 from evictd.evictor.selection.policies.cause.processes import select_process
-from evictd.evictor.selection.policies.cause.rules import Case, Units, assess
+from evictd.evictor.selection.policies.cause.restraints import CauseIsStopping
+from evictd.evictor.selection.policies.cause.rules import (
+    Case,
+    StopCause,
+    StopNothing,
+    Units,
+    assess,
+)
 from evictd.evictor.selection.policies.cause.shortfall import publish_case, read_case
 from evictd.evictor.selection.policies.cause.situation import Situation, measure_excess
 from evictd.evictor.selection.policies.cause.starved_rule import REFILL_SECONDS, assess_starvation
@@ -55,6 +62,7 @@ def select(subject: Subject) -> Selection:
     because losing the host would take down every workload.
     """
     breach = find_breach(subject.context, subject.state, subject.highest)
+    breach = breach and _prefer_new_growth(subject, breach)
     selection = _select(subject, breach, retry_failed=False)
     if (
         not selection.unit
@@ -107,13 +115,31 @@ def _is_refilling(subject: Subject) -> bool:
     )
 
 
-def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> Selection:
-    ranking = build_ranking(
+def _prefer_new_growth(subject: Subject, breach: Breach) -> Breach:
+    """Leave out a cause that a restart has not shrunk, if another candidate has grown.
+
+    Stopping it again would free memory only until its next start.
+    """
+    if (other := breach.without_regained_levels()) is None:
+        return breach
+    match _assess(other, _rank(subject, other, retry_failed=False)):
+        case StopCause() | StopNothing(CauseIsStopping()), _:
+            return other
+        case _:
+            return breach
+
+
+def _rank(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> Ranking:
+    return build_ranking(
         subject,
         subject.context.active_pods if breach is None else admit_causes(breach),
         detach=partial(groups.detach_causes, cause_uids=breach.cause_uids if breach else ()),
         retry_failed=retry_failed,
     )
+
+
+def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> Selection:
+    ranking = _rank(subject, breach, retry_failed=retry_failed)
     units = ranking.list_units()
     if breach is None:
         exited = {uid: NOT_RUNNING for uid in units if ranking.pods[uid].restarting}

@@ -14,6 +14,9 @@ A *candidate* is a workload that may be stopped. The *cause* is whatever has gro
 with anything that has grown about as much (see `attribution.causes`). A candidate *yields* if it is
 stopped in place of the cause, and its *relief* is what that frees. A breach's *deficit* is the
 distance to the threshold, and its *reserve* is normally the threshold's own amount.
+
+A restarted workload that has only returned to a level which it had held for an hour is the cause
+only if no other candidate has grown (see `policy`).
 """
 
 from collections.abc import Collection, Mapping, Sequence
