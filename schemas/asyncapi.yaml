@@ -707,6 +707,11 @@ components:
           additionalProperties:
             type: boolean
           default: {}
+        listedUptimeSeconds:
+          anyOf:
+          - type: number
+          - type: 'null'
+          default: null
       required:
       - node
       - time

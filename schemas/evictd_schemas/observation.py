@@ -360,3 +360,7 @@ class Observation(Struct, frozen=True, kw_only=True, rename="camel", omit_defaul
     """The growing processes that `evictProcesses` covers. If omitted, the last list applies."""
     replacements: dict[str, bool] = {}
     """By the UID of each process that was just evicted, whether its `slot` is filled."""
+    listed_uptime_seconds: float | None = None
+    """If the pods come from a listing that was requested before this sample, the uptime at that
+    request. A workload that has started since may be missing, even with `pods_complete`.
+    """

@@ -13,9 +13,12 @@ class SlowHost(DefaultHost):
     """A host whose list of workloads can be incomplete, and whose evictions do not finish."""
 
     is_complete = True
+    listed_seconds = None
 
     def _observe(self, **fields):
-        return super()._observe(pods_complete=self.is_complete, **fields)
+        return super()._observe(
+            pods_complete=self.is_complete, listed_uptime_seconds=self.listed_seconds, **fields
+        )
 
     def run_unanswered(self, until):
         """Sample every second, and return the victims."""
@@ -47,6 +50,28 @@ def test_growth_that_an_incomplete_list_may_hide_evicts_nothing_at_first(outside
     assert host.run_unanswered(150) == []
     host.is_complete = is_listed_again
     assert host.run(151 if is_listed_again else 101 + DELAY_SECONDS_MAX, 1) == ["batch"]
+
+
+@pytest.mark.parametrize("is_complete", [True, False])
+def test_only_the_first_listing_after_the_breach_is_awaited(is_complete):
+    host = SlowHost(
+        1_300, {"web": flat(900), "batch": flat(3_000)}, LOW, outside=ramp(0, 700, 30, 1)
+    )
+    host.run(29, 1)
+    host.is_complete = is_complete
+    host.listed_seconds = host.harness.now.boot_seconds
+    assert host.run_unanswered(35) == []
+    host.listed_seconds += 3
+    assert host.run(36, 1) == ["batch"]
+
+
+@pytest.mark.parametrize(("growth", "victims"), [(400, []), (2_000, ["web"])])
+def test_candidate_is_a_known_cause_unless_a_step_outside_dwarfs_its_growth(growth, victims):
+    curves = {"web": ramp(900, growth, 20, 10)}
+    host = SlowHost(4_700 + growth, curves, outside=ramp(0, 4_000, 30, 1))
+    host.run(29, 1)
+    host.listed_seconds = host.harness.now.boot_seconds
+    assert host.run_unanswered(32) == victims
 
 
 def test_named_cause_is_evicted_although_the_list_is_incomplete():

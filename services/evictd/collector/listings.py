@@ -37,6 +37,8 @@ class Coverage(Struct, frozen=True, kw_only=True):
     """True if every runtime returned a new, complete listing."""
     unread: dict[str, frozenset[tuple[str, str]]] = {}
     """For each runtime with a usable listing, the names of the workloads it could not inspect."""
+    requested_seconds: float | None = None
+    """The boot time at which the oldest listing was requested; None unless all are complete."""
 
     def has_ended(self, unlisted: Pod) -> bool:
         """Return whether a workload that its runtime no longer lists has certainly exited."""
@@ -90,17 +92,26 @@ class Listings:
         for name, probe in self._probes.items():
             listing = probe.value if probe.consume() else None
             complete &= listing is not None and listing.complete
-            if listing is not None:
-                self._workloads[name] = _keep_unread(self._workloads[name], listing)
-                if listing.complete or listing.unread is not None:
-                    # The Docker runtime changes its name once it has detected Podman.
-                    unread[self._runtimes[name].name] = listing.unread or frozenset()
+            if listing is not None and (listing.complete or listing.unread is not None):
+                # The Docker runtime changes its name once it has detected Podman.
+                unread[self._runtimes[name].name] = listing.unread or frozenset()
             if probe.value is not None:
+                # This includes a listing that arrived while `refresh` waited for a newer one.
+                self._workloads[name] = _keep_unread(self._workloads[name], probe.value)
                 time = now + (0 if probe.value.complete else SLOW_RUNTIME_SECONDS)
                 due |= {text: self._report_seconds.get(text, time) for text in probe.value.problems}
         self._report_seconds = due
         problems = tuple(text for text, time in due.items() if time <= now)
-        return Coverage(complete=complete, unread=unread), problems
+        requested = self._find_request_time()
+        return Coverage(complete=complete, unread=unread, requested_seconds=requested), problems
+
+    def _find_request_time(self) -> float | None:
+        times = []
+        for probe in self._probes.values():
+            if probe.failure or not (probe.taken and probe.value and probe.value.complete):
+                return None
+            times.append(probe.taken.boot_seconds)
+        return min(times, default=None)
 
 
 def _keep_unread(known: Sequence[Workload], listing: Listing) -> tuple[Workload, ...]:

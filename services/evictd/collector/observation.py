@@ -31,6 +31,8 @@ class Readings(Struct, frozen=True, kw_only=True):
     layout: Layout | None
     pods: tuple[Pod, ...]
     pods_complete: bool
+    listed_seconds: float | None = None
+    """The boot time at which the pods were requested, if all of them are measured."""
 
 
 class TruncatedObservation(Struct, frozen=True, kw_only=True):
@@ -44,6 +46,8 @@ def build_observation(
     readings: Readings, *, node: str, sequence: int, boot_id: str | None, interval_seconds: float
 ) -> Observation:
     """Wrap one sample of host and pod usage in the Observation message that is sent over MQTT."""
+    listed = readings.listed_seconds
+    is_outdated = listed is not None and listed < readings.now.boot_seconds
     return Observation(
         node=node,
         time=readings.now.utc,
@@ -55,6 +59,7 @@ def build_observation(
         signals=readings.signals,
         pods=readings.pods,
         pods_complete=readings.pods_complete,
+        listed_uptime_seconds=listed if is_outdated else None,
     )
 
 

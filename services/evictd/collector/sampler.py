@@ -235,6 +235,7 @@ class Sampler:
                 layout=self._layout(),
                 pods=pods,
                 pods_complete=complete,
+                listed_seconds=coverage.requested_seconds if is_covered and is_current else None,
             ),
             coverage=coverage,
             measured=self._measured,

@@ -27,7 +27,7 @@ from evictd.evictor.selection.groups import EvictionUnit
 from evictd.evictor.selection.policies.cause.breach import Breach, find_breach
 from evictd.evictor.selection.policies.cause.last_resort import admit_causes
 from evictd.evictor.selection.policies.cause.processes import select_process
-from evictd.evictor.selection.policies.cause.restraints import CauseIsStopping
+from evictd.evictor.selection.policies.cause.restraints import CauseIsStopping, ListIsLate
 from evictd.evictor.selection.policies.cause.rules import (
     Case,
     StopCause,
@@ -123,7 +123,7 @@ def _prefer_new_growth(subject: Subject, breach: Breach) -> Breach:
     if (other := breach.without_regained_levels()) is None:
         return breach
     match _assess(other, _rank(subject, other, retry_failed=False)):
-        case StopCause() | StopNothing(CauseIsStopping()), _:
+        case StopCause() | StopNothing(CauseIsStopping() | ListIsLate()), _:
             return other
         case _:
             return breach

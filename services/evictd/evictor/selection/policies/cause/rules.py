@@ -36,11 +36,13 @@ from evictd.evictor.attribution.growth import HORIZON_SECONDS
 from evictd.evictor.inputs import is_hard_threshold
 from evictd.evictor.selection.groups import EvictionUnit
 from evictd.evictor.selection.policies.cause.breach import LARGE_FRACTION, Breach
-from evictd.evictor.selection.policies.cause.delays import find_delay
+from evictd.evictor.selection.policies.cause.delays import is_cause_stopping, may_cause_be_unlisted
 from evictd.evictor.selection.policies.cause.restraints import (
     CauseIsHeld,
+    CauseIsStopping,
     EnoughHaveYielded,
     GrowthEnded,
+    ListIsLate,
     Restraint,
     YieldingDidNotHelp,
 )
@@ -84,13 +86,15 @@ def assess(situation: Situation) -> Case:
     breach = situation.breach
     if (stop := _find_settling_stop(breach)) is not None:
         return StopNothing(GrowthEnded(stop.pod))
+    if may_cause_be_unlisted(situation):
+        return StopNothing(ListIsLate())
     if situation.candidate_causes:
         return StopCause.of(situation)
     # The other two rules stop a bystander, so they wait while the cause may yet come within reach.
     if situation.held_causes and not is_hard_threshold(breach.threshold):
         return StopNothing(CauseIsHeld(publish_cause(situation.held_causes[0])))
-    if (delay := find_delay(situation)) is not None:
-        return StopNothing(delay)
+    if is_cause_stopping(situation):
+        return StopNothing(CauseIsStopping())
     if situation.exempt_causes:
         return MakeRoom.of(situation)
     return FullHost.of(situation)
