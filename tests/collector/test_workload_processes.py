@@ -5,6 +5,7 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from msgspec import structs
@@ -19,7 +20,7 @@ from evictd.collector.workload_processes.growth import (
 )
 from evictd.collector.workload_processes.procfs import ProcessFiles
 from evictd.collector.workload_processes.roles import Position, find_position
-from evictd.collector.workload_processes.slots import find_long_lived
+from evictd.collector.workload_processes.slots import STARTUP_SECONDS, build_slot, find_long_lived
 from evictd.collector.workload_processes.tracker import WorkloadSample, WorkloadTracker
 from evictd.core.workload_processes import ProcessRole, Scope
 from evictd.runtimes import WorkloadPaths
@@ -102,6 +103,10 @@ def scan_of(sizes, start_ticks=0):
         ("postgres", "postgres: autovacuum worker shop", False),
         ("postgres", "postgres: parallel worker for PID 71 ", False),
         ("postgres", "postgres: checkpointer ", False),
+        (".postgres-wrapped", "postgres: app shop [local] SELECT", True),
+        (".postgres-wrapped (deleted)", "postgres: checkpointer ", False),
+        ("..postgres-wrapped-wrapped", "postgres: walwriter ", False),
+        (".redis-server-wrapped_", "redis-rdb-bgsave *:6379", False),
         ("redis-check-rdb", "redis-rdb-bgsave *:6379", False),
         ("valkey-server", "valkey-aof-rewrite *:6379", False),
     ],
@@ -117,9 +122,19 @@ def test_children_of_data_stores(tmp_path, scope, executable, title, is_ended):
 
 
 @pytest.mark.parametrize(
-    ("title", "name"), [("app --key=s3cre", "app"), ("[celeryd: a) b", "celeryd"), (" ", "process")]
+    ("title", "name"),
+    [
+        ("app --key=s3cre", "app"),
+        ("[celeryd: a) b", "celeryd"),
+        (" ", "process"),
+        (".postgres-wrapp", "postgres"),
+        (".postmaster-wra", "postmaster"),
+        (".valkey-server-", "valkey-server"),
+        (".redis-check-rd", "redis-check-rd"),
+        (".hidden-w", ".hidden-w"),
+    ],
 )
-def test_name_has_no_arguments(tmp_path, title, name):
+def test_name_has_no_arguments_or_wrapper(tmp_path, title, name):
     (tmp_path / "7").mkdir()
     (tmp_path / "7/stat").write_text(f"7 ({title}) S" + " 1" * 40)
     (tmp_path / "7/status").write_text(f"Name:\t{title}\nRssAnon:\t4 kB\n")
@@ -170,3 +185,13 @@ def test_process_that_must_run_afterwards(role, started, now, before, expected):
         member = structs.replace(latest.members[3], parent_pid=2, is_fork=False)
     kept = find_long_lived(baseline, latest, member, Position(ProcessRole(role), worker), now)
     assert (kept and kept.pid) == expected
+
+
+@pytest.mark.parametrize(
+    ("listeners", "intact_size"), [({"socket:[1]"}, 1), (set(), 3)], ids=["server", "job pool"]
+)
+def test_only_a_server_that_forks_on_demand_may_lose_a_worker(listeners, intact_size):
+    late = scan_of({4: 10}, start_ticks=2 * STARTUP_SECONDS * TICKS_PER_SECOND)
+    scan = Scan(usage=40, members=scan_of({1: 10, 2: 10, 3: 10}).members | late.members)
+    files = Mock(read_executable=lambda _pid: "app", list_listeners=lambda _pid: listeners)
+    assert build_slot(files, scan, scan, scan.members[2]).intact_pool_size == intact_size

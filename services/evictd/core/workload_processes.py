@@ -35,6 +35,8 @@ SHELLS = frozenset({"sh", "ash", "bash", "busybox", "dash", "fish", "ksh", "mksh
 POSTGRESQL_PROGRAMS = ("postgres", "postmaster")
 REDIS_PREFIXES = ("redis-", "valkey-", "keydb-")
 """After the loss of a save child, these servers refuse all writes."""
+WRAPPED_SUFFIX = "-wrapped"
+PROCESS_NAME_LENGTH_MAX = 15
 
 
 class Scope(StrEnum):
@@ -62,6 +64,23 @@ class ProcessOutcome(StrEnum):
     STILL_GROWING = "StillGrowing"
     NOT_REPLACED = "NotReplaced"
     WORKLOAD_EXITED = "WorkloadExited"
+
+
+def unwrap_program(name: str) -> str:
+    """Return the program behind a Nix wrapper, such as `postgres` for `.postgres-wrapped`.
+
+    The kernel cuts a process's name off, and with it some or all of that suffix. A program that is
+    wrapped again gets a second dot and suffix, or an underscore.
+    """
+    if not name.startswith("."):
+        return name
+    program, suffix, _ = name.lstrip(".").partition(WRAPPED_SUFFIX)
+    if suffix:
+        return program or name
+    if len(name) != PROCESS_NAME_LENGTH_MAX:
+        return name
+    head, dash, tail = program.rpartition("-")
+    return (head if dash and WRAPPED_SUFFIX.startswith(dash + tail) else program) or name
 
 
 def find_scope(rules: Rules, pod: Pod) -> Scope:

@@ -22,6 +22,7 @@ from evictd.core.workload_processes import (
     build_target,
     may_kill,
     pair_with_workloads,
+    unwrap_program,
 )
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.kernel_values import read_boot_id
@@ -115,8 +116,9 @@ class WorkloadProcessRuntime(SingleProcessRuntime):
                 raise ProcessLookupError(f"another process has PID {handle.pid}")
             parent_pid, pod = handle.read_stat().parent_pid, build_target(workload, process)
             is_child = _is_in(handle, workload) and self._is_member(parent_pid, workload)
-            is_unsafe = name.startswith(REDIS_PREFIXES) or (
-                name in POSTGRESQL_PROGRAMS and self.may_kill(target)
+            program = unwrap_program(name)
+            is_unsafe = program.startswith(REDIS_PREFIXES) or (
+                program in POSTGRESQL_PROGRAMS and self.may_kill(target)
             )
             yield handle, pod if is_child and not is_unsafe else _refuse(pod, NOT_COVERED)
 

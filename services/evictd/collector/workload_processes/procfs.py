@@ -16,6 +16,7 @@ from evictd.collector.sources.host_processes import measure_process
 from evictd.collector.workload_processes.growth import Member
 from evictd.core.errors import HostError
 from evictd.core.formatting import sanitize_text
+from evictd.core.workload_processes import unwrap_program
 from evictd.runtimes.processes import PROCESS_ERRORS, open_process
 
 FORKED_WITHOUT_EXEC = 0x40
@@ -52,7 +53,7 @@ class ProcessFiles:
                     namespace_pid=int((status.get("NSpid") or str(pid)).split()[-1]),
                     parent_pid=process.parent_pid,
                     start_ticks=process.start_ticks,
-                    name=program[0] if program else "process",
+                    name=unwrap_program(program[0]) if program else "process",
                     is_fork=bool(process.flags & FORKED_WITHOUT_EXEC),
                     memory_bytes=usage.memory_bytes if usage else 0,
                 )
@@ -61,7 +62,7 @@ class ProcessFiles:
     def read_executable(self, pid: int) -> str:
         """Return the file name of a process's executable, even if an upgrade has replaced it."""
         name = (self._proc / f"{pid}/exe").readlink().name.removesuffix(" (deleted)")
-        return sanitize_text(os.fsencode(name).decode(errors="replace"))
+        return sanitize_text(os.fsencode(unwrap_program(name)).decode(errors="replace"))
 
     def read_title(self, pid: int) -> str:
         """Return a process's command line. It can contain secrets, so it must not be published."""
