@@ -18,7 +18,6 @@ from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.signals.names import condition_of
 from evictd.core.time import add_seconds
-from evictd.evaluator.state import is_status_of
 from evictd_schemas import Layout, Observation, Pressure
 
 STEP_SECONDS = 0.001
@@ -62,11 +61,11 @@ def sample_after_reclaim(last: Observation, signal: str) -> Observation:
 
 def _list_grace_ends(rules: Rules, pressure: Pressure) -> Iterator[tuple[str, datetime]]:
     """Yield when each met threshold becomes due, unless its signal has already caused a pass."""
+    waits = {item.name: item.wait_seconds for item in rules.thresholds if item.name}
     acted = {status.signal for status in pressure.thresholds if status.due}
     for status in pressure.thresholds:
         if status.first_observed is not None and status.signal not in acted:
-            waits = (item.wait_seconds for item in rules.thresholds if is_status_of(item, status))
-            seconds = next(waits, status.grace_period_seconds)
+            seconds = waits.get(status.name or "", status.grace_period_seconds)
             yield status.signal, add_seconds(status.first_observed.time, seconds)
 
 
