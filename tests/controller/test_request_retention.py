@@ -9,7 +9,8 @@ import pytest
 from msgspec import json
 
 from evictd.controller.request_retention import ECHO_SECONDS, RequestRetention
-from evictd.infra.bus import Delivery
+from evictd.infra.bus import Delivery, RetainedSnapshot
+from evictd.infra.clock import SystemClock
 from evictd.infra.worker.decoder import DecodedMessage
 from evictd_schemas import EvictionRequest, EvictionRequestSpec, topics
 
@@ -57,3 +58,25 @@ async def find_retained(sequence: str, seed: int) -> bytes | None:
 async def test_last_message_is_retained(sequence: str) -> None:
     last = PAYLOADS[sequence[-1].upper()]
     assert [seed for seed in range(200) if await find_retained(sequence, seed) != last] == []
+
+
+@pytest.mark.parametrize("is_authoritative", [True, False])
+async def test_request_in_a_snapshot_renews_a_withdrawal_only_if_no_data_was_lost(is_authoritative):
+    context = Mock(node="edge", clock=SystemClock())
+    active = json.decode(PAYLOADS["E"], type=EvictionRequest)
+    retention = RequestRetention(context, Mock(), lambda _: active, lambda _: None)
+
+    def admit(payload, *, listed):
+        request = json.decode(payload, type=EvictionRequest)
+        decoded = DecodedMessage(parsed_topic=topics.parse(TOPIC), message=request, listed=listed)
+        return retention.admit(Delivery(topic=TOPIC, payload=payload, listed=listed), decoded)
+
+    for payload in PAYLOADS.values():
+        assert admit(payload, listed=False)
+        retention.observe(TOPIC, payload, is_retained=True)
+    assert not admit(PAYLOADS["E"], listed=True)
+    renewed = [
+        topic for topic, _ in retention.release(RetainedSnapshot(authoritative=is_authoritative))
+    ]
+    assert renewed == ([TOPIC] if is_authoritative else [])
+    assert (TOPIC in retention.withdrawals) != is_authoritative
