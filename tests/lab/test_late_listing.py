@@ -6,13 +6,14 @@ import threading
 from contextlib import contextmanager, nullcontext, suppress
 
 import pytest
-from tests.lab.projects import act_mode_settings
+from tests.lab.projects import act_mode_settings, wait_for_allocation
 
 from lab.node import Node
 
 pytestmark = pytest.mark.timeout(400, func_only=True)
 
-THRESHOLD_MIB = 800
+HEADROOM_MIB = 100
+"""The cause has used this up before the listing arrives."""
 LATE_SECONDS = 3.0
 HOLD = "import sys, time; held = b'x' * (int(sys.argv[1]) << 20); time.sleep(300)"
 
@@ -65,10 +66,17 @@ def create(engine, name, mib, *labels):
     options = (
         f"--name={name}",
         "--network=none",
-        "--init",
         *(f"--label={item}" for item in labels),
     )
     engine.docker("create", *options, engine.image, "python3", "-c", HOLD, str(mib))
+
+
+def measure_available_mib(engine, directory):
+    directory.mkdir()
+    node = Node(directory=directory, settings=act_mode_settings(engine, 1))
+    with node.run_single_process():
+        node.until("the bystander is observed", lambda: node.pod("bystander"))
+        return int(node.available()) >> 20
 
 
 @contextmanager
@@ -92,17 +100,20 @@ def start_a_job_every_second(engine):
 
 @pytest.mark.parametrize("has_jobs", [False, True], ids=["quiet", "short jobs"])
 def test_cause_is_stopped_and_no_bystander(docker_engine, proxy, tmp_path, has_jobs):
-    settings = act_mode_settings(docker_engine, THRESHOLD_MIB)
+    create(docker_engine, "bystander", 200, "evictd.priority=normal")
+    create(docker_engine, "trigger", 1)
+    create(
+        docker_engine, "cause", HEADROOM_MIB + 40, "evictd.priority=normal", "evictd.restore=manual"
+    )
+    docker_engine.docker("start", "bystander")
+    wait_for_allocation(docker_engine, "bystander", 200)
+    threshold_mib = measure_available_mib(docker_engine, tmp_path / "probe") - HEADROOM_MIB
+    settings = act_mode_settings(docker_engine, threshold_mib)
     settings["sources"]["runtimes"]["docker"]["socket"] = proxy.server_address
     node = Node(directory=tmp_path, settings=settings)
-    create(docker_engine, "bystander", 200, "evictd.priority=low")
-    create(docker_engine, "trigger", 1)
-    docker_engine.docker("start", "bystander")
     with node.run_single_process():
         node.until("the bystander is observed", lambda: node.pod("bystander"))
         node.wait_for_observations()
-        mib = (int(node.available()) >> 20) - THRESHOLD_MIB + 100
-        create(docker_engine, "cause", mib, "evictd.priority=normal", "evictd.restore=manual")
         proxy.delay_seconds = LATE_SECONDS
         with start_a_job_every_second(docker_engine) if has_jobs else nullcontext():
             proxy.is_holding.clear()
@@ -111,5 +122,6 @@ def test_cause_is_stopped_and_no_bystander(docker_engine, proxy, tmp_path, has_j
             docker_engine.docker("start", "cause")
             node.until("a workload is evicted", lambda: node.subscriber.events("Evicted"))
             node.wait_for_observations()
+        assert node.subscriber.events("NothingLeftToEvict") == []
         requested = node.subscriber.events("EvictionRequested")
         assert [event["subject"].partition("/")[2] for event in requested] == ["cause"]

@@ -1,6 +1,7 @@
 """Test the incident benchmark's ground truth, and hold the host profile to a subset of it."""
 
 import re
+from collections import Counter
 from dataclasses import replace
 
 import pytest
@@ -83,6 +84,38 @@ def test_scoring(incident: Incident, victims: list[str], misses: list[str]) -> N
         host.stop(name)
     host.advance(900)
     assert GroundTruth(incident).score(host, Outcome()).misses == misses
+
+
+def test_every_stop_of_a_healthy_workload_counts():
+    host = Host(build_leak(limit=MIB))
+    for name in ("large", "leaker") * 4:
+        host.stop(name)
+        host.advance(host.seconds + 10)
+        host.start(name)
+    score = GroundTruth(host.incident).score(host, Outcome(blamed=Counter(large=4, leaker=4)))
+    assert (score.healthy_stops, score.healthy_stopped_seconds) == ({"large": 4}, 40)
+    assert "the healthy large stopped 4 times as the cause" in score.misses
+
+
+def test_stop_can_leave_memory_behind_and_a_start_can_fail():
+    incident = build_leak(limit=0)
+    incident.consumers[1] = replace(
+        incident.consumers[1], unreleased_fraction=0.5, failing_starts=1
+    )
+    host = Host(incident)
+    host.stop("large")
+    host.advance(60)
+    assert host.memory_free == pytest.approx(1400 * MIB)
+    host.advance(HOUR)
+    assert host.memory_free == pytest.approx(1800 * MIB)
+    assert [host.start("large"), host.start("large")] == [False, True]
+
+
+def test_service_that_needs_its_step_is_blamed_only_once():
+    host = Host(generate(120_018))
+    blamed = run_policy("host", host).blamed
+    assert blamed["service-2"] == 1
+    assert blamed["service-4"] > 1
 
 
 def build_slow_leak() -> Incident:
