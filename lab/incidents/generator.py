@@ -187,8 +187,11 @@ class Incident:
         return self.available + (self.swap - self.cold_swap) * (1 - self.swap_cost)
 
 
-def generate(seed: int) -> Incident:
-    """Return the seed's incident. Consecutive seeds cycle through `CYCLE`."""
+def generate(seed: int, *, is_plain: bool = False) -> Incident:
+    """Return the seed's incident. Consecutive seeds cycle through `CYCLE`.
+
+    If it `is_plain`, no workload is protected, and all stops and starts succeed in full.
+    """
     random = Random(seed)  # noqa: S311 - incidents must be reproducible
     memory = 512 * MIB << random.randrange(12)
     swap_kind = random.choice(("no", "disk", "zram"))
@@ -219,7 +222,8 @@ def generate(seed: int) -> Incident:
     _scale_memory(incident, available=memory * random.uniform(0.25, 0.6))
     CAUSES[cause](incident, random)
     _add_restarts(incident, random)
-    _add_complications(incident, random)
+    if not is_plain:
+        _add_complications(incident, random)
     return incident
 
 

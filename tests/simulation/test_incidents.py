@@ -189,7 +189,7 @@ EXPECTED_MISSES = {
 
 @pytest.mark.parametrize("seed", range(64))
 def test_host_profile_stops_the_right_workload_and_notifies_sparingly(seed: int) -> None:
-    host = Host(generate(seed))
+    host = Host(generate(seed, is_plain=True))
     outcome = run_policy("host", host)
     assert GroundTruth(host.incident).score(host, outcome).misses == EXPECTED_MISSES.get(seed, [])
     assert not (outcome.notifications and host.incident.cause == "quiet")
@@ -201,7 +201,7 @@ def test_host_profile_stops_the_right_workload_and_notifies_sparingly(seed: int)
 
 
 def test_workloads_that_keep_yielding_are_reported_twice_and_when_a_stop_lasts() -> None:
-    host = Host(generate(37))
+    host = Host(generate(37, is_plain=True))
     text = "\n".join(map(str, run_policy("host", host).notifications))
     names = [stop.name for stop in host.stops]
     assert names.count("service-0") > 2

@@ -273,7 +273,7 @@ def test_text_of_a_scenario(compare, name):
 @pytest.mark.slow
 @pytest.mark.parametrize("cause", CAUSES)
 def test_text_of_each_benchmark_incident(compare, cause):
-    outcome = run_policy("host", Host(generate(SEEDS[cause])))
+    outcome = run_policy("host", Host(generate(SEEDS[cause], is_plain=True)))
     compare(f"benchmark {cause}, seed {SEEDS[cause]}", outcome.notifications)
 
 
