@@ -36,10 +36,9 @@ def covers_shortened_name(key: str, entry: Workload, namespace: str) -> bool:
     """Whether an entry may match a Coolify application by its name without the deployment time.
 
     A key such as `api` or `*-api` may have been written for other workloads. It therefore counts
-    only if it has the application's UUID, which is the namespace, or if the entry stops nothing.
+    only if it has the application's UUID, which is the namespace, or if the entry protects.
     """
-    ends_something = bool(entry.restart_above or entry.evict_processes)
-    return namespace in key or (is_protection(entry) and not ends_something)
+    return namespace in key or is_protection(entry)
 
 
 def matches_entry(key: str, entry: Workload, pod: Pod) -> bool:

@@ -156,7 +156,7 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     be this one, protects a container with the name that was looked up. `protects_deployment` means
     the same for any deployment of that container, if it is Coolify's. Without
     `covers_shortened_name`, `fallback` applies instead if the name is that of a Coolify application
-    without its deployment time.
+    without its deployment time. `names_namespace` means that the entry's key has the namespace.
     """
 
     named: bool = True
@@ -165,6 +165,7 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     protects_container: bool = False
     protects_deployment: bool = False
     covers_shortened_name: bool = True
+    names_namespace: bool = True
     fallback: "WorkloadSettings | None" = None
     priority: int | None = None
     enable: bool | None = None
@@ -207,10 +208,22 @@ def find_settings(settings_for: SettingsFor, pod: Pod) -> WorkloadSettings | Non
         entry = settings_for(*name.split("/", 1))
         if name == shortened and entry is not None and not entry.covers_shortened_name:
             entry = entry.fallback
+        if name == shortened and entry is not None and not entry.names_namespace:
+            # It may have been written for another workload, so it must not end anything here.
+            entry = structs.replace(
+                entry,
+                restart_above=None,
+                evict_processes=False if entry.evict_processes is False else None,
+            )
         found.append(entry)
     if pod.replica_name and (entry := settings_for(pod.namespace, pod.replica_name)):
         found.append(None if entry.is_pattern else entry)
-    first = min(filter(None, found), key=lambda item: item.position, default=None)
+    # If one entry matches several names, a match that ends something is the complete one.
+    first = min(
+        filter(None, found),
+        key=lambda item: (item.position, not (item.restart_above or item.evict_processes)),
+        default=None,
+    )
     by_container = settings_for(pod.namespace, pod.runtime_name) if pod.runtime_name else None
     if by_container is not None and (
         by_container.protects_container
@@ -308,6 +321,7 @@ def build_settings_lookup(configuration: Configuration) -> SettingsFor:
                     protects_container=protects_container(configuration, name),
                     protects_deployment=is_protected,
                     covers_shortened_name=covers_shortened_name(pattern, workload, namespace),
+                    names_namespace=namespace in pattern,
                 )
         if webhooks or is_protected:
             yield WorkloadSettings(

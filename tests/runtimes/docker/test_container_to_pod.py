@@ -237,6 +237,15 @@ async def test_labels_inherited_from_image_are_ignored(
     assert (pod.protected, pod.action, pod.eviction_responders) != (False, "stop", ())
 
 
+async def test_image_that_was_built_again_still_opts_nothing_in(double, tmp_path):
+    labels = {"evictd.enable": "true"}
+    double.inspections[double.add("1", "web")]["Config"] |= {"Labels": labels, "Image": "web:1"}
+    double.images.clear()
+    double.images["web:1"] = {"Config": {"Labels": labels}}
+    pod, _ = await list_single_pod(double, tmp_path)
+    assert not pod.labelled
+
+
 @pytest.mark.parametrize(
     ("labels", "auto_remove", "is_effective"),
     [

@@ -117,7 +117,7 @@ async def test_entry_of_an_earlier_deployment_only_protects(double, key, keys, i
 
 
 @pytest.mark.parametrize("key", ["shop-api", "*/shop-api", "*-api"])
-@pytest.mark.parametrize("keys", ["priority: low", "protect: true, restartAbove: 1Gi"])
+@pytest.mark.parametrize("keys", ["priority: low", "priority: low, restartAbove: 1Gi"])
 @pytest.mark.parametrize("later", [None, f"{UUID}/shop-api", f"{UUID}/*"])
 async def test_entry_for_another_workload_does_not_reach_a_shortened_name(double, key, keys, later):
     deploy(double, "1", "shop-api-231500123456")
@@ -156,11 +156,22 @@ async def test_protection_after_a_wildcard_is_not_called_ineffective(double, key
     assert warning.text.startswith("protects every deployment if this is a Coolify application")
 
 
+@pytest.mark.parametrize("key", ["api", "*/api", "ap?"])
+@pytest.mark.parametrize("other", ["evictProcesses: true", "restartAbove: 1Gi"])
+async def test_protection_applies_even_if_another_key_cannot(double, key, other):
+    deploy(double, "1", "api-20260908T141530")
+    settings = f"workloads: {{'{key}': {{protect: true, {other}}}, '*': {{}}}}"
+    (pod,) = (await list_pods(double, settings)).values()
+    assert (pod.protected, pod.restart_above, pod.evict_processes) == (True, "", None)
+
+
 async def test_init_suggests_one_entry_for_all_deployments(double):
     deploy(double, "1", OLD)
     deploy(double, "2", NEW)
     pods = list((await list_pods(double)).values())
-    assert [entry.name for entry in suggest_entries(configure("{}"), pods)] == [APP]
+    assert [entry.name for entry in suggest_entries(configure("{}"), pods, runs_commands=True)] == [
+        APP
+    ]
 
 
 class DeployedHost(DefaultHost):

@@ -136,6 +136,9 @@ class EngineCache:
             if len(self._image_labels) >= IMAGES_MAX:
                 self._image_labels.clear()
             image = await self._engine.image(container.image)
+            if image is None and container.config.image:
+                # The containerd store drops an image when its tag is built again.
+                image = await self._engine.image(container.config.image)
             labels = image.config.labels if image is not None and image.config is not None else None
             self._image_labels[container.image] = labels or {}
         return self._image_labels[container.image]
