@@ -17,7 +17,7 @@ from evictd_schemas.sources import Sources
 
 ModeName = Literal["observe", "dry-run", "act"]
 ProfileName = Literal["host", "kubelet"]
-CandidatesName = Literal["labelled", "all"]
+CandidatesName = Literal["labelled", "all", "auto"]
 LastResortName = Literal["steer", "evict", "none"]
 
 
@@ -115,7 +115,8 @@ class NodeSettings(Section, frozen=True, kw_only=True):
     """
     candidates: CandidatesName | None = None
     """Which workloads may be evicted. Default `labelled` (only those opted in) in profile host,
-    `all` in profile kubelet.
+    `all` in profile kubelet. `auto` adds to `labelled`: any other container with a restart policy
+    is stopped if it causes the pressure, unless it is a recognized data store or proxy.
     """
     eviction_hard: Signals | None = None
     """Thresholds (`500Mi`, `5%`) below which a workload is evicted immediately. Default: the

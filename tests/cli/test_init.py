@@ -354,7 +354,7 @@ def test_replaced_settings_are_saved(offline_run: Run) -> None:
 
 
 @pytest.mark.parametrize("options", [(), ("--update",)])
-def test_reload_command_is_only_suggested(
+def test_reload_command_is_only_suggested_for_an_unknown_image(
     offline_run: Run, pods: list[Pod], options: tuple[str, ...]
 ) -> None:
     if options:
@@ -365,8 +365,9 @@ def test_reload_command_is_only_suggested(
     suggested = re.findall(
         r'"(.+)": {.+}  # .*reloadCommand: \[nginx, -s, reload]', FILE.read_text()
     )
-    assert suggested == ["shop/edge", "shop/nginx"]
-    assert not any(item.reload_command for item in load(FILE).configuration.workloads.values())
+    assert suggested == ["shop/nginx"]
+    entries = load(FILE).configuration.workloads
+    assert [name for name, item in entries.items() if item.reload_command] == ["shop/edge"]
 
 
 @pytest.mark.parametrize("key", ["shop/edge", "ed*"])
@@ -480,7 +481,12 @@ def test_demo_nodes_work_without_settings_in_the_new_file(
         use_compose_environment(monkeypatch, compose, "")
     assert offline_run("init", *arguments).exit_code == 0
     target = Path(arguments[0])
-    assert yaml.safe_load(target.read_text()).keys() <= {"mode", "evictProcesses", "workloads"}
+    assert yaml.safe_load(target.read_text()).keys() <= {
+        "mode",
+        "candidates",
+        "evictProcesses",
+        "workloads",
+    }
     assert "demo" not in target.read_text()
     rules = read_demo_rules(target)
     assert (rules.mode, rules.simulated) == (Mode.ACT, True)
@@ -517,3 +523,50 @@ def test_stack_on_a_shared_broker_serves_no_demo_nodes(monkeypatch: pytest.Monke
     use_compose_environment(monkeypatch, "docker-compose.yml", "mqtt://shared:1883")
     FILE.write_text("mode: act")
     assert read_demo_rules(FILE) is None
+
+
+@pytest.mark.parametrize(
+    ("text", "arguments", "candidates"),
+    [
+        (None, ("evictd.yaml",), "auto"),
+        (SHIPPED.read_text(), ("evictd.local.yaml",), "auto"),
+        (SHIPPED.read_text(), ("evictd.yaml", "--update"), None),
+        ("mode: act\n", ("evictd.yaml", "--update"), None),
+        ("mode: act\n", ("evictd.local.yaml",), None),
+        ("candidates: labelled\n", ("new.yaml", "--config", "evictd.yaml"), "labelled"),
+        ("profile: kubelet\n", ("new.yaml", "--config", "evictd.yaml"), None),
+    ],
+    ids=["new", "checkout", "shipped", "update", "continued", "written", "kubelet"],
+)
+def test_only_a_new_file_covers_later_containers(offline_run, pods, text, arguments, candidates):
+    pods.append(pod("web"))
+    if text is not None:
+        FILE.write_text(text)
+    assert offline_run("init", *arguments).exit_code == 0
+    assert load(Path(arguments[0])).configuration.candidates == candidates
+
+
+@pytest.mark.parametrize("newline", ["\n", "\r\n"])
+def test_update_names_its_entries_and_puts_them_after_a_disabled_key(offline_run, pods, newline):
+    pods += [pod("web"), pod("worker"), pod("db")]
+    entry = "workloads:\n  shop/web:\n    priority: 1\n    # protect: true\n".replace("\n", newline)
+    FILE.write_bytes(f"{entry}# The end{newline}".encode())
+    added = offline_run("init", "--update").stdout.splitlines()[1:]
+    assert added == ["  shop/db: protected", "  shop/worker: may be stopped, priority low"]
+    assert FILE.read_bytes().startswith(f'{entry}  "shop/db"'.encode())
+
+
+@pytest.mark.parametrize("has_socket_proxy", [False, True])
+def test_nginx_gets_its_reload_command_unless_exec_is_forbidden(
+    offline_run, pods, has_socket_proxy
+):
+    pods += [pod("front", image="nginx:1.27"), pod("proxy", image="own")]
+    pods += [
+        pod("engine-to-stop", protected=True, managed_by="the socket proxy")
+    ] * has_socket_proxy
+    assert offline_run("init").exit_code == 0
+    entries = load(FILE).configuration.workloads
+    assert entries["shop/front"].reload_command == (
+        None if has_socket_proxy else ("nginx", "-s", "reload")
+    )
+    assert entries["shop/proxy"].reload_command is None

@@ -18,13 +18,12 @@ WEB = Pod(namespace="shop", name="web", uid="a")
 DATABASE = Pod(namespace="shop", name="db", uid="b", labelled=True, protected=True)
 PROTECTED = "protected by a label or setting"
 NO_STATISTICS = "has no usage statistics, so it ranks last; priority 0"
-NOT_OPTED_IN = "no candidate: it has no evictd label and no `workloads:` entry"
 BLOCK = [
     "# Eviction order on attic for memory.available.",
     "# Listed workloads can be evicted, lower priority first, unless protect is true.",
     "workloads:",
     f'  "shop/db":  {{priority: 0, protect: true}}  # {PROTECTED}; {NO_STATISTICS}',
-    f'  "shop/web": {{priority: 0}}  # {NOT_OPTED_IN}; {NO_STATISTICS}',
+    '  "shop/web": {priority: normal}  # usage unknown',
 ]
 
 
@@ -103,10 +102,7 @@ def test_candidates_come_first_and_exempt_workloads_have_reasons(show: Show) -> 
         "",
         "Exempt from pressure evictions:",
         "    WORKLOAD    STATUS        USAGE  REASON",
-        (
-            "    shop/cache  Not opted in  800Mi  "
-            "add the label evictd.enable=true or an entry under `workloads:`"
-        ),
+        ("    shop/cache  Not opted in  800Mi  `evictd init --update` adds an entry"),
         "    shop/job    Protected     600Mi  started with --rm; opt in with a label",
         "    evictd's own containers: 1 (-o wide lists them)",
     ]

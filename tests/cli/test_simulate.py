@@ -124,6 +124,37 @@ def test_rank_config_output_is_a_valid_configuration(run: Run, observation: Path
     assert workloads["shop/web"].protect is None
 
 
+@pytest.fixture
+def unlisted(tmp_path):
+    images = {"app": "shop", "store": "postgres:17", "worker": "shop"}
+    pods = [
+        {"namespace": "shop", "name": name, "runtime": "docker", "image": image}
+        for name, image in images.items()
+    ]
+    (tmp_path / "o.json").write_text(json.dumps({**OBSERVATION, "pods": pods}))
+    return tmp_path / "o.json"
+
+
+def test_rank_config_output_guesses_as_init_does(run, unlisted):
+    assert yaml.safe_load(run("rank", "--observation", unlisted, "-o", "config").stdout)[
+        "workloads"
+    ] == {
+        "shop/app": {"priority": "normal"},
+        "shop/store": {"protect": True},
+        "shop/worker": {"priority": "low"},
+    }
+
+
+def test_rank_and_explain_say_what_is_covered_automatically(run, unlisted, tmp_path):
+    (tmp_path / "c.yaml").write_text("candidates: auto")
+    options = ("--observation", unlisted, "--config", tmp_path / "c.yaml")
+    as_cause, exempt = run("rank", *options).stdout.split("Exempt from")
+    assert as_cause.count("covered automatically") == 2
+    assert "covered automatically, and never stopped: runs postgres" in " ".join(exempt.split())
+    assert "covered automatically" in run("explain", "app", *options).stdout
+    assert "is a candidate" not in run("explain", "store", *options).stdout
+
+
 def test_rank_prints_json(run: Run, observation: Path) -> None:
     document = json.loads(run("rank", "--observation", observation, "-o", "json").stdout)
     assert [row["pod"]["name"] for row in document["ranking"]] == ["batch", "web", "db"]
@@ -141,7 +172,7 @@ def test_rank_without_candidates_explains_how_to_opt_in(run: Run, tmp_path: Path
     file = tmp_path / "o.json"
     file.write_text(json.dumps({**OBSERVATION, "pods": pods}))
     assert (
-        "No workload can be evicted. `evictd rank -o config`"
+        "No workload can be evicted. `evictd init --update`"
         in run("rank", "--observation", file).stdout
     )
     (tmp_path / "c.yaml").write_text(run("rank", "--observation", file, "-o", "config").stdout)

@@ -167,8 +167,8 @@ def test_act_mode_without_candidates_suggests_a_fix() -> None:
     )
     (warning,) = warnings("mode: act", observation)
     assert warning == (
-        "1:7: mode: is act, but no workload can be evicted: label them or"
-        " list them under workloads:; evictd rank -o config prints a block to paste"
+        "1:7: mode: is act, but no workload can be evicted:"
+        " evictd init --update lists them under workloads:"
     )
 
 

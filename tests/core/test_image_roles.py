@@ -2,7 +2,13 @@
 
 import pytest
 
-from evictd.core.image_roles import describe_image
+from evictd.core.image_roles import Role, guess_role
+from evictd_schemas import Pod
+
+
+def guess(image, name="app"):
+    return guess_role(Pod(namespace="_", name=name, uid="", image=image))
+
 
 DIGEST = "sha256:" + "0" * 64
 
@@ -35,7 +41,7 @@ DIGEST = "sha256:" + "0" * 64
     ],
 )
 def test_server_is_recognized(image: str, expected: str) -> None:
-    assert describe_image(image) == f"runs {expected}"
+    assert guess(image).reason == f"runs {expected}"
 
 
 @pytest.mark.parametrize(
@@ -60,4 +66,21 @@ def test_server_is_recognized(image: str, expected: str) -> None:
     ],
 )
 def test_other_image_is_not_recognized(image: str) -> None:
-    assert describe_image(image) is None
+    assert guess(image) is None
+
+
+@pytest.mark.parametrize(
+    ("name", "image", "role"),
+    [
+        ("db-backup", "postgres:17", Role.JOB),
+        ("db-backup-daily", "postgres:17", Role.JOB),
+        ("backup-portal-db", "postgres:17", Role.DATA_STORE),
+        ("srv-captain--job-board-db", "img-captain-job-board-db:3", Role.DATA_STORE),
+        ("dokku.postgres.backup-portal", "postgres:17", Role.DATA_STORE),
+        ("pg16db", "local", Role.DATA_STORE),
+        ("shop-web-4f1db7a90c", "shop", None),
+        ("k4db8sgw0c", "shop", None),
+    ],
+)
+def test_role_is_not_read_from_an_application_name_or_an_id(name, image, role):
+    assert getattr(guess(image, name), "role", None) is role

@@ -38,7 +38,7 @@ def test_act_without_candidates_falls_back_to_observe_with_hint(
         assert result.decision is not None
         assert result.decision.mode == "observe"
         assert "mode is act, but no workload is an eviction candidate" in result.decision.reason
-        assert "evictd rank -o config" in result.decision.reason
+        assert "evictd init --update" in result.decision.reason
 
 
 def test_reclaim_is_dry_run_without_candidates() -> None:

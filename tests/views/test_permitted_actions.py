@@ -27,7 +27,7 @@ def format_lines(text, pods=PODS):
     snapshot = build_snapshot(
         configuration, Observation(node=NODE, time=START, signals={}, pods=pods)
     )
-    return list(format_permitted_actions(snapshot, configuration.reclaim))
+    return list(format_permitted_actions(snapshot, configuration))
 
 
 def read_rows(text, pods=PODS):

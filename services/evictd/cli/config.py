@@ -189,7 +189,7 @@ def format_host_report(config: Loaded, sample: HostSample) -> Iterator[str]:
         yield f"{source} cannot be read: {reason}"
     yield ""
     snapshot = build_snapshot(config.configuration, sample.observation)
-    yield from format_permitted_actions(snapshot, config.configuration.reclaim)
+    yield from format_permitted_actions(snapshot, config.configuration)
     yield ""
     rows = list(threshold_rows(rules, sample.observation))
     table = [

@@ -271,7 +271,7 @@ def _print_hints(cache: Cache, rules: Rules, steps: Sequence[DrainStep]) -> None
     if DrainState.CANCELED in states:
         print_notice("unfinished requests are withdrawn; a stop that has begun still completes")
     has_unlabelled = any(not step.pod.labelled and not step.pod.protected for step in steps)
-    if has_unlabelled and rules.candidates is Candidates.LABELLED:
+    if has_unlabelled and rules.candidates is not Candidates.ALL:
         print_notice("--include-unlabelled also evicts the workloads that have not opted in")
     for entry in cache.objects(topics.STOPPED, rules.node):
         if entry.message.restore == RestorePolicy.AUTO:

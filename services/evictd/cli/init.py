@@ -4,6 +4,7 @@ import asyncio
 import os
 import shlex
 import stat
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -26,6 +27,7 @@ from evictd.cli.service_notices import (
     find_service_file,
     find_writable_path,
     format_command,
+    suggest_for_host,
 )
 from evictd.config import load, rules_of
 from evictd.config.credential_redaction import redact_for_display
@@ -37,6 +39,7 @@ from evictd.config.validation.patterns import coverage_warnings
 from evictd.core import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import HostError
+from evictd.core.formatting import sanitize_text
 from evictd.core.log_advice import ROTATION_ADVICE
 from evictd.doctor.checks.logs import describe_unrotated
 from evictd.doctor.probes.logs import probe_logs
@@ -44,9 +47,10 @@ from evictd.views.process_settings import list_covered
 from evictd.views.starter_config import (
     add_new_workloads,
     format_starter_config,
+    with_auto_candidates,
     with_new_file_defaults,
 )
-from evictd.views.suggested_entries import list_partly_protected
+from evictd.views.suggested_entries import SuggestedEntry, describe_effect, list_partly_protected
 from evictd.views.ties import tie_warnings
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration
@@ -74,7 +78,7 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
     file gains entries for new workloads and keeps its mode, comments and everything else. A new
     evictd.local.yaml continues the evictd.yaml that it replaces in the same way. The shipped file
     counts as new until you add a setting to it. A new file drops the shipped settings for demo
-    nodes, since they are the defaults.
+    nodes, since they are the defaults. Only a file that did not exist gets `candidates: auto`.
     """
     exists = target != STDOUT and os.path.lexists(target)
     if exists and not force:
@@ -88,18 +92,21 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
     configuration = load_config_quietly(file)
     node = node_name_for_checks(configuration)
     base, observation = load(file), _observe_workloads(configuration, node)
-    pods = observation.pods or ()
     is_new = continued != target or has_only_demo_settings(base.configuration)
     redundant = list_redundant_keys(base.configuration, configuration, os.environ) if is_new else []
     is_shipped = continued == target and "nodes" in redundant
     if (is_shipped or not exists) and (continued is None or _is_unconfigured(configuration, node)):
         base = with_new_file_defaults(base)
+        base = base if exists else with_auto_candidates(base)
+    suggested = suggest_for_host(base.configuration, observation)
+    added = [entry for entry in suggested if entry.keys]
     if continued is None:
-        text, summary = format_starter_config(base, pods, redundant), f"wrote {target}"
+        text = format_starter_config(base, suggested, redundant)
+        summary = f"wrote {target}"
     else:
-        text, count = add_new_workloads(read_file(continued), base, pods)
-        text = remove_settings(text, redundant) if count or is_shipped or not exists else text
-        summary = f"wrote {target}, with {count} new {'entry' if count == 1 else 'entries'}"
+        text = add_new_workloads(read_file(continued), base, added)
+        text = remove_settings(text, redundant) if added or is_shipped or not exists else text
+        summary = _summarize_additions(target, added)
     is_acting = _print_warnings(text, target, node, observation)
     if (logs := asyncio.run(probe_logs(configuration))) is not None and logs.unrotated:
         print_notice(f"warning: {describe_unrotated(logs.unrotated)}; {ROTATION_ADVICE}")
@@ -107,7 +114,8 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
         redacted = replace(base, configuration=redact_for_display(base.configuration))
         if redacted != base:
             print_notice("warning: credentials are hidden on stdout; name a FILE to keep them")
-        click.echo(format_starter_config(redacted, pods, redundant), nl=False)
+        suggested = suggest_for_host(redacted.configuration, observation)
+        click.echo(format_starter_config(redacted, suggested, redundant), nl=False)
         return
     if continued == target and text == read_file(target):
         click.echo(f"{target} is unchanged, because there are no new workloads")
@@ -117,6 +125,12 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
     _write(target, text, file, is_replaced=exists and continued is None)
     click.echo(summary)
     _print_next_steps(target, configuration, is_acting=is_acting)
+
+
+def _summarize_additions(target: Path, added: Sequence[SuggestedEntry]) -> str:
+    lines = (sanitize_text(f"  {item.name}: {describe_effect(item.keys or {})}") for item in added)
+    noun = "entry" if len(added) == 1 else "entries"
+    return "\n".join((f"wrote {target}, with {len(added)} new {noun}", *lines))
 
 
 def _print_next_steps(target: Path, configuration: Configuration, *, is_acting: bool) -> None:

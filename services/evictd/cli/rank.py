@@ -10,7 +10,7 @@ from evictd.cli.config_loading import load_active_config
 from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option
 from evictd.cli.ranking_input import build_snapshot, load_snapshot, snapshot_options
-from evictd.cli.service_notices import explain_process_eviction
+from evictd.cli.service_notices import explain_process_eviction, suggest_for_host
 from evictd.config import rules_of
 from evictd.core.errors import NotFoundError
 from evictd.core.formatting import qualified_name, sanitize_text
@@ -42,14 +42,16 @@ def rank_command(output: str, signal: str | None, namespace: str | None, **sourc
     """List workloads in the order in which they would be evicted now. Nothing is evicted.
 
     -o wide also lists evictd's own containers. -o config prints a `workloads:` block for the
-    configuration file.
+    configuration file, with the guesses of `evictd init` for unlisted workloads.
     """
     snapshot = without_simulated_victims(load_snapshot(**source))
     explanation = explain_ranking(snapshot, parse_signal(signal))
     if output in STRUCTURED:
         lines = [format_document(build_ranking_document(explanation, namespace), output)]
     elif output == "config":
-        lines = [*format_workloads_block(snapshot, explanation, namespace)]
+        configuration = load_active_config(source["file"], source["broker"])
+        suggested = suggest_for_host(configuration, snapshot.update.observation)
+        lines = [*format_workloads_block(snapshot, explanation, suggested, namespace)]
     elif output == Output.NAME:
         lines = [
             qualified_name(row.pod)
@@ -127,4 +129,5 @@ def suggest_opt_in_block(configuration: Configuration, observation: Observation)
         return
     snapshot = build_snapshot(configuration, observation)
     if not any(is_evictable(rules, pod) for pod in snapshot.update.observation.pods or ()):
-        yield from format_workloads_block(snapshot, explain_ranking(snapshot))
+        suggested = suggest_for_host(configuration, snapshot.update.observation)
+        yield from format_workloads_block(snapshot, explain_ranking(snapshot), suggested)

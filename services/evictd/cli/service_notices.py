@@ -10,12 +10,18 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+from evictd.app.host_discovery import engine_address
 from evictd.app.last_used_file import find_last_used_file
 from evictd.doctor.checks.engine_choice import check_engine_choice
 from evictd.doctor.checks.process_eviction import ProcessEvictionFacts, list_missing_rights
 from evictd.doctor.probes import processes
 from evictd.doctor.probes.engine_choice import probe_engine_choice
+from evictd.views.suggested_entries import SuggestedEntry, suggest_entries
+from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration
+
+STACK_PROXY = "engine-to-stop"
+"""The socket proxy of the Compose stack's responder. Commands do not use it themselves."""
 
 
 def find_service_file(configuration: Configuration) -> Path | None:
@@ -70,6 +76,16 @@ def explain_process_eviction(configuration: Configuration) -> str:
         f"evictProcesses has no effect{'' if is_root else ' on the workloads of other users'}, "
         f"because {missing}; `evictd doctor` prints the fix"
     )
+
+
+def suggest_for_host(
+    configuration: Configuration, observation: Observation
+) -> list[SuggestedEntry]:
+    """Suggest entries. Behind a socket proxy, which forbids `exec`, they run no command."""
+    pods = observation.pods or ()
+    is_remote = not (engine_address(configuration) or "unix:").startswith("unix:")
+    has_proxy = any(pod.name == STACK_PROXY for pod in pods)
+    return list(suggest_entries(configuration, pods, runs_commands=not (is_remote or has_proxy)))
 
 
 def describe_missed_containers(configuration: Configuration) -> str:

@@ -1,6 +1,7 @@
 """Change settings in a configuration file, keeping its other settings and its comments."""
 
 import json
+import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from textwrap import indent
@@ -127,7 +128,7 @@ def _insert_lines(
                 return _insert_flow_entries(text, value, lines, following)
             margin = " " * value.value[0][0].start_mark.column
             mark = value.end_mark if following is None else following.start_mark
-            position = _find_end_of_content(text, mark.index)
+            position = _skip_indented_comments(text, _find_end_of_content(text, mark.index), margin)
             inserted = "".join(f"{margin}{line}{newline}" for line in lines)
             return text[:position] + inserted + text[position:]
         if key.value == section and value.tag == NULL_TAG:
@@ -161,6 +162,12 @@ def _find_end_of_content(text: str, index: int) -> int:
     while lines and lines[-1].lstrip()[:1] in ("", "#"):
         lines.pop()
     return sum(len(line) + 1 for line in lines)
+
+
+def _skip_indented_comments(text: str, position: int, margin: str) -> int:
+    """Move past the comments that are indented under an entry, such as a disabled key."""
+    comments = re.compile(rf"(?:(?:[ \t\r]*\n)*{margin}[ \t]+#.*\n)*").match(text, position)
+    return comments.end() if comments else position
 
 
 def _load(text: str) -> Any:

@@ -26,6 +26,7 @@ class CauseGrowth(Struct, frozen=True, kw_only=True, rename="camel", omit_defaul
     - `program`: set if the figures are those of one of its processes.
     - `replicas`, `service_growth`: as in a `Cause`.
     - `starved`: the workload that the growth has starved of memory.
+    - `is_automatic`: only `candidates: auto` covers `workload`.
     """
 
     workload: Name = ""
@@ -37,6 +38,7 @@ class CauseGrowth(Struct, frozen=True, kw_only=True, rename="camel", omit_defaul
     replicas: Amount = 0
     service_growth: Amount = 0
     starved: Name = ""
+    is_automatic: bool = False
 
 
 def summarize_cause(cause: Cause, shortfall: Shortfall | None = None) -> CauseGrowth:

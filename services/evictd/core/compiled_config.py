@@ -29,6 +29,8 @@ class Candidates(StrEnum):
 
     ALL = "all"
     LABELLED = "labelled"
+    AUTO = "auto"
+    """The same candidates as `LABELLED`. See `core.auto_coverage` for the other containers."""
 
 
 class LastResort(StrEnum):

@@ -6,9 +6,11 @@ eviction and checks the result, and the responder signals it like a host process
 
 from enum import StrEnum
 
+from evictd.core.auto_coverage import AutoCoverage, find_auto_coverage, is_excluded
 from evictd.core.compiled_config import Candidates, Rules
 from evictd.core.host_processes import is_host_process, name_process
 from evictd.core.identity import list_exact_names
+from evictd.core.image_roles import is_postgresql
 from evictd.core.pods import KUBERNETES_RUNTIME, has_built_in_protection, is_active, is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
@@ -43,6 +45,8 @@ class Scope(StrEnum):
     """Which processes of a workload may be ended."""
 
     NONE = "None"
+    QUERIES = "Queries"
+    """`candidates: auto` has recognized PostgreSQL: only the connections of its clients."""
     SERVERS = "Servers"
     """The top-level setting applies: workers that serve a listening socket, and their helpers."""
     WORKERS = "Workers"
@@ -92,7 +96,11 @@ def find_scope(rules: Rules, pod: Pod) -> Scope:
         return Scope.NONE
     if pod.evict_processes:
         return Scope.WORKERS
-    is_candidate = not pod.protected and (pod.labelled or rules.candidates is Candidates.ALL)
+    if (coverage := find_auto_coverage(rules, pod)) is AutoCoverage.SPARED:
+        has_queries = is_postgresql(pod.image) and not is_excluded(rules, pod)
+        return Scope.QUERIES if has_queries else Scope.NONE
+    is_listed = pod.labelled or rules.candidates is Candidates.ALL
+    is_candidate = not pod.protected and (is_listed or coverage is AutoCoverage.AS_CAUSE)
     timeout = pod.termination_grace_period_seconds or 0
     is_slow = (
         rules.profile.hard_grace_seconds < timeout != RUNTIME_TIMEOUTS_SECONDS.get(pod.runtime)

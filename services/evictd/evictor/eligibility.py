@@ -2,10 +2,14 @@
 
 from collections.abc import Sequence
 from enum import StrEnum
-from fnmatch import fnmatchcase
 
+from evictd.core.auto_coverage import (
+    AutoCoverage,
+    describe_auto_coverage,
+    find_auto_coverage,
+    is_excluded,
+)
 from evictd.core.compiled_config import Candidates, LastResort, Rules
-from evictd.core.identity import list_names, matches_workload
 from evictd.core.pods import is_critical
 from evictd_schemas import Pod, RankedPod
 
@@ -26,6 +30,7 @@ class VerdictCode(StrEnum):
     """Distinguishes the reasons for a verdict that are not the pod's own protection."""
 
     NOT_OPTED_IN = "NotOptedIn"
+    AUTOMATIC = "CoveredAutomatically"
     ONLY_AS_CAUSE = "OnlyAsCause"
     """Only dependencies that are inferred from Compose shield it."""
 
@@ -40,14 +45,20 @@ def is_evictable(rules: Rules, pod: Pod) -> bool:
 
 def find_last_resort(rules: Rules, pod: Pod) -> LastResort:
     """Return what `lastResort` does if this pod causes pressure and is not held."""
-    is_excluded = any(
-        # Unlike in `workloads`, a wildcard here also spans the slash: `shop*` covers `shop/web`.
-        matches_workload(pattern, pod) or any(fnmatchcase(n, pattern) for n in list_names(pod))
-        for pattern in rules.last_resort_exclude
-    )
+    if pod.protected or is_critical(pod) or is_excluded(rules, pod):
+        return LastResort.NONE
+    is_spared = find_auto_coverage(rules, pod) is AutoCoverage.SPARED
     return (
-        LastResort.NONE if pod.protected or is_critical(pod) or is_excluded else rules.last_resort
+        LastResort.STEER
+        if is_spared and rules.last_resort is LastResort.EVICT
+        else rules.last_resort
     )
+
+
+def is_stopped_as_cause(rules: Rules, pod: Pod) -> bool:
+    """Return whether a cause is evicted at a hard threshold even if it is no candidate."""
+    is_covered = find_auto_coverage(rules, pod) is AutoCoverage.AS_CAUSE
+    return is_covered or find_last_resort(rules, pod) is LastResort.EVICT
 
 
 def eligible_uids(ranking: Sequence[RankedPod]) -> tuple[str, ...]:
@@ -61,7 +72,9 @@ def find_exemption(rules: Rules, pod: Pod) -> tuple[Verdict, str] | None:
         return Verdict.CRITICAL, "critical: never evicted"
     if pod.protected:
         return Verdict.PROTECTED, pod.protected_reason or "protected by a label or setting"
-    if rules.candidates is Candidates.LABELLED and not pod.labelled:
+    if rules.candidates is not Candidates.ALL and not pod.labelled:
+        if coverage := describe_auto_coverage(rules, pod):
+            return Verdict.PROTECTED, coverage
         if pod.label_problems:
             return Verdict.PROTECTED, "no candidate: none of its labels opts it in"
         if pod.restart_above:

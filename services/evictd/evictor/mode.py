@@ -5,6 +5,7 @@ must be restored.
 """
 
 from evictd.core import structs
+from evictd.core.auto_coverage import AutoCoverage, find_auto_coverage
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
 from evictd.core.orders import OPT_IN_RECLAIM_STEPS
 from evictd.core.restart_level import has_restart_level
@@ -16,8 +17,8 @@ from evictd_schemas import Decision, Pod
 
 ACT_WITHOUT_CANDIDATES = "act, but no workload is an eviction candidate"
 NO_CANDIDATES_HINT = (
-    f"mode is {ACT_WITHOUT_CANDIDATES}, so none is evicted: label workloads or list them under "
-    "`workloads:` (`evictd rank -o config` prints a template)"
+    f"mode is {ACT_WITHOUT_CANDIDATES}, so none is evicted: list workloads with "
+    "`evictd init --update`"
 )
 _RELEASED_HINT = "mode is act, but no workload is an eviction candidate"
 """The only sign of that fallback in the Decisions of releases before 0.4.0. Do not reword it."""
@@ -26,11 +27,11 @@ _RELEASED_HINT = "mode is act, but no workload is an eviction candidate"
 def effective_rules(rules: Rules, state: EvictorState, update: PressureUpdate) -> Rules:
     """Return the node's configuration, switched to observe-only until a workload is evictable.
 
-    This applies only to `candidates: labelled`, since `candidates: all` opts every workload in. So
+    This does not apply under `candidates: all`, since that setting opts every workload in. So
     does `lastResort: evict`, for a workload that causes pressure, and a reclaim step that is off
     by default, for what it deletes.
     """
-    if rules.mode is not Mode.ACT or rules.candidates is not Candidates.LABELLED:
+    if rules.mode is not Mode.ACT or rules.candidates is Candidates.ALL:
         return rules
     if rules.last_resort is LastResort.EVICT or has_opt_in_reclaim(rules):
         return rules
@@ -49,6 +50,7 @@ def has_opted_in(rules: Rules, pod: Pod) -> bool:
     """Return whether the workload is a candidate, or has a setting that applies without that."""
     return (
         is_evictable(rules, pod)
+        or find_auto_coverage(rules, pod) is AutoCoverage.AS_CAUSE
         or has_restart_level(pod)
         or find_scope(rules, pod) is not Scope.NONE
     )

@@ -247,8 +247,8 @@ def _check_candidates(rules: Rules, observation: Observation) -> Iterator[Note]:
         )
         return
     remedy = (
-        ("label them or list them under workloads:; evictd rank -o config prints a block to paste")
-        if rules.candidates is Candidates.LABELLED
+        "evictd init --update lists them under workloads:"
+        if rules.candidates is not Candidates.ALL
         else "each is protected, critical or part of evictd"
     )
     text = f"is act, but no workload can be evicted: {remedy}"

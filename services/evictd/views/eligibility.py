@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from evictd.core.auto_coverage import describe_auto_coverage
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.pods import OWN_COMPONENTS, is_active
@@ -27,7 +28,9 @@ def describe_eligibility(rules: Rules, pod: Pod, row: RankedPod, signal: str) ->
         return AS_CAUSE, reason
     if row.verdict == Verdict.PROTECTED and not (pod.protected or is_evictable(rules, pod)):
         why = explain_only_as_cause(rules, pod, row, signal)
-        return (AS_CAUSE, why) if why else (NO, "not opted in")
+        return (
+            (AS_CAUSE, why) if why else (NO, describe_auto_coverage(rules, pod) or "not opted in")
+        )
     if pod.protected and pod.managed_by in OWN_COMPONENTS:
         return NO, "part of evictd"
     if (

@@ -3,7 +3,8 @@
 import textwrap
 from collections.abc import Iterator
 
-from evictd.core.compiled_config import LastResort, Rules
+from evictd.core.auto_coverage import AutoCoverage, find_auto_coverage
+from evictd.core.compiled_config import Candidates, LastResort, Rules
 from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.orders import (
     BUILD_CACHE,
@@ -19,6 +20,7 @@ from evictd.evictor.eligibility import VerdictCode
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.views.process_settings import list_covered
 from evictd.views.ranking import explain_only_as_cause, number_candidates
+from evictd_schemas.configuration import Configuration
 from evictd_schemas.reclaim import Reclaim
 
 HEADING = "In act mode:"
@@ -44,7 +46,7 @@ LAST_RESORTS = {
 }
 
 
-def format_permitted_actions(snapshot: NodeSnapshot, reclaim: Reclaim) -> Iterator[str]:
+def format_permitted_actions(snapshot: NodeSnapshot, configuration: Configuration) -> Iterator[str]:
     """Yield a paragraph that names the running workloads and the data that evictd may act on."""
     rules, observation = snapshot.rules, snapshot.update.observation
     groups = _group_workloads(snapshot)
@@ -54,10 +56,13 @@ def format_permitted_actions(snapshot: NodeSnapshot, reclaim: Reclaim) -> Iterat
         STOPPED: groups[STOPPED] or ["no workload"],
         STOPPED_AS_CAUSE: groups[STOPPED_AS_CAUSE],
         UNLISTED: groups[UNLISTED],
+        "Covered automatically": [*_describe_auto_coverage(snapshot)],
         "May lose one process": list_covered(rules, observation),
         "Has a restartAbove": sorted(restarted),
+        "Reloaded if needed": [*_describe_reloads(configuration)],
         "Last resort": [*_describe_last_resort(rules)],
-        "Deleted on a low disk": [*_describe_deletions(rules, reclaim)] or ["nothing"],
+        "Deleted on a low disk": [*_describe_deletions(rules, configuration.reclaim)]
+        or ["nothing"],
     }
     yield HEADING
     for label, items in rows.items():
@@ -89,6 +94,24 @@ def _group_workloads(snapshot: NodeSnapshot) -> dict[str, list[str]]:
             label = UNLISTED if row.code == VerdictCode.NOT_OPTED_IN else PROTECTED
         groups[label].append(qualified_name(pod))
     return {label: sorted(names) for label, names in groups.items()}
+
+
+def _describe_auto_coverage(snapshot: NodeSnapshot) -> Iterator[str]:
+    rules = snapshot.rules
+    if rules.candidates is Candidates.AUTO and rules.profile.checks_relief:
+        pods = snapshot.update.observation.pods or ()
+        covered = (pod for pod in pods if find_auto_coverage(rules, pod) is not AutoCoverage.NONE)
+        yield from sorted(map(qualified_name, covered))
+        yield (
+            "later containers (candidates: auto). One with a restart policy is stopped if it "
+            "causes the pressure, unless it is a recognized data store or proxy"
+        )
+
+
+def _describe_reloads(configuration: Configuration) -> Iterator[str]:
+    for name, entry in configuration.workloads.items():
+        if entry.reload_command:
+            yield f"{name} (its reloadCommand runs if a restart changes an address)"
 
 
 def _describe_last_resort(rules: Rules) -> Iterator[str]:

@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 
+from evictd.core.auto_coverage import COVERED_AUTOMATICALLY, AutoCoverage, find_auto_coverage
 from evictd.core.causes import describe_cause, format_amount
 from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.formatting import qualified_name, sanitize_text
@@ -31,6 +32,7 @@ from evictd.evictor.selection.ranking import explain_order as ranking_explain_or
 from evictd.views import disk_usage
 from evictd.views.formatting import EMPTY_CELL, format_table
 from evictd.views.freed_resources import format_relief
+from evictd.views.suggested_entries import SuggestedEntry, format_keys
 from evictd.views.workloads import format_verdict
 from evictd_schemas import Pod, RankedPod
 
@@ -179,10 +181,7 @@ def format_ranking(
     elif as_cause:
         yield "Only a workload that causes the pressure can be evicted."
     else:
-        yield (
-            "No workload can be evicted. "
-            "`evictd rank -o config` prints settings to opt workloads in."
-        )
+        yield ("No workload can be evicted. `evictd init --update` lists the running ones.")
     listed = numbers.keys() | as_cause.keys()
     yield from _format_only_as_cause(explanation, as_cause)
     yield from format_exempt(
@@ -211,7 +210,7 @@ def _describe_scope(snapshot: NodeSnapshot, pod: Pod) -> str:
     scope = find_scope(snapshot.rules, pod)
     if scope is Scope.NONE or snapshot.state.hold(pod, hard=True, now=snapshot.now):
         return ""
-    text = "a runaway worker, helper or query"
+    text = "a runaway query" if scope is Scope.QUERIES else "a runaway worker, helper or query"
     text += ", if it is a server" if scope is Scope.SERVERS else ""
     for process in snapshot.update.observation.workload_processes or ():
         if process.workload_uid == pod.uid and process.pool_growth_bytes:
@@ -226,6 +225,8 @@ def explain_only_as_cause(rules: Rules, pod: Pod | None, row: RankedPod, signal:
         return row.obstacle or row.why
     if pod is None or row.verdict != Verdict.PROTECTED or resource_of(signal) in DISK_RESOURCES:
         return ""
+    if find_auto_coverage(rules, pod) is AutoCoverage.AS_CAUSE:
+        return COVERED_AUTOMATICALLY
     is_reached = not is_evictable(rules, pod) and find_last_resort(rules, pod) is LastResort.EVICT
     return "not opted in, but lastResort is evict" if is_reached else ""
 
@@ -308,7 +309,7 @@ def _describe_exemption(pod: Pod, row: RankedPod) -> str:
     if row.code == VerdictCode.NOT_OPTED_IN and pod.label_problems:
         return pod.label_problems[0]
     if row.code == VerdictCode.NOT_OPTED_IN:
-        return "add the label evictd.enable=true or an entry under `workloads:`"
+        return "`evictd init --update` adds an entry"
     return row.obstacle
 
 
@@ -344,9 +345,12 @@ def _build_relief_document(explanation: Explanation) -> dict[str, Any]:
 
 
 def format_workloads_block(
-    snapshot: NodeSnapshot, explanation: Explanation, namespace: str | None = None
+    snapshot: NodeSnapshot,
+    explanation: Explanation,
+    suggested: Iterable[SuggestedEntry],
+    namespace: str | None = None,
 ) -> Iterator[str]:
-    """Yield a YAML `workloads:` block with the current settings, for the operator to edit."""
+    """Yield a YAML `workloads:` block with the current settings, or else the `suggested` ones."""
     yield f"# Eviction order on {snapshot.rules.node} for {explanation.signal}."
     yield "# Listed workloads can be evicted, lower priority first, unless protect is true."
     own = {entry.pod.uid for entry in explanation.entries if entry.pod.managed_by in OWN_COMPONENTS}
@@ -357,18 +361,23 @@ def format_workloads_block(
         yield "workloads: {}"
         return
     yield "workloads:"
-    pods, entries = _index_pods(explanation), {}
+    pods = _index_pods(explanation)
+    guessed = {entry.name: entry for entry in suggested if entry.keys}
+    entries = {}
     for row in rows:
-        settings = f"priority: {row.priority}"
-        if row.verdict == Verdict.PROTECTED and _is_protected(snapshot, row):
-            settings += ", protect: true"
-        entries[row.pod.uid] = settings, row.why
+        pod = pods[row.pod.uid]
+        has_settings = pod.labelled or pod.protected or bool(pod.priority)
+        if not has_settings and (entry := guessed.get(name_entry(pod))):
+            entries[pod.uid] = format_keys(entry.keys or {}), entry.comment
+        else:
+            protection = {"protect": True} if pod.protected else {}
+            entries[pod.uid] = format_keys({"priority": row.priority} | protection), row.why
     names = _name_entries([pods[uid] for uid in entries], entries)
     keys = {uid: f"{format_workload_key(name)}:" for name, uid in names.items()}
     width = max(map(len, keys.values()))
     for uid, key in keys.items():
         settings, why = entries[uid]
-        yield f"  {key.ljust(width)} {{{settings}}}  # {sanitize_text(why)}"
+        yield f"  {key.ljust(width)} {settings}  # {sanitize_text(why)}"
 
 
 def _name_entries(pods: Sequence[Pod], entries: Mapping[str, tuple[str, str]]) -> dict[str, str]:
@@ -381,11 +390,6 @@ def _name_entries(pods: Sequence[Pod], entries: Mapping[str, tuple[str, str]]) -
         name = name_entry(pod)
         names.setdefault(name if len(settings[name]) == 1 else qualified_name(pod), pod.uid)
     return names
-
-
-def _is_protected(snapshot: NodeSnapshot, row: RankedPod) -> bool:
-    pods = snapshot.update.observation.pods or ()
-    return any(pod.protected for pod in pods if pod.uid == row.pod.uid)
 
 
 def _format_used(signal: str, pod: Pod, row: RankedPod) -> str:
@@ -452,7 +456,7 @@ def format_explanation(
     else:
         yield summarize_position(explanation, index)
     yield "  " + row.why.removeprefix(f"{ONLY_AS_CAUSE}: ")
-    if row.code == VerdictCode.NOT_OPTED_IN:
+    if row.code in (VerdictCode.NOT_OPTED_IN, VerdictCode.AUTOMATIC):
         setting = find_last_resort(snapshot.rules, pod)
         if setting is not LastResort.NONE:
             yield f"  lastResort: if it causes memory pressure in act mode, {LAST_RESORTS[setting]}"

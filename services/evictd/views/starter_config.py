@@ -1,7 +1,6 @@
 """Generate the commented configuration file that `evictd init` writes."""
 
 import glob
-import json
 import math
 from collections.abc import Sequence
 from dataclasses import replace
@@ -20,8 +19,7 @@ from evictd.core.formatting import sanitize_text
 from evictd.core.identity import format_workload_key
 from evictd.core.log_advice import ROTATION_LINE
 from evictd.views.formatting import format_yaml
-from evictd.views.suggested_entries import Keys, SuggestedEntry, suggest_entries
-from evictd_schemas import Pod
+from evictd.views.suggested_entries import SuggestedEntry, format_keys
 
 HEADER = """\
 # Written by `evictd init`. `evictd config show` lists all settings, and
@@ -36,6 +34,12 @@ EVICT_PROCESSES = """\
 # If one worker of a server such as gunicorn or php-fpm exhausts memory, end only that process.
 # The whole workload is evicted if that fails. A protected workload needs this in its own entry.
 evictProcesses: true
+"""
+AUTO_CANDIDATES = """\
+# Cover the containers that are not listed below, such as those that you add later. One with a
+# restart policy is stopped only if it causes the pressure. Recognized data stores and proxies are
+# never stopped. With `labelled`, evictd stops only what is listed.
+candidates: auto
 """
 LAST_RESORT_COMMENT = """\
 # If a build, an unlisted container or a host process exhausts memory, act mode makes it the
@@ -72,23 +76,37 @@ def with_new_file_defaults(base: Loaded) -> Loaded:
     return replace(base, configuration=structs.replace(configuration, evict_processes=True))
 
 
-def format_starter_config(base: Loaded, pods: Sequence[Pod], omitted: Sequence[str] = ()) -> str:
+def with_auto_candidates(base: Loaded) -> Loaded:
+    """Set `candidates: auto`, unless `base` has that key or it would have no effect."""
+    configuration = base.configuration
+    if ("candidates",) in base.places or not supports_last_resort(configuration, configuration):
+        return base
+    return replace(base, configuration=structs.replace(configuration, candidates="auto"))
+
+
+def format_starter_config(
+    base: Loaded, suggested: Sequence[SuggestedEntry], omitted: Sequence[str] = ()
+) -> str:
     """Return the YAML that `evictd init` writes: existing settings plus entries for new workloads.
 
     The file sets `mode: observe`, which disables evictions, and lacks the `omitted` keys.
     """
     kept = _keep_explicit(msgspec.to_builtins(base.configuration), base, ())
     kept = {key: value for key, value in kept.items() if key not in ("mode", *omitted)}
-    header = HEADER if "lastResort" in kept else f"{HEADER}\n{LAST_RESORT_COMMENT}"
+    header = HEADER
+    if base.configuration.candidates == "auto":
+        kept.pop("candidates", None)
+        header += f"\n{AUTO_CANDIDATES}"
+    if "lastResort" not in kept:
+        header += f"\n{LAST_RESORT_COMMENT}"
     if base.configuration.evict_processes:
         kept.pop("evictProcesses", None)
         header += f"\n{EVICT_PROCESSES}"
     if "reclaim" not in kept:
         header += f"\n{TRUNCATION_COMMENT}"
     existing = kept.pop("workloads", None) or {}
-    suggested = list(suggest_entries(base.configuration, pods))
     entries = [
-        *(f"{_format_key(pattern)}: {_format_keys(keys)}" for pattern, keys in existing.items()),
+        *(f"{_format_key(pattern)}: {format_keys(keys)}" for pattern, keys in existing.items()),
         *(_format_entry(item) for item in suggested if not (item.keys and item.auxiliary_entry)),
     ]
     if all(line.startswith("#") for line in entries):
@@ -115,12 +133,13 @@ def _format_setting(key: str, value: Any) -> list[str]:
     return [*[DEMO_COMMENT] * has_demo, format_yaml({key: value})]
 
 
-def add_new_workloads(text: str, base: Loaded, pods: Sequence[Pod]) -> tuple[str, int]:
-    """Return the text of `base` with entries for new workloads, and their number."""
-    entries = [item for item in suggest_entries(base.configuration, pods) if item.keys]
+def add_new_workloads(text: str, base: Loaded, entries: Sequence[SuggestedEntry]) -> str:
+    """Return the text of `base` with entries for new workloads."""
+    if base.configuration.candidates == "auto" and ("candidates",) not in base.places:
+        text = append_settings(text, AUTO_CANDIDATES)
     if base.configuration.evict_processes and ("evictProcesses",) not in base.places:
         text = append_settings(text, EVICT_PROCESSES)
-    return _add(text, entries), len(entries)
+    return _add(text, entries)
 
 
 def _add(text: str, entries: Sequence[SuggestedEntry]) -> str:
@@ -154,15 +173,9 @@ def _format_entry(entry: SuggestedEntry) -> str:
     """Return one line of YAML for the `workloads:` section."""
     if entry.keys is None:
         return sanitize_text(f"# {entry.name} {entry.comment}")
-    keys = _format_keys(entry.keys)
+    keys = format_keys(entry.keys)
     return f"{format_workload_key(entry.name)}: {keys}  # {sanitize_text(entry.comment)}"
 
 
 def _format_key(pattern: str) -> str:
     return yaml.safe_dump(pattern, default_style='"', allow_unicode=True, width=math.inf).strip()
-
-
-def _format_keys(keys: Keys) -> str:
-    """Return an entry's settings on one line, even if a command has line breaks."""
-    text = yaml.safe_dump(keys, default_flow_style=True, sort_keys=False, width=math.inf).strip()
-    return json.dumps(keys, ensure_ascii=False) if "\n" in text else text

@@ -33,7 +33,7 @@ from evictd.evictor.mode import find_configured_mode
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.state import EvictorState
 from evictd.problems import Problem, find_problems
-from evictd.problems.coverage import UPDATE_ENTRIES, describe_unlisted, list_unlisted_services
+from evictd.problems.coverage import COVER_SERVICES, describe_unlisted, list_unlisted_services
 from evictd.views import workloads
 from evictd.views.disk_inventory import DiskExcerpt, list_excerpts
 from evictd.views.eligibility import collect_label_problems, list_ignored_restarts
@@ -256,7 +256,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
     return NodeStatus(
         node=node,
         problems=find_problems(present),
-        notes=(f"{describe_unlisted(unlisted)}; {UPDATE_ENTRIES}",) if unlisted else (),
+        notes=(f"{describe_unlisted(unlisted)}; {COVER_SERVICES}",) if unlisted else (),
         source="bus",
         mode=decision.mode if decision is not None else rules.mode,
         configured_mode=None if decision is None else find_configured_mode(decision),

@@ -1,11 +1,12 @@
 """Suggest the `workloads:` entries that `evictd init` adds, one for each service."""
 
 import json
-import re
+import math
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any, TypeAlias
 
 import msgspec
+import yaml
 from msgspec import Struct
 
 from evictd.config.workload_entries import (
@@ -17,11 +18,9 @@ from evictd.config.workload_entries import (
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import group_by_service, matches_name, name_entry, service_key
 from evictd.core.image_roles import (
-    CLIENT_WORDS,
-    DATA_STORE_WORDS,
-    JOB_WORDS,
-    describe_image,
+    find_reload_command,
     guess_reload_command,
+    guess_role,
     is_postgresql,
 )
 from evictd.core.pods import OWN_COMPONENTS, is_active, is_critical
@@ -34,18 +33,6 @@ from evictd_schemas.configuration import Configuration
 
 Keys: TypeAlias = dict[str, Any]
 
-NAME_HINTS: tuple[tuple[str, Keys, str], ...] = (
-    (JOB_WORDS, {"priority": "low"}, "a background job"),
-    (DATA_STORE_WORDS, {"protect": True}, "a data store"),
-    (
-        "proxy|ingress|traefik|caddy|haproxy|dns|pihole|vpn|wireguard|tailscaled?|cloudflared",
-        {"protect": True},
-        "network infrastructure",
-    ),
-)
-"""Words in a name, the setting and the role that they suggest. The first match applies, so that
-`db-backup` is a background job.
-"""
 BACKEND_COMMENT = "evictProcesses ends only the connection of a runaway query"
 
 
@@ -62,8 +49,13 @@ class SuggestedEntry(Struct, frozen=True, kw_only=True):
     auxiliary_entry: str | None = None
 
 
-def suggest_entries(configuration: Configuration, pods: Sequence[Pod]) -> Iterator[SuggestedEntry]:
-    """Yield an entry for each service with a running replica that no entry opts in or protects."""
+def suggest_entries(
+    configuration: Configuration, pods: Sequence[Pod], *, runs_commands: bool
+) -> Iterator[SuggestedEntry]:
+    """Yield an entry for each service with a running replica that no entry opts in or protects.
+
+    With `runs_commands`, the entry of a recognized nginx gets its `reloadCommand`.
+    """
     running = [pod for pod in pods if is_active(pod)]
     services = group_by_service(running)
     # A high priority for an inferred dependency would make others yield when it is the cause.
@@ -89,8 +81,10 @@ def suggest_entries(configuration: Configuration, pods: Sequence[Pod]) -> Iterat
                 yield SuggestedEntry(name=name, comment=comment)
                 continue
             keys, reason = _copy_keys(configuration, members, replicas) or _guess_keys(
-                name, members, dependencies, evicts_processes=configuration.evict_processes
+                members, dependencies, evicts_processes=configuration.evict_processes
             )
+            if runs_commands and (command := find_reload_command(members[0])):
+                keys = {**keys, "reloadCommand": keys.get("reloadCommand", command)}
             keys = json.loads(json.dumps(keys | written))  # with lists for tuples, as in the file
             comment = "; ".join(filter(None, (_describe_usage(members), reason)))
             comment += _suggest_reload(members[0], keys)
@@ -157,29 +151,27 @@ def _copy_keys(
 
 
 def _guess_keys(
-    name: str, pods: Sequence[Pod], dependencies: Collection[str], *, evicts_processes: bool
+    pods: Sequence[Pod], dependencies: Collection[str], *, evicts_processes: bool
 ) -> tuple[Keys, str]:
     """Suggest a priority or protection for a service, based on its image, name and dependents.
 
     Returns the keys and the reason, which is empty if nothing special applies.
     """
-    words = re.findall("[a-z]+", name.partition("/")[2].lower())
-    if CLIENT_WORDS.isdisjoint(words) and (reason := describe_image(pods[0].image)):
+    if (guess := guess_role(pods[0])) is not None:
+        if not guess.needs_protection:
+            return {"priority": "low"}, guess.reason
         # The entry would override the label `evictd.evict-processes=false`.
         is_wanted = evicts_processes and all(pod.evict_processes is None for pod in pods)
         if is_wanted and is_postgresql(pods[0].image):
-            return {"protect": True, "evictProcesses": True}, f"{reason}; {BACKEND_COMMENT}"
-        return {"protect": True}, reason
-    for pattern, keys, role in NAME_HINTS:
-        if any(re.fullmatch(pattern, word) for word in words):
-            return keys, f"named like {role}"
+            return {"protect": True, "evictProcesses": True}, f"{guess.reason}; {BACKEND_COMMENT}"
+        return {"protect": True}, guess.reason
     if any(qualified_name(pod) in dependencies for pod in pods):
         return {"priority": "high"}, "other workloads depend on it"
     return {"priority": pods[0].priority or "normal"}, ""
 
 
 def _suggest_reload(pod: Pod, keys: Keys) -> str:
-    """Return the end of a proxy's comment. Only the operator may decide to run a command."""
+    """Return the end of a proxy's comment. It names a command that was not written."""
     command = None if "reloadCommand" in keys else guess_reload_command(pod.image, pod.name)
     return f"; without a DNS resolver, add reloadCommand: {command}" if command else ""
 
@@ -190,3 +182,20 @@ def _describe_usage(pods: Sequence[Pod]) -> str:
         return "usage unknown"
     total = format_rounded(MEMORY_AVAILABLE, sum(known))
     return f"uses {total}" if len(pods) == 1 else f"{len(pods)} replicas use {total}"
+
+
+def format_keys(keys: Keys) -> str:
+    """Return an entry's settings on one line, even if a command has line breaks."""
+    text = yaml.safe_dump(keys, default_flow_style=True, sort_keys=False, width=math.inf).strip()
+    return json.dumps(keys, ensure_ascii=False) if "\n" in text else text
+
+
+def describe_effect(keys: Keys) -> str:
+    """Say what a new entry allows."""
+    is_protected = keys.get("protect") or keys.get("enable") is False
+    effect = (
+        "protected"
+        if is_protected
+        else f"may be stopped, priority {keys.get('priority', 'normal')}"
+    )
+    return effect + (", reloaded if an address changes" if "reloadCommand" in keys else "")

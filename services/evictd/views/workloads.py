@@ -161,6 +161,8 @@ def format_verdict(pod: Pod, row: RankedPod | None) -> str:
     """
     if row is not None and row.code == VerdictCode.ONLY_AS_CAUSE:
         return "Only as cause"
+    if row is not None and row.code == VerdictCode.AUTOMATIC:
+        return "Automatic"
     if row is not None:
         return "Not opted in" if row.code == VerdictCode.NOT_OPTED_IN else row.verdict
     if pod.critical:

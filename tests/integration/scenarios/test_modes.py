@@ -131,7 +131,7 @@ def test_act_without_candidates_observes_and_logs_template(
         )
         decision = combined.subscriber.latest(f"{ROOT}/decision")
         assert decision["mode"] == "observe"
-        assert "`evictd rank -o config` prints a template" in decision["reason"]
+        assert "`evictd init --update`" in decision["reason"]
         assert combined.subscriber.events(LOCAL_NODE, "EvictionRequested") == []
         assert greedy.is_running
     log = combined.log("up")

@@ -16,6 +16,7 @@ from evictd.core.events.kernel import OOMKillLoop, SystemOOM
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
 from evictd.core.identity import is_unnamed_job, service_key
+from evictd.core.image_roles import needs_protection
 from evictd.core.pods import OWN_COMPONENTS, is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.workload_kinds import is_replaced
@@ -177,4 +178,6 @@ def _suggest_remedy(pod: Pod) -> str:
         return "it is protected, so give it or the cause (see `evictd rank`) a memory limit"
     if pod.labelled:
         return "give it a memory limit; `evictd rank` shows why it is not evicted"
+    if needs_protection(pod):
+        return "give it or the cause (see `evictd rank`) a memory limit"
     return "give it a memory limit, or let evictd stop it: opt it in, or set `lastResort: evict`"

@@ -40,6 +40,8 @@ def find_position(files: ProcessFiles, scan: Scan, member: Member, scope: Scope)
         is_child = member.is_fork and executables.get(member.parent_pid) in POSTGRESQL_PROGRAMS
         is_backend = is_child and is_client_backend(files.read_title(member.pid))
         return Position(ProcessRole.BACKEND, member) if is_backend else None
+    if scope is Scope.QUERIES:
+        return None
     service = takewhile(lambda item: item.name not in SUPERVISORS, lineage)
     copies = [
         child

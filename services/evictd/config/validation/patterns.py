@@ -174,13 +174,15 @@ def _list_possibly_meant(
 ) -> list[Pod]:
     """Leave out the workloads that have their own entry, and share only the pattern's namespace.
 
-    The pattern then more likely names a workload that is stopped.
+    The pattern then more likely names a workload that is stopped. One that has its own protection
+    needs no other either.
     """
     name = pattern.rpartition("/")[2]
     return [
         pod
         for pod in pods
-        if is_pattern(find_entry(configuration, pod) or "*") or did_you_mean(name, (pod.name,))
+        if is_pattern(entry := find_entry(configuration, pod) or "*")
+        or (did_you_mean(name, (pod.name,)) and not is_protection(configuration.workloads[entry]))
     ]
 
 

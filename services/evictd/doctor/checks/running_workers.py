@@ -9,7 +9,7 @@ from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.problems import Code, Problem
-from evictd.problems.coverage import UPDATE_ENTRIES, describe_unlisted
+from evictd.problems.coverage import COVER_SERVICES, describe_unlisted
 from evictd.views.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
 from evictd.views.node_health import REQUIRED_ROLES
 from evictd_schemas import Pod, WorkerStatus
@@ -135,7 +135,7 @@ def _report_problems(facts: StackFacts) -> Iterator[Finding]:
         else:
             yield note("open problems", str(item), remedy=item.remedy)
     if facts.unlisted:
-        yield note("unlisted", describe_unlisted(facts.unlisted), remedy=UPDATE_ENTRIES)
+        yield note("unlisted", describe_unlisted(facts.unlisted), remedy=COVER_SERVICES)
 
 
 def _check_disk_usage(pods: tuple[Pod, ...]) -> Iterator[Finding]:

@@ -71,7 +71,7 @@ def _examine(coverage: Coverage, proc: Path, paths: WorkloadPaths, scope: Scope)
     covered = _find_roles(files, scan, scope)
     programs = {item.name for item, role in covered.items() if role is not ProcessRole.HELPER}
     programs |= {item.name for item in scan.members.values() if item.name.startswith(ON_DEMAND)}
-    possible = covered if scope is Scope.WORKERS else _find_roles(files, scan, Scope.WORKERS)
+    possible = covered if scope is not Scope.SERVERS else _find_roles(files, scan, Scope.WORKERS)
     forks = [item for item, role in possible.items() if item.is_fork or role is ProcessRole.WORKER]
     servers = {item: name for item in forks if (name := _name_server(files, item))}
     if left_out := [item for item in servers if item not in covered]:

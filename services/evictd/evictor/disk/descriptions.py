@@ -9,6 +9,7 @@ from evictd.core.causes import format_period
 from evictd.core.events.pressure import GrowingWorkload, NothingLeftToEvict
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import format_workload_key, name_entry
+from evictd.core.image_roles import needs_protection
 from evictd.core.pods import is_critical
 from evictd.core.signals.quantities import format_with_unit
 from evictd.evictor.attribution.disk import growth as disk_growth
@@ -109,7 +110,8 @@ def _describe_obstacle(context: PassContext, pod: Pod, row: RankedPod) -> str:
     if pod.protected or is_critical(pod):
         return f"it is {'critical' if row.verdict == Verdict.CRITICAL else 'protected'}"
     if not is_evictable(context.rules, pod):
-        return f"it is not opted in; to let evictd stop it, {suggest_entry(pod)}"
+        advice = "" if needs_protection(pod) else f"; to let evictd stop it, {suggest_entry(pod)}"
+        return f"it is not opted in{advice}"
     return f"it cannot be evicted: {row.obstacle}"
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from evictd.core import structs
+from evictd.core.auto_coverage import AutoCoverage, find_auto_coverage
 from evictd.core.compiled_config import Rules
 from evictd.core.holds import format_hold_expiry
 from evictd.core.pods import pod_reference
@@ -77,7 +78,11 @@ def _build_row(
     is_described: bool,
 ) -> RankedPod:
     verdict, why = assessment
-    obstacle, is_unlisted = why, verdict is Verdict.PROTECTED and not entry.pod.protected
+    obstacle = why
+    code = ""
+    if verdict is Verdict.PROTECTED and not entry.pod.protected:
+        is_uncovered = find_auto_coverage(rules, entry.pod) is AutoCoverage.NONE
+        code = VerdictCode.NOT_OPTED_IN if is_uncovered else VerdictCode.AUTOMATIC
     if is_described:
         usage, rank = _describe_usage(rules, signal, entry), f"priority {entry.priority}"
         caveat = _describe_inaccuracy(signal, entry.pod)
@@ -89,7 +94,7 @@ def _build_row(
         verdict=verdict,
         why=why,
         obstacle=obstacle,
-        code=VerdictCode.NOT_OPTED_IN if is_unlisted else "",
+        code=code,
         exceeds_request=entry.exceeds,
         priority=entry.priority,
         usage=entry.usage,

@@ -11,6 +11,7 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name
+from evictd.core.image_roles import needs_protection
 from evictd.core.pods import MEMORY, STORAGE, priority
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
@@ -227,6 +228,9 @@ class _RankingTrial:
         pod = self._entry.pod
         if pod.protected and pod.protected_reason:
             return  # If a setting lifts the runtime's protection, the reason names it.
+        if not pod.protected and needs_protection(pod):
+            yield Change(setting="`evictd init --update`", outcome="it is listed as protected")
+            return
         setting = "protect: false" if pod.protected else "a label, or an entry under `workloads:`"
         if is_build(pod) and not pod.protected:
             setting = BUILD_ENTRY

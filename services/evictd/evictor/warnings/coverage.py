@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
+from evictd.core.auto_coverage import AutoCoverage, find_auto_coverage
 from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.drains import format_names
 from evictd.core.identity import (
@@ -16,7 +17,7 @@ from evictd.core.image_roles import is_data_store
 from evictd.core.pods import KUBERNETES_RUNTIME, has_built_in_protection, is_critical
 from evictd.core.restart_level import has_restart_level
 from evictd.core.workload_kinds import is_build
-from evictd.evictor.eligibility import find_last_resort, is_evictable
+from evictd.evictor.eligibility import find_last_resort, is_evictable, is_stopped_as_cause
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.mode import has_opt_in_reclaim, has_opted_in
 from evictd.evictor.state import EvictorState
@@ -33,13 +34,13 @@ def list_coverage_gaps(context: PassContext, state: EvictorState) -> Iterator[Co
         return
     rules, now = context.rules, context.now.utc
     services = [pod for pod in context.active_pods if _is_service(pod)]
-    unlisted = [pod for pod in services if not (pod.protected or has_opted_in(rules, pod))]
+    unlisted = [pod for pod in services if not _is_covered(rules, pod)]
     if services and not state.restores.absent and _lacks_candidates(context, unlisted):
         yield Concern(kind=ConcernKind.NO_CANDIDATES, since=now)
     stores = [
         name_entry(pod)
         for pod in unlisted
-        if find_last_resort(rules, pod) is LastResort.EVICT and is_data_store(pod.image, pod.name)
+        if find_last_resort(rules, pod) is LastResort.EVICT and is_data_store(pod)
     ]
     if stores and (entries := format_names(_list_unmatched_protections(context, state))):
         detail = f"it has no entry, and the protection of {entries} matches nothing"
@@ -47,6 +48,11 @@ def list_coverage_gaps(context: PassContext, state: EvictorState) -> Iterator[Co
             yield Concern(kind=ConcernKind.EXPOSED_STORE, subject=name, since=now, detail=detail)
     for name in sorted(map(name_entry, unlisted)):
         yield Concern(kind=ConcernKind.UNLISTED, subject=name, since=now)
+
+
+def _is_covered(rules: Rules, pod: Pod) -> bool:
+    is_spared = find_auto_coverage(rules, pod) is AutoCoverage.SPARED
+    return pod.protected or is_spared or has_opted_in(rules, pod)
 
 
 def _is_service(pod: Pod) -> bool:
@@ -66,11 +72,7 @@ def _lacks_candidates(context: PassContext, unlisted: Sequence[Pod]) -> bool:
 
 
 def _can_stop(rules: Rules, pod: Pod) -> bool:
-    return (
-        is_evictable(rules, pod)
-        or has_restart_level(pod)
-        or find_last_resort(rules, pod) is LastResort.EVICT
-    )
+    return is_evictable(rules, pod) or has_restart_level(pod) or is_stopped_as_cause(rules, pod)
 
 
 def _list_unmatched_protections(context: PassContext, state: EvictorState) -> Iterator[str]:

@@ -15,6 +15,7 @@ from evictd.core.effects import Emit
 from evictd.core.events.warnings import DiskFilling, DiskFull
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import service_key
+from evictd.core.image_roles import needs_protection
 from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.core.pods import KUBERNETES_RUNTIME
 from evictd.core.reclaim_descriptions import INSPECT_ADVICE
@@ -170,7 +171,7 @@ def _report_filling(
         remedies.append(f"To rotate its log, {ROTATION_ADVICE}.")
     if item.outcome == Outcome.TRUNCATE:
         remedies.append(f"Truncation {TRUNCATION_EFFECTS}.")
-    if writer and item.exemption == Obstacle.NOT_OPTED_IN:
+    if writer and item.exemption == Obstacle.NOT_OPTED_IN and not needs_protection(writer):
         remedies.append(f"To let evictd stop it, {suggest_entry(writer)}.")
     if writer and item.exemption == Obstacle.NO_THRESHOLD and is_evictable(context.rules, writer):
         remedies.append("`evictd doctor` prints the threshold to add.")

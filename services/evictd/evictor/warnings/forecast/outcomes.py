@@ -4,6 +4,7 @@ import math
 from collections.abc import Mapping, Sequence
 
 from evictd.core import structs
+from evictd.core.auto_coverage import AutoCoverage, find_auto_coverage
 from evictd.core.compiled_config import Mode
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
@@ -189,7 +190,8 @@ def _find_obstacle(context: PassContext, choice: Selection, pod: Pod) -> str:
         return ""
     if is_host_process(pod):
         return Obstacle.HOST_PROCESS
-    if pod.protected or is_critical(pod):
+    is_spared = find_auto_coverage(context.rules, pod) is AutoCoverage.SPARED
+    if pod.protected or is_critical(pod) or is_spared:
         return Obstacle.PROTECTED
     if not is_evictable(context.rules, pod):
         return Obstacle.NOT_OPTED_IN

@@ -7,7 +7,7 @@ from evictd.gateway.notifications.notices import TEXT_LENGTH_MAX, Role, Wording
 from evictd.gateway.notifications.wording import limit_wording
 from evictd.gateway.notifications.wording.sentences import join_sentences
 from evictd.problems import Problem
-from evictd.problems.coverage import UPDATE_ENTRIES, describe_unlisted
+from evictd.problems.coverage import COVER_SERVICES, describe_unlisted
 
 DETAIL_LENGTH_MAX = TEXT_LENGTH_MAX * 2 // 3
 """It leaves room for the remedy."""
@@ -38,5 +38,5 @@ def describe_all_clear(problem: Problem, *, is_running: bool) -> Wording:
 
 def describe_unlisted_services(names: Collection[str]) -> Wording:
     effect = "a service without an entry is neither protected nor a candidate for eviction"
-    state = join_sentences(effect, UPDATE_ENTRIES)
+    state = join_sentences(effect, COVER_SERVICES)
     return limit_wording(Wording(title=describe_unlisted(names), state=state))

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
 
+from evictd.core.auto_coverage import COVERED_AUTOMATICALLY
 from evictd.core.cause_growth import CauseGrowth
 from evictd.core.causes import OUTSIDE_NAME, format_amount, format_period
 from evictd.core.drains import NAMES_MAX
@@ -93,4 +94,6 @@ def describe_cause(
         return f"{shortage}, and it ranked first for eviction" if shortage else ""
     effect = f"{growth.starved} was starved of memory" if growth.starved else shortage
     text = ", and ".join(filter(None, (describe_growth(signal, growth, subject), effect)))
-    return text if growth.workload == subject.name else f"it was {verb} when {text}"
+    if growth.workload != subject.name:
+        return f"it was {verb} when {text}"
+    return f"{text}. It is {COVERED_AUTOMATICALLY}" if growth.is_automatic else text

@@ -3,14 +3,15 @@
 from collections.abc import Collection, Sequence
 
 from evictd.core.causes import format_amount
-from evictd.core.compiled_config import LastResort, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.host_processes import is_host_process
+from evictd.core.image_roles import needs_protection
 from evictd.core.pods import is_critical
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.workload_kinds import BUILD_ENTRY, is_build
 from evictd.evictor.attribution.samples import UsageSample
-from evictd.evictor.eligibility import find_last_resort
+from evictd.evictor.eligibility import is_stopped_as_cause
 from evictd_schemas import HostProcess, Pod
 
 PROCESS_NAMES_MAX = 3
@@ -36,7 +37,7 @@ def describe_consumer(
     if pod is None:
         return _describe_host(signal, max(0, latest.outside), processes)
     usage = format_amount(signal, latest.usage_by(pod.uid))
-    if find_last_resort(rules, pod) is LastResort.EVICT and not pod.labelled:
+    if is_stopped_as_cause(rules, pod) and not pod.labelled:
         return (
             f"{qualified_name(pod)} uses {usage}, and is evicted only as the cause at a hard "
             "threshold, unless it is held"
@@ -60,7 +61,7 @@ def _suggest_setting(pod: Pod) -> str:
     if pod.protected:
         return ", or remove its protection"
     if not pod.labelled:
-        return ", or opt it in with the label evictd.enable=true or an entry under `workloads:`"
+        return "" if needs_protection(pod) else ", or opt it in with `evictd init --update`"
     return ", or see `evictd explain` for what blocks its eviction"
 
 

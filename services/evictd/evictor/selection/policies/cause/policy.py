@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from functools import partial
 
 from evictd.core import structs
+from evictd.core.auto_coverage import COVERED_AUTOMATICALLY, AutoCoverage, find_auto_coverage
 from evictd.core.cause_growth import annotate_growth, summarize_cause
 from evictd.core.causes import (
     CAUSE_ANNOTATION,
@@ -73,19 +74,21 @@ def select(subject: Subject) -> Selection:
         selection = retried if retried.unit else selection
     if selection.process:
         return selection
-    return _name_cause(subject.threshold.signal, name_protected(subject, selection))
+    return _name_cause(subject, name_protected(subject, selection))
 
 
 def select_workload(subject: Subject, uid: str, cause: Cause) -> Selection:
     """Select a known cause whether or not the threshold is still met, if it may be evicted."""
     detach = partial(groups.detach_causes, cause_uids=(uid,))
-    ranking = build_ranking(subject, subject.context.active_pods, detach=detach, retry_failed=True)
+    ranking = build_ranking(
+        subject, admit_causes(subject, (uid,)), detach=detach, retry_failed=True
+    )
     units = ranking.list_units()
     unit = units.get(uid, ())
     shortfall = Shortfall(deficit=0, evictable=0, rule=Rule.CAUSE, cause=cause, growing=(uid,))
     rows = _annotate(subject, ranking, units, unit, {})
     selection = Selection(ranking=rows, unit=unit, shortfall=shortfall)
-    return _name_cause(subject.threshold.signal, selection)
+    return _name_cause(subject, selection)
 
 
 def explain(subject: Subject, selection: Selection) -> NoVictim:
@@ -132,7 +135,7 @@ def _prefer_new_growth(subject: Subject, breach: Breach) -> Breach:
 def _rank(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> Ranking:
     return build_ranking(
         subject,
-        subject.context.active_pods if breach is None else admit_causes(breach),
+        subject.context.active_pods if breach is None else admit_causes(subject, breach.cause_uids),
         detach=partial(groups.detach_causes, cause_uids=breach.cause_uids if breach else ()),
         retry_failed=retry_failed,
     )
@@ -189,15 +192,24 @@ def _annotate(
     return mark_victim((*rows.values(), *ranking.rows[len(rows) :]), unit[0].uid if unit else None)
 
 
-def _name_cause(signal: str, selection: Selection) -> Selection:
+def _name_cause(subject: Subject, selection: Selection) -> Selection:
     """Add the growth behind the pressure, if any, to the Decision's and the request's reason."""
     if (shortfall := selection.shortfall) is None or (cause := shortfall.cause) is None:
         return selection
-    growth = "; ".join(filter(None, (describe_cause(signal, cause), shortfall.starved)))
+    is_automatic = shortfall.rule == Rule.CAUSE and any(
+        find_auto_coverage(subject.context.rules, pod) is AutoCoverage.AS_CAUSE
+        for pod in subject.context.active_pods
+        if cause.pod and pod.uid == cause.pod.uid
+    )
+    growth = describe_cause(subject.threshold.signal, cause)
+    if is_automatic:
+        growth += f" ({COVERED_AUTOMATICALLY})"
+    growth = "; ".join(filter(None, (growth, shortfall.starved)))
     relation = _describe_relation(shortfall, cause, selection.unit)
     text = "; ".join(filter(None, (growth, relation)))
     annotations = {GROWTH_ANNOTATION: growth, SECONDS_ANNOTATION: f"{cause.seconds:.0f}"}
-    annotations |= annotate_growth(summarize_cause(cause, shortfall))
+    figures = structs.replace(summarize_cause(cause, shortfall), is_automatic=is_automatic)
+    annotations |= annotate_growth(figures)
     if relation:
         annotations[NOTE_ANNOTATION] = relation
     if cause.pod is not None:

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from evictd.core import structs
+from evictd.core.auto_coverage import COVERED_AUTOMATICALLY, AutoCoverage, find_auto_coverage
 from evictd.core.cause_growth import annotate_growth, summarize_cause
 from evictd.core.causes import (
     CAUSE_ANNOTATION,
@@ -88,7 +89,7 @@ def _is_allowed(breach: Breach, pod: Pod, rows: Sequence[RankedPod]) -> bool:
     if (scope := find_scope(context.rules, pod)) is Scope.SERVERS:
         has_responder = any(handles_pod(item, pod) for item in state.responders.values())
         return verdict == Verdict.CANDIDATE and not has_responder
-    return scope is Scope.WORKERS
+    return scope is not Scope.NONE
 
 
 def _holds_growth(breach: Breach, cause: Consumer, process: WorkloadProcess) -> bool:
@@ -133,9 +134,13 @@ def _build_selection(
     )
     name = qualified_name(workload)
     growth = "; ".join(filter(None, (describe_process_growth(name, process), shortfall.starved)))
+    is_automatic = find_auto_coverage(breach.context.rules, workload) is not AutoCoverage.NONE
+    if is_automatic:
+        growth += f" ({COVERED_AUTOMATICALLY})"
     note = f"the eviction targets only that process, not all of {name}"
     figures = structs.replace(
         summarize_cause(cause, shortfall),
+        is_automatic=is_automatic,
         workload=name,
         before=process.before_bytes,
         amount=process.memory_bytes,
