@@ -22,7 +22,7 @@ from evictd.config.validation.thresholds import (
     describe_suspicious_threshold,
 )
 from evictd.config.workload_entries import is_auxiliary, is_protection, protects_container
-from evictd.core.compiled_config import Candidates, LastResort
+from evictd.core.compiled_config import LastResort
 from evictd.core.coolify import DEPLOYMENT_SUFFIX
 from evictd.core.identity import is_pattern
 from evictd.core.signals.data_disks import mount_point_of
@@ -189,7 +189,7 @@ def warn_about_global_settings(configuration: Configuration) -> Iterator[Note]:
     is_ignored = not supports_last_resort(configuration, configuration)
     if is_ignored and configuration.last_resort not in (None, LastResort.NONE):
         yield ("lastResort",), HOST_ONLY_MESSAGE
-    if is_ignored and configuration.candidates == Candidates.AUTO:
+    if is_ignored and configuration.candidates == "auto":
         yield ("candidates",), "auto is the same as labelled in profile kubelet or on Kubernetes"
     yield from _check_process_eviction(configuration)
     directory = configuration.state_folder
