@@ -119,7 +119,7 @@ def test_no_flag_is_needed_where_evictd_runs(user: CliUser) -> None:
     plain, status = user.run(), user.run("status")
     assert plain.returncode == status.returncode == 0
     assert plain.stdout.startswith(f"{LOCAL_NODE}: mode observe, observed ")
-    assert f"also:        {DEMO}: no pressure" in plain.stdout
+    assert DEMO not in plain.stdout
     nodes = {row["node"]: row for row in user.run_json("get", "nodes")}
     assert nodes[DEMO]["workloads"] == 2
     assert user.run("get", "workloads", "-o", "name").stdout == f"shop/{user.name}\nshop/db\n"
@@ -264,7 +264,7 @@ def test_status_and_history_work_after_shutdown(tmp_path: Path) -> None:
     status = user.run("status")
     assert status.returncode == 5
     assert "none running on this host" in status.stdout
-    assert f"evicted:     shop/{user.name} on {DEMO}, " in status.stdout
+    assert "evicted:     nothing in the last day" in status.stdout  # Only a demo node had one.
     assert user.run("history", "-o", "name").stdout == f"shop/pod-1-{user.name}\n"
     nodes = user.run("get", "nodes", "--timeout", "0.5")
     assert nodes.returncode == 5

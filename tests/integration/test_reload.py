@@ -205,7 +205,9 @@ def test_wait_names_missing_workers_and_then_the_mode(node):
         assert "is invalid and not in effect" in result.stdout
         node.ends("reload")
         result = node.call("status")
-        assert not re.search("unknown key|problem: .*configuration|has changed", result.stdout)
+        assert not re.search(
+            r"unknown key|warning: +\w+: .*configuration|has changed", result.stdout
+        )
 
 
 def test_reload_without_workers_says_so(node):
