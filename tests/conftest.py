@@ -56,6 +56,7 @@ LONG_MODULES = (
     "lab/test_walkthrough.py",
     "lab/test_reclaim_during_deployments.py",
     "lab/test_proxies.py",
+    "lab/test_open_problems.py",
     "lab/test_process_eviction.py",
     "lab/test_compose_acceptance.py",
     "lab/test_compose.py",

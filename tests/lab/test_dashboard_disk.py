@@ -18,6 +18,7 @@ from tests.lab.browser import (
     panel,
 )
 from tests.lab.test_dashboard import run_evictd, visit
+from tests.lab.test_dashboard_overview import add_problem
 
 from lab.worker_processes import WorkerProcesses
 
@@ -196,6 +197,7 @@ def test_forecast_leads_with_the_disk_before_any_pressure(
         forecast = {"pod": pod, "signal": "imagefs.available", "exemption": "Unattributed"}
         text = {"summary": "The disk is filling.", "detail": "", "rate": "50Mi per hour"}
         detail["status"]["forecasts"] = [{"forecast": forecast, "seconds": 80_000, **text}]
+        add_problem(detail, "disk usage keeps growing")
         cause = {"item": rest, "isFast": False}
         incident = {
             "signal": "nodefs.available",
@@ -211,7 +213,7 @@ def test_forecast_leads_with_the_disk_before_any_pressure(
     page.route(f"**/api/v1/nodes/{NODE}", add_forecast)
     visit(page, evictd, f"node={NODE}")
     expect(panel(page, "Forecast")).to_contain_text("The disk is filling.")
-    expect(panel(page, "Health")).to_contain_text("disk usage keeps growing")
+    expect(panel(page, "Health")).to_contain_text("Disk usage keeps growing")
     expect(list_items(page).first).to_contain_text("Other filesgrew most700Mi+600Mi in 12 h")
     expect(panel(page, "Workloads").get_by_role("button", pressed=True)).to_have_text("Disk")
     expect(panel(page, "Cause")).to_be_hidden()

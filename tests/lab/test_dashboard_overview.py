@@ -2,6 +2,7 @@
 
 import json
 import re
+import shlex
 import time
 import uuid
 from collections.abc import Callable, Iterator
@@ -76,10 +77,19 @@ def amend_response(page: Page, path: str, amend: Callable[[Json], None]) -> None
     page.route(f"**/api/v1/nodes/{NODE}{path}", handle)
 
 
+def add_problem(
+    detail: Json, message: str, remedy: str = "wait", severity: str = "routine"
+) -> None:
+    """Add an open problem, which a demo node never has."""
+    problem = {"severity": severity, "message": message, "remedy": remedy, "since": ago(60)}
+    detail["summary"]["problems"].append(problem | {"detail": ""})
+
+
 def add_forecast(detail: Json, name: str, *, is_victim: bool = False, **fields: str) -> None:
     """Add a forecast, and let the gateway's rule decide whether it changes the next eviction."""
     pod = {"namespace": "shop", "name": name, "uid": str(uuid.uuid5(uuid.NAMESPACE_DNS, name))}
     forecast = FORECAST | {"pod": pod, "victims": [pod] * is_victim, **fields}
+    add_problem(detail, f"shop/{name} keeps growing")
     detail["summary"]["growing"].append(f"shop/{name}")
     detail["summary"]["displayedHealth"] = "At risk"
     detail["status"]["forecasts"].append(
@@ -233,15 +243,12 @@ def test_summary_agrees_with_the_forecast(
     amend_response(page, "", forecast_during_recovery)
     visit(page, evictd, f"node={NODE}")
     expect(panel(page, "Next to be evicted")).to_contain_text(victim)
-    growth = "filling the disk" if "signal" in fields else "growing"
-    expect(panel(page, "Health")).to_contain_text(
-        f"At riskMemory pressure has ended, but shop/db keeps {growth}."
-    )
+    expect(panel(page, "Health")).to_contain_text("At riskshop/db keeps growing.")
 
 
 def test_workload_at_its_pid_limit_shows_that_limit(page: Page, evictd: WorkerProcesses) -> None:
     def report_hang(detail: Json) -> None:
-        detail["status"]["stuck"] = [{"message": "set `pids_limit: 40` or `<b>`, not ` alone"}]
+        add_problem(detail, "shop/api hangs", "set `pids_limit: 40` or `<b>`, not ` alone")
         detail["signals"].append(detail["signals"][0] | {"signal": "pid.available"})
 
     pods = [make_pod(name, 100) for name in ("api", "web")]
@@ -328,25 +335,33 @@ def test_host_points_to_the_eviction_of_the_readme(page: Page, evictd: WorkerPro
     expect(notice).to_be_hidden()
 
 
-def test_drained_node_shows_the_reason_and_the_command(page: Page, evictd: WorkerProcesses) -> None:
-    observe(evictd, make_pod("proxy", 10))
-    stopped = {"uid": str(uuid.uuid4()), "time": ago(60), "drain": {"reason": "<b>new</b> kernel"}}
-    evictd.send(f"{ROOT}/stopped/shop/web", stopped | {"restore": "manual"}, retain=True)
-    visit(page, evictd, f"node={NODE}")
-    health = panel(page, "Health")
-    expect(health).to_contain_text('Drainedshop/web is stopped for "<b>new</b> kernel"')
-    expect(health).to_contain_text(f"evictd restore --all --node {NODE}")
-    check_layout(page, "drained")
-    evictd.send(f"{ROOT}/stopped/shop/web", b"", retain=True)
-    expect(health).to_contain_text("Healthy")
-
-
 def test_node_with_a_stuck_workload_is_not_healthy(page: Page, evictd: WorkerProcesses) -> None:
     def add_stuck(detail: Json) -> None:
         detail["summary"].update(stuck=["shop/api"], displayedHealth="Workload stuck")
-        detail["status"]["stuck"].append({"message": "shop/api hangs at its memory limit"})
+        add_problem(detail, "shop/api hangs at its memory limit", severity="urgent")
 
     observe(evictd, make_pod("api", 450))
     amend_response(page, "", add_stuck)
     visit(page, evictd, f"node={NODE}")
-    expect(panel(page, "Health")).to_contain_text("Workload stuckshop/api hangs")
+    expect(panel(page, "Health")).to_contain_text("Workload stuckUrgent: shop/api hangs")
+
+
+def test_read_only_page_shows_commands_in_place_of_buttons(
+    page: Page, evictd: WorkerProcesses
+) -> None:
+    def offer_restart(detail: Json) -> None:
+        add_forecast(detail, "app", is_victim=True)
+        forecast = detail["status"]["forecasts"][0]["forecast"]
+        detail["forecastActions"] = [forecast | {"actions": ["Restart"]}]
+
+    observe(evictd, make_pod("app", 450))
+    stopped = {"uid": str(uuid.uuid4()), "time": ago(60), "restore": "manual"}
+    evictd.send(f"{ROOT}/stopped/shop/it's;<b>", stopped, retain=True)
+    amend_response(page, "", offer_restart)
+    visit(page, evictd, f"node={NODE}")
+    command = f"evictd request --restart --node={NODE} shop/app"
+    expect(panel(page, "Forecast").locator("code")).to_have_text(command)
+    restore = panel(page, "Stopped workloads").locator(".command").inner_text()
+    assert shlex.split(restore) == ["evictd", "restore", f"--node={NODE}", "shop/it's;<b>"]
+    expect(panel(page, "Workloads")).to_contain_text("gateway.allowWrites: true")
+    check_layout(page, "read-only")

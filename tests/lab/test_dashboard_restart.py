@@ -130,7 +130,7 @@ def test_restart_during_a_leak_brings_the_service_back(
         look(phone, "leak")
         assert int(ask(docker_engine, "shop-api-1")) > 1
 
-        click(phone, "Restart shop/api")
+        forecast.get_by_role("button", name="Restart shop/api").click()
         sign_in(phone)
         expect(dialog).to_contain_text("evictd stops shop/api and starts it again at once.")
         look(phone, "restart-dialog")
@@ -154,8 +154,13 @@ def test_dialogs_say_what_follows(
     dialog, health = phone.get_by_role("dialog"), panel(phone, "Health")
     with compose_project(docker_engine, "blog", tmp_path, services) as compose:
         compose("up", "--detach")
-        click(phone, "Evict blog/web")
+        click(phone, "Restart blog/web")
         sign_in(phone)
+        expect(dialog).to_contain_text("evictd stops blog/web and starts it again at once.")
+        click(phone, "Cancel")
+        if directory := os.environ.get("SCREENSHOT_DIRECTORY"):
+            panel(phone, "Workloads").screenshot(path=Path(directory) / "rows.png")
+        click(phone, "Evict blog/web")
         expect(dialog).to_contain_text("It stays stopped until you restore it.")
         look(phone, "evict-dialog")
         click(phone, "Cancel")
@@ -170,7 +175,7 @@ def test_dialogs_say_what_follows(
         click(phone, "Evict now")
         expect(health).to_contain_text("Workload stopped")
         look(phone, "stopped")
-        expect(phone.get_by_text("blog/web is stopped.")).to_be_in_viewport(ratio=1)
+        expect(phone.locator(".outage", has_text="blog/web is stopped.")).to_be_in_viewport(ratio=1)
         click(phone, "Restore blog/web")
         expect(dialog).to_contain_text("A hold keeps it stopped")
         look(phone, "restore-held")
@@ -185,6 +190,23 @@ def test_dialogs_say_what_follows(
         expect(dialog).to_contain_text("evictd starts blog/web now")
         look(phone, "restore-dialog")
         click(phone, "Restore now")
+        expect(health).to_contain_text("Healthy")
+
+
+def test_drained_node_shows_the_reason_and_the_command(
+    phone: Page, node: Node, docker_engine: DockerEngine, tmp_path: Path
+) -> None:
+    services = {"wiki": service(docker_engine, 1, labels=ENABLED)}
+    health = panel(phone, "Health")
+    with compose_project(docker_engine, "docs", tmp_path, services) as compose:
+        compose("up", "--detach")
+        node.until("it is listed", lambda: node.pod("wiki"))
+        assert node.ends("drain", "--node=lab", "--reason", "<b>new</b> kernel").returncode == 0
+        expect(health.locator(".headline")).to_have_text("Drained")
+        expect(health).to_contain_text('docs/wiki is stopped for "<b>new</b> kernel"')
+        expect(health).to_contain_text("evictd restore --all --node ")
+        look(phone, "drained")
+        run_cli(node, "restore", "--all")
         expect(health).to_contain_text("Healthy")
 
 

@@ -36,7 +36,7 @@ def test_rejected_label_is_shown_as_text(page: Page, evictd: WorkerProcesses) ->
         "evictd/v1/demo-labels/observation", {"signals": signals, "pods": pods}, retain=False
     )
     expect(panel(page, "Workloads")).to_contain_text(problem.replace("`", ""))
-    expect(panel(page, "Workloads").locator("code")).to_have_text("5")
+    expect(panel(page, "Workloads").locator("td code")).to_have_text("5")
     expect(panel(page, "Health")).to_contain_text("shop/web has label problems")
 
 

@@ -56,6 +56,23 @@ def test_reload_after_a_restart_at_the_address_of_a_finished_job(
         shop.wait_for_event("(last used by shop/job)")
 
 
+def test_proxy_without_a_command_is_named_until_it_restarts(
+    built: ComposeStack, tmp_path: Path
+) -> None:
+    with run_shop(built, tmp_path, ("job", "web", "api")) as shop:
+        shop.host.compose("stop", "job")
+        shop.evict("web")
+        shop.restore("web")
+        shop.wait_for_answers(web="failed")
+        shop.wait_for_notification("shop/proxy may have an old address of shop/web")
+        assert "`docker restart shop-proxy-1`" in shop.read_notifications()
+        shop.host.restart()
+        shop.host.until("it is listed", lambda: "StaleProxy" in shop.host.evictd("get", "problems"))
+        built.engine.docker("restart", "shop-proxy-1")
+        shop.wait_for_answers()
+        shop.host.until("it ends", lambda: "StaleProxy" not in shop.host.evictd("get", "problems"))
+
+
 def test_reload_after_another_container_took_the_address(
     built: ComposeStack, tmp_path: Path
 ) -> None:

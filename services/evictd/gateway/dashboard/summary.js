@@ -1,6 +1,6 @@
 // The top of a node's page: its health, the next workload to be evicted, and the last 24 hours.
 
-import { age, cappedList, note, panel } from "./components.js";
+import { age, cappedList, note, panel, withCode } from "./components.js";
 import { h } from "./dom.js";
 import { formatAmount, formatCount, formatDay, formatMinute, qualifiedName } from "./format.js";
 import { affectedWorkload, isFailed } from "./history.js";
@@ -9,6 +9,7 @@ import { describeSignal, isDiskSignal, isStallSignal } from "./signal-table.js";
 const DAY_MS = 86400e3;
 /** The panels share a row, so one long list would stretch all of them. */
 const VISIBLE_NOTES = 2;
+const VISIBLE_PROBLEMS = 4;
 const RESOURCES = { MemoryPressure: "Memory", DiskPressure: "Disk", PIDPressure: "PID" };
 
 /** The tone of each value of `displayedHealth`, most urgent first. */
@@ -60,7 +61,7 @@ function health(node, now) {
   const simulated = status.conditions.filter((condition) => summary.demo && !unreported.includes(condition));
   return [
     headline(describeHealth(summary), healthTone(summary)),
-    noteList("problem", summary.problems, (problem) => problemNote(problem, now)),
+    cappedList("problem", summary.problems, VISIBLE_PROBLEMS, (part) => part.map((problem) => problemNote(problem, now))),
     simulated.map(({ message, since }) => note(message, since && [" · began ", age(since, now)])),
     summary.displayedHealth === "Healthy" && note("No memory, disk or PID pressure, and no open problem."),
     unreported.length > 0 && note(`Not reported by this node: ${unreported.map(({ type }) => RESOURCES[type] ?? type).join(" and ")} signals.`),
@@ -81,7 +82,7 @@ function problemNote({ severity, since, message, detail, remedy }, now) {
 /** Makes a sentence of a clause, and shows its `commands` as code. A name keeps its case. */
 function sentence(clause) {
   const text = clause.replace(/^(?!evictd)[a-z](?=[a-z]*[ ,;])/, (letter) => letter.toUpperCase());
-  return [text.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part)), ". "];
+  return [withCode(text), ". "];
 }
 
 function nameGrower({ pod, exemption }) {
