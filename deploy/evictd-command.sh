@@ -35,7 +35,7 @@ done
 
 echo "warning: the container 'evictd' is $status, so this host is not protected; see 'docker logs evictd'" >&2
 cd "$directory"
-unset COMPOSE_FILE COMPOSE_PROJECT_NAME
+unset COMPOSE_FILE COMPOSE_PROJECT_NAME COMPOSE_ENV_FILES COMPOSE_PROFILES COMPOSE_REMOVE_ORPHANS
 $interactive || exec </dev/null
 set -- --rm --no-deps --label evictd.role=command evictd "${@:-status}"
 $terminal || set -- -T "$@"

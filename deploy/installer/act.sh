@@ -1,16 +1,9 @@
 # shellcheck shell=sh
 # Implements --act. If evictd does not confirm the new mode, the file is changed back.
 
-# Edits the file from inside the container, which has write access regardless of the file's owner.
-# The edit does not change the owner.
-set_act_mode() {
-  docker exec evictd sh -ec 'cd /etc/evictd && cp evictd.yaml /tmp/before-act.yaml
-    grep -q "^mode *:" evictd.yaml || printf "\nmode: act\n" >>evictd.yaml
-    sed -i --follow-symlinks -E "s/^(mode *: *)[^#[:space:]]*/\1act/" evictd.yaml'
-}
-
 undo_act_mode() {
-  docker exec evictd sh -c 'cat /tmp/before-act.yaml >/etc/evictd/evictd.yaml && evictd reload' >/dev/null 2>&1 ||
+  docker exec evictd sh -c 'cd /etc/evictd && cat /tmp/before-act.yaml 1<>evictd.yaml &&
+    truncate --reference /tmp/before-act.yaml evictd.yaml && evictd reload' >/dev/null 2>&1 ||
     say "The file could not be changed back. Check it, and run 'evictd reload'." >&2
 }
 
@@ -24,8 +17,11 @@ enable_evictions() {
     fail "the mode was not changed. Run ./install to upgrade evictd and check its configuration."
   docker exec evictd test -e /etc/evictd/evictd.yaml ||
     fail "no workloads are listed, so the mode was not changed; run 'evictd init' first"
-  set_act_mode || fail "cannot edit $directory/evictd-config/evictd.yaml"
+  docker exec evictd cp /etc/evictd/evictd.yaml /tmp/before-act.yaml
   trap undo_act_mode EXIT
+  # The container has write access, whoever owns the file.
+  run_script set_act_mode.py /etc/evictd/evictd.yaml ||
+    fail "cannot edit $directory/evictd-config/evictd.yaml. Set 'mode: act' by hand, and run 'evictd reload'."
   evictd config check -o json 2>/dev/null | grep -q '"mode": "act"' ||
     fail "the mode was not changed. Set it by hand, where 'evictd config show --origin' says it is set."
   reload_configuration

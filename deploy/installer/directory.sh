@@ -17,7 +17,7 @@ find_engine() {
   *) fail "docker uses a remote engine; run this on the host that evictd should protect" ;;
   esac
   # These belong to some other project. The directory's .env file can still set them.
-  unset COMPOSE_FILE COMPOSE_PROJECT_NAME
+  unset COMPOSE_FILE COMPOSE_PROJECT_NAME COMPOSE_ENV_FILES COMPOSE_PROFILES COMPOSE_REMOVE_ORPHANS
 }
 
 # The container's own directory is preferred, because sudo changes the home directory.
@@ -46,8 +46,23 @@ refuse_second_evictd() {
   fail "evictd already runs in the container '$other'. $advice $remedy."
 }
 
+# Gives a new file to the directory's owner, who must still be able to use it after a run under sudo.
+create_file() {
+  [ ! -e "$1" ] || return 0
+  touch "$1"
+  # shellcheck disable=SC2012 # stat has other options on macOS
+  [ "$(id -u)" != 0 ] || chown -h "$(ls -nd . | awk '{ print $3 ":" $4 }')" "$1"
+}
+
+# An earlier run under sudo may have left a baseline that only root can write to.
+save_baseline() { # FILE
+  [ -w "$BASELINE" ] || rm -f "$BASELINE"
+  create_file "$BASELINE"
+  cat "$1" >"$BASELINE"
+}
+
 enter_directory() {
-  mkdir -p "$directory/evictd-config" && [ -w "$directory" ] ||
+  mkdir -p "$directory/evictd-config" 2>/dev/null && [ -w "$directory" ] ||
     fail "cannot write to $directory; run this as its owner, or with sudo"
   cd "$directory"
   [ ! -e compose.yml ] || return 0
@@ -57,7 +72,10 @@ enter_directory() {
   ! has_container || fail "the container 'evictd' exists, but $directory/compose.yml is missing. \
 Restore that file, or remove the container, and run this again."
   touch "$NEEDS_INIT"
-  cp "$SHIPPED" compose.yml
+  content=$(print_first_compose_file)
+  create_file compose.yml
+  say "$content" >compose.yml
+  save_baseline compose.yml
 }
 
 # Recreating the container must not drop an option with which the operator started it.
@@ -80,6 +98,7 @@ and run this again."
 set_host_path() { # VARIABLE DEFAULT ACTUAL
   written=$(sed -nE "s/^ *(export +)?$1 *= *['\"]?([^'\"#]*[^'\"# ]).*/\\2/p" .env 2>/dev/null | tail -n 1)
   if [ -z "$written" ] && [ "$3" != "$2" ]; then
+    create_file .env
     [ -z "$(tail -c 1 .env 2>/dev/null)" ] || echo >>.env
     say "$1='$3'" >>.env
   elif [ -n "$written" ] && [ ! "$written" -ef "$3" ] && [ "$written" != "$3" ]; then
@@ -88,20 +107,15 @@ set_host_path() { # VARIABLE DEFAULT ACTUAL
 }
 
 update_files() {
+  print_upgraded_compose_file >"$work/shipped.yml"
   if cmp -s compose.yml "$BASELINE"; then
-    cat "$SHIPPED" >compose.yml
-  elif ! cmp -s compose.yml "$SHIPPED" && ! cmp -s "$BASELINE" "$SHIPPED"; then
+    cat "$work/shipped.yml" >compose.yml
+  elif ! cmp -s compose.yml "$work/shipped.yml" && ! cmp -s "$BASELINE" "$work/shipped.yml"; then
     add_note "Your compose.yml was kept, because it differs from the shipped one. Compare them:
-  diff $directory/compose.yml $SHIPPED"
+  ${sudo}diff $directory/compose.yml $directory/$BASELINE"
   fi
-  engine=$(docker info --format '{{.OperatingSystem}} {{.SecurityOptions}}')
-  case $engine in
-  *"Docker Desktop"* | *rootless*)
-    add_note "On this engine, the dashboard needs published ports. See \"On a Compose network\" in $MANUAL."
-    ;;
-  esac
   # Docker Desktop's socket is outside its virtual machine, in which the default paths are right.
-  case $engine in *"Docker Desktop"*) return ;; esac
+  case $(docker info --format '{{.OperatingSystem}}') in *"Docker Desktop"*) return ;; esac
   set_host_path DOCKER_SOCKET /var/run/docker.sock "${DOCKER_SOCKET:-${endpoint#unix://}}"
   set_host_path DOCKER_CONTAINERS /var/lib/docker/containers \
     "${DOCKER_CONTAINERS:-$(docker info --format '{{.DockerRootDir}}')/containers}"

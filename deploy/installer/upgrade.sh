@@ -11,8 +11,7 @@ read_state() { inspect '{{.State.Status}} {{.State.StartedAt}}'; }
 # Fails as soon as the container exits, since the host is then unprotected. The engine may never
 # end an exec in such a container, and its client can then ignore SIGTERM. The wait therefore runs
 # in the background, and is killed.
-start_service() {
-  docker compose up --detach --no-deps evictd || return
+wait_until_ready() {
   started=$(read_state)
   deadline=$(($(date +%s) + START_SECONDS))
   docker exec evictd evictd wait >/dev/null &
@@ -24,6 +23,8 @@ start_service() {
   done
   wait $! 2>/dev/null
 }
+
+start_service() { docker compose up --detach --no-deps evictd && wait_until_ready; }
 
 obtain_image() {
   if [ -z "$published" ]; then
@@ -92,8 +93,8 @@ deploy() {
   is_replacing=yes
   start_service || fail "evictd did not start"
   trap - EXIT
+  save_baseline "$work/shipped.yml"
   rm -rf "$work"
-  cp -f "$SHIPPED" "$BASELINE"
   [ -z "$previous" ] || docker image rm "$PREVIOUS_IMAGE" >/dev/null 2>&1 || true
   # Compose keeps a container whose image is unchanged, although its files may have been edited.
   reload_configuration

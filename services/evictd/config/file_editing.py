@@ -47,9 +47,10 @@ def append_settings(text: str, block: str) -> str:
     `replace_settings`.
     """
     if is_blank(text):
-        return _keep_comments(text + "\n") + block
+        newline = _find_newline(text)
+        return _keep_comments(text + newline) + block.replace("\n", newline)
     added = _load(block)
-    edited = text + f"\n{block}".replace("\n", "\r\n" if "\r\n" in text else "\n")
+    edited = text + f"\n{block}".replace("\n", _find_newline(text))
     with suppress(InputError):
         if added.keys().isdisjoint(document := _load(text)) and _load(edited) == document | added:
             return edited
@@ -115,7 +116,7 @@ def add_entries(
 def _insert_lines(
     text: str, section: str, lines: Sequence[str], comment: str, before: str | None
 ) -> str:
-    newline = "\r\n" if "\r\n" in text else "\n"
+    newline = _find_newline(text)
     if is_blank(text):
         text = _keep_comments(text)
     text = text if text.endswith("\n") or not text else text + newline
@@ -187,22 +188,36 @@ def _merge(document: Any, path: Sequence[str], value: Any) -> Any:
     return {**mapping, path[0]: _merge(mapping.get(path[0]), path[1:], value)}
 
 
+def _find_newline(text: str) -> str:
+    return "\r\n" if "\r\n" in text else "\n"
+
+
+def _format_value(value: Any, *, is_flow: bool) -> str:
+    """Return JSON, which is also YAML. In block style, an ordinary word needs no quotes."""
+    is_word = isinstance(value, str) and value.isalpha() and yaml.safe_load(value) == value
+    return str(value) if is_word and not is_flow else json.dumps(value)
+
+
 def _splice(text: str, path: Sequence[str], value: Any) -> str:
     """Replace the text of one value, or insert its key at the start of the closest mapping."""
     node = yaml.compose(text, Loader)
     if not isinstance(node, yaml.MappingNode):
         raise InputError("expected a mapping of settings")
     column = 0
+    is_flow = True
     while path and isinstance(node, yaml.MappingNode) and node.value:
         first = node.value[0][0].start_mark
+        is_flow = bool(node.flow_style)
         child = next((item for key, item in node.value if key.value == path[0]), None)
         if child is None:
-            entry = f"{json.dumps(path[0])}: {json.dumps(_merge(None, path[1:], value))}"
-            separator = ", " if node.flow_style else "\n" + " " * first.column
+            parts = (path[0], _merge(None, path[1:], value))
+            entry = ": ".join(_format_value(part, is_flow=is_flow) for part in parts)
+            separator = ", " if is_flow else _find_newline(text) + " " * first.column
             return text[: first.index] + entry + separator + text[first.index :]
         node, path, column = child, path[1:], first.column
     start, end = node.start_mark.index, node.end_mark.index
-    old, new = text[start:end].rstrip(), json.dumps(_merge(None, path, value))
+    old = text[start:end].rstrip()
+    new = _format_value(_merge(None, path, value), is_flow=is_flow)
     if not path and isinstance(value, str) and value.endswith("\n") and old.startswith("|\n"):
         new = "|\n" + indent(value, " " * (column + 2)).rstrip()
     return text[:start] + (new if old else f" {new}") + text[start + len(old) :]

@@ -1,0 +1,136 @@
+"""Start the workloads that evictd would have restored by itself. Exit with 1 if one stays stopped.
+
+`./install --uninstall` runs this in the container, whose release may be older than the checkout.
+"""
+
+import asyncio
+import json
+import subprocess
+import sys
+import time
+from collections.abc import Mapping
+
+from evictd.client import EvictdError, connect
+from evictd.core.workload_policy import is_auto_restorable
+from evictd_schemas import Stopped, topics
+
+EVICTION_SECONDS = 60
+REVIEW_SECONDS = 5
+"""The shortest interval between the responder's reviews of its records, and the time for one."""
+SAMPLE_SECONDS = 120
+START_SECONDS = 75
+"""Longer than the responder may take for a start, so that its own error is shown."""
+HELD_SECONDS = 10
+"""A held workload is tried too, because its hold may have ended since the evictor's last pass."""
+# The beginnings of two obstacles that share the code `Operator`.
+MANUAL = "manual restore required"
+HELD = "held "
+
+
+def run_evictd(*arguments: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(("evictd", *arguments), capture_output=True, text=True, check=False)
+
+
+def read_output(*arguments: str) -> str:
+    result = run_evictd(*arguments)
+    if result.returncode:
+        sys.exit(f"`evictd {arguments[0]}` failed. {result.stderr}".strip())
+    return result.stdout.strip()
+
+
+def wait_for_evictions() -> None:
+    """Wait until no workload is being stopped, since it has no record before that ends."""
+    deadline = time.monotonic() + EVICTION_SECONDS
+    while json.loads(read_output("status", "--output=json")).get("leaving"):
+        if time.monotonic() > deadline:
+            sys.exit("An eviction is still in progress; see `evictd status`.")
+        time.sleep(1)
+
+
+async def wait_for_review(url: str, node: str) -> None:
+    """Let the responder notice a deployment or a stop from a moment ago, as it does on a sample."""
+    await asyncio.sleep(REVIEW_SECONDS)
+    async with connect(url, node) as cache:
+        previous = cache.get(topics.OBSERVATION, node)
+        for _ in range(SAMPLE_SECONDS):
+            if cache.get(topics.OBSERVATION, node) != previous:
+                break
+            await asyncio.sleep(1)
+    await asyncio.sleep(REVIEW_SECONDS)
+
+
+def explain_staying(stopped: Stopped, obstacle: str) -> str:
+    """Say why evictd would not restore a workload even with room for it; empty if it would."""
+    if wait := getattr(stopped, "wait", None):  # since 0.8.0
+        return str(wait.message or wait.code)
+    is_automatic = is_auto_restorable(stopped.signal) and stopped.restore == "auto"
+    if not is_automatic or obstacle.startswith(MANUAL):
+        return "evictd would not have restored it by itself"
+    return ""
+
+
+def choose_next(records: Mapping[str, Stopped]) -> str:
+    """Return a workload that depends on none of the others, or else any member of a cycle."""
+    return min(records, key=lambda name: len(records.keys() & records[name].depends_on))
+
+
+async def read_stopped(url: str, node: str) -> tuple[dict[str, Stopped], dict[str, str]]:
+    """Return the record of each stopped workload, and the obstacle to its restore."""
+    async with connect(url, node) as cache:
+        entries = cache.objects(topics.STOPPED, node)
+        decision = cache.get(topics.DECISION, node)
+    records = {entry.place.namespaced_name: entry.message for entry in entries}
+    rows = decision.absent if decision else ()
+    obstacles = {f"{row.pod.namespace}/{row.pod.name}": row.why for row in rows}
+    return records, {name: obstacles.get(name, "") for name in records}
+
+
+def restore(node: str, name: str, obstacle: str) -> str:
+    """Start a workload. Return why that failed, or an empty string."""
+    print(f"Starting {name}")
+    seconds = HELD_SECONDS if obstacle.startswith(HELD) else START_SECONDS
+    result = run_evictd("restore", f"--node={node}", f"--timeout={seconds}s", name)
+    output = (result.stdout + result.stderr).strip()
+    if not result.returncode:
+        print(output)
+        return ""
+    run_evictd("restore", f"--node={node}", "--end", name)
+    return output.partition("; the restore is still pending")[0] or "`evictd restore` failed"
+
+
+def finish_restores() -> bool:
+    """Try each pending restore once, and return whether none is left."""
+    url = read_output("client-config", "--output=url")
+    node = read_output("node-name")
+    errors: dict[str, str] = {}
+    records, _ = asyncio.run(read_stopped(url, node))
+    if any(is_auto_restorable(record.signal) for record in records.values()):
+        print("Checking which restores are still wanted")
+        asyncio.run(wait_for_review(url, node))
+    while True:
+        wait_for_evictions()
+        # Each start can change what is wanted, and evictd keeps restoring in the meantime.
+        records, obstacles = asyncio.run(read_stopped(url, node))
+        reasons = {name: explain_staying(records[name], obstacles[name]) for name in records}
+        pending = {name: records[name] for name in records if not reasons[name]}
+        untried = {name: record for name, record in pending.items() if name not in errors}
+        if not untried:
+            break
+        name = choose_next(untried)
+        errors[name] = restore(node, name, obstacles[name])
+    for name in sorted(records.keys() - pending.keys()):
+        print(f"{name} stays stopped: {reasons[name]}")
+        print("  `docker ps --all` lists its container, which you can start by hand.")
+    for name in pending:
+        print(f"{name} is not running: {errors[name] or 'it was stopped again'}")
+        print(f"  If it may stay stopped, run `evictd forget {name}`.")
+    if not errors:
+        print("No restore is pending.")
+    return not pending
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(0 if finish_restores() else 1)
+    except EvictdError as error:
+        sys.exit(str(error))
