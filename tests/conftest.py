@@ -55,6 +55,8 @@ ORDER_SEED = 1
 LONG_MODULES = (
     "lab/test_walkthrough.py",
     "lab/test_reclaim_during_deployments.py",
+    "lab/test_first_host.py",
+    "lab/test_changing_host.py",
     "lab/test_proxies.py",
     "lab/test_open_problems.py",
     "lab/test_process_eviction.py",
@@ -64,7 +66,7 @@ LONG_MODULES = (
     "lab/test_fresh_clone.py",
     "lab/test_install.py",
     "lab/test_install_safeguards.py",
-    "lab/test_first_host.py",
+    "lab/test_uninstall.py",
     "lab/test_example_projects.py",
     "lab/test_dashboard_restart.py",
     "lab/test_smoke.py",

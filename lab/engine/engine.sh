@@ -2,6 +2,7 @@
 # Manages a private Docker Engine for one test run. As root:
 #
 #   engine.sh packages           install engine, Compose 1.29, Compose v2 and buildx
+#   engine.sh sudo               unpack sudo into the cache, without installing it
 #   engine.sh base               build the root filesystem of the stand-in images
 #   engine.sh start host|netns   start dockerd on the host's network, or in an isolated namespace
 #   engine.sh reboot host|netns  restart dockerd but keep its containers, as a host reboot would
@@ -79,6 +80,14 @@ client_plugins() {
   mkdir -p "$PLUGINS"
   cp "$ENGINE_CACHE"/unpacked/usr/libexec/docker/cli-plugins/* "$PLUGINS/"
   rm -rf "$ENGINE_CACHE/unpacked"
+}
+
+# Only root may enter the directory, because the program is setuid.
+unpack_sudo() {
+  lock_cache "$ENGINE_CACHE"
+  install -d -m 0700 "$ENGINE_CACHE/sudo"
+  [ -d "$ENGINE_CACHE/sudo/files" ] ||
+    unpack "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$ENGINE_CACHE/sudo/files" sudo
 }
 
 # Extracts packages, using a separate apt state so that the host's sources stay unchanged.
@@ -301,12 +310,13 @@ sweep() {
 }
 
 usage() {
-  sed -n '4,16p' "$0" >&2
+  sed -n '4,17p' "$0" >&2
   exit 2
 }
 
 case ${1:-} in
 packages | base | images | reset | relaunch | stop | environment | remove | sweep) "$1" ;;
+sudo) unpack_sudo ;;
 start) start "${2:-netns}" ;;
 reboot) reboot_engine "${2:-netns}" ;;
 with-containerd) with_containerd "${@:2}" ;;

@@ -13,15 +13,17 @@ import shutil
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
 import yaml
+from tests.lab.accounts import Account, build_login, create_accounts
 from tests.lab.compose_checkout import IDLE
 from tests.lab.single_container import SingleContainer
 
-from lab.compose_stack import IMAGE, build_stack
+from lab.compose_stack import IMAGE, build_stack, load_release
 from lab.docker_engine import ENGINE_SCRIPT
 from lab.paths import ROOT
 
@@ -30,7 +32,7 @@ SHOP = {"shop-app-1", "shop-db-1", "shop-worker-1"}
 SCRIPT_SECONDS = 300
 FILES_UNDER_TEST = (
     *(ROOT / name for name in ("install", "deploy/compose.single.yml", "deploy/evictd-command.sh")),
-    *(ROOT / "deploy/installer").iterdir(),
+    *(ROOT / "deploy/installer").glob("*.*"),
 )
 
 
@@ -40,6 +42,7 @@ class Operator:
 
     host: SingleContainer
     clone: Path
+    login: tuple[str, ...] = ()
 
     @property
     def directory(self) -> Path:
@@ -49,12 +52,16 @@ class Operator:
     def home(self) -> Path:
         return self.clone.parent
 
+    def switch_to(self, account: Account) -> Operator:
+        """Return the operator of `prepare_account` with other access to the same installation."""
+        return replace(self, login=build_login(self.host.engine, self.home.parent, account))
+
     def attempt(self, script: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
         """Run a script in the clone, with stderr merged into stdout."""
         environment = self.host.engine.environment | self.host.variables
         del environment["DOCKER_CONTAINERS"]  # for the script to find
         return subprocess.run(
-            (ENGINE_SCRIPT, "inside", "sh", "-ec", script),
+            (ENGINE_SCRIPT, "inside", *self.login, "sh", "-ec", script),
             env=environment,
             cwd=self.clone,
             input=stdin,
@@ -87,6 +94,15 @@ class Operator:
         settings = f"ENV EVICTD_LAST_RESORT=none EVICTD_SOURCES='{json.dumps(sources)}'"
         lines = (f"FROM {base}", settings, *instructions)
         (self.clone / "Dockerfile").write_text("\n".join(lines) + "\n")
+
+    def install_release(self, commit: str) -> None:
+        """Install and enable an earlier release, with its own script and image."""
+        self.write_release(base=load_release(self.host.engine, commit))
+        self.run(
+            f"mkdir ~/old; git archive {commit} install deploy | tar -x -C ~/old;"
+            " cp Dockerfile ~/old; ~/old/install; ~/old/install --act"
+        )
+        self.write_release()
 
     def inspect(self, template: str, container: str = "evictd") -> str:
         output = self.host.engine.docker("container", "inspect", f"--format={template}", container)
@@ -147,3 +163,17 @@ def prepare_operator(engine: Any, home: Path) -> Iterator[Operator]:
             engine.docker("volume", "rm", volume)
         if engine.docker("images", "--quiet", IMAGE):
             engine.docker("image", "rm", IMAGE)
+
+
+@contextmanager
+def prepare_account(engine: Any, account: Account) -> Iterator[Operator]:
+    """Like `prepare_operator`, with a real account. Only root could enter pytest's directories."""
+    with TemporaryDirectory(prefix="evictd-accounts-") as name:
+        machine = Path(name)
+        machine.chmod(0o755)
+        home = machine / ("root" if account is Account.ROOT else "user")
+        owner = home if account is Account.DOCKER_GROUP else machine / "root"
+        with prepare_operator(engine, home) as operator:
+            create_accounts(engine, machine)
+            host = replace(operator.host, checkout=owner / "evictd-host")
+            yield replace(operator, host=host).switch_to(account)

@@ -1,5 +1,6 @@
 """Follow docs/operating/protect-your-first-host.md from top to bottom, with its own commands.
 
+Each kind of account does so, from the directory of another Compose project.
 Notifications go to a loopback server. `tests/lab/installer.py` lists the lab's other differences.
 """
 
@@ -13,9 +14,11 @@ from typing import Any
 
 import pytest
 import yaml
+from tests.lab.accounts import USER_ID, Account
 from tests.lab.compose_checkout import running_workloads
-from tests.lab.installer import SHOP, Operator, load_built_image, prepare_operator
+from tests.lab.installer import SHOP, Operator, load_built_image, prepare_account
 from tests.lab.notification_receiver import receive_notifications
+from tests.lab.other_project import adapt, run_blog, write_blog
 
 from lab.compose_stack import IMAGE
 from lab.paths import ROOT
@@ -30,6 +33,7 @@ class Reader:
     """Takes the guide's code blocks in order, so that none can be left out."""
 
     operator: Operator
+    account: Account
     blocks: list[tuple[str, str]]
 
     def take(self, language: str, containing: str = "") -> str:
@@ -38,24 +42,30 @@ class Reader:
         return text
 
     def run(self, containing: str, stdin: str = "") -> str:
-        return self.operator.run(self.take("sh", containing), stdin)
+        return self.operator.run(adapt(self.take("sh", containing), self.account), stdin)
 
     def read_settings(self) -> dict[str, Any]:
         return dict(yaml.safe_load(self.take("yaml")))
 
 
-@pytest.fixture
-def reader(docker_engine: Any, tmp_path: Path) -> Iterator[Reader]:
+@pytest.fixture(scope="module")
+def engine(docker_engine: Any) -> Any:
     load_built_image(docker_engine)
+    return docker_engine
+
+
+@pytest.fixture(params=Account)
+def reader(request: pytest.FixtureRequest, engine: Any) -> Iterator[Reader]:
     blocks = re.findall(r"^```(\w+)\n(.*?)^```", GUIDE, re.MULTILINE | re.DOTALL)
-    with prepare_operator(docker_engine, tmp_path) as operator:
-        yield Reader(operator=operator, blocks=blocks)
+    with prepare_account(engine, request.param) as operator:
+        write_blog(operator)
+        yield Reader(operator=operator, account=request.param, blocks=blocks)
 
 
 def publish_release(operator: Operator) -> None:
     """Give the clone an upstream that is one commit ahead, with an image that has a new label."""
     commit = "git -c user.name=lab -c user.email=lab@example.com commit --quiet --all --message lab"
-    operator.run(f"git checkout --quiet -B installed; {commit}")
+    operator.run(f"git checkout --quiet -B installed; git add .; {commit}")
     operator.write_release("LABEL release=2")
     operator.run(f"{commit}; git branch next; git reset --hard HEAD~; git branch -u next")
 
@@ -71,9 +81,10 @@ def install_and_list_workloads(reader: Reader) -> None:
     assert "<html" in reader.operator.run("curl -sf http://127.0.0.1:18880/")
 
     written = yaml.safe_load(host.configuration.read_text())
-    assert written == {"mode": "observe", "evictProcesses": True, **reader.read_settings()}
+    defaults = {"mode": "observe", "candidates": "auto", "evictProcesses": True}
+    assert written == defaults | reader.read_settings()
     assert re.search(r"1\. +shop/worker", reader.run("evictd rank"))
-    report = reader.operator.attempt("evictd doctor 2>/dev/null").stdout
+    report = reader.operator.attempt(adapt("evictd doctor 2>/dev/null", reader.account)).stdout
     states = re.findall(r"^(problem|note|ok) ", report, re.MULTILINE)
     assert states == sorted(states, key=["problem", "note", "ok"].index)
     assert re.search(r"^ok +process eviction ", report, re.MULTILINE), report
@@ -82,7 +93,12 @@ def install_and_list_workloads(reader: Reader) -> None:
 
 def enable_evictions(reader: Reader) -> None:
     reader.run("evictd report")
-    assert "Evictions are enabled." in reader.run("./install --act")
+    output = reader.run("./install --act")
+    assert output.startswith("\n== Checking the host"), output
+    assert "Evictions are enabled." in output
+    status = reader.operator.host.configuration.stat()
+    owner = USER_ID if reader.account is Account.DOCKER_GROUP else 0
+    assert (status.st_uid, status.st_mode & 0o777) == (owner, 0o644)
     reader.operator.host.configure(**reader.read_settings() | {"lastResort": "none"})
     output = reader.run("evictd config check")
     assert re.search(r"^applied: +reclaim", output, re.MULTILINE), output
@@ -106,8 +122,13 @@ def test_guide_sets_up_upgrades_and_removes_a_host(reader: Reader, tmp_path: Pat
     operator = reader.operator
     host, docker = operator.host, operator.host.engine.docker
 
+    has_access = operator.attempt("docker version").returncode == 0
+    assert has_access == (reader.account is not Account.SUDO)
     install_and_list_workloads(reader)
-    with receive_notifications(tmp_path / "notifications", host) as (url, read_messages):
+    with (
+        receive_notifications(tmp_path / "notifications", host) as (url, read_messages),
+        run_blog(operator),
+    ):
         assert ": sent" in reader.run("--notify", stdin=f"{url}\n")
         assert "Notifications work" in read_messages()
         enable_evictions(reader)
@@ -126,9 +147,15 @@ def test_guide_sets_up_upgrades_and_removes_a_host(reader: Reader, tmp_path: Pat
         assert operator.describe_state() == state
         assert running_workloads(host) == SHOP - {"shop-worker-1"}
 
-        reader.run("restore --all")
-    assert set(docker("ps", "--all", "--format={{.Names}}").split()) == SHOP
-    assert running_workloads(host) == SHOP
-    assert docker("volume", "ls", "--quiet") == docker("images", "--quiet", IMAGE) == ""
-    assert not (operator.home / ".local/bin/evictd").exists()
+        output = reader.run("--uninstall")
+        assert "shop/worker stays stopped" in output
+        assert set(docker("ps", "--all", "--format={{.Names}}").split()) == {*SHOP, "blog-db-1"}
+        assert running_workloads(host) == SHOP - {"shop-worker-1"}
+        assert docker("images", "--quiet", IMAGE) == ""
+        assert operator.attempt("command -v evictd").stdout == ""
+        assert operator.read_files() == files
+
+        operator.run("cd ~/blog" + output.partition("To delete them, run:")[2])
+        assert docker("volume", "ls", "--quiet").split() == ["blog-data"]
+        assert not operator.directory.exists()
     assert reader.blocks == []

@@ -31,6 +31,8 @@ pytestmark = pytest.mark.timeout(1200, func_only=True)
 ENGINES = {"classic store": {}, "containerd store": {"ENGINE_CONTAINERD_STORE": "1"}}
 RELEASE = "ec25783d"
 """The last release without the script, whose guide set the directory up by hand."""
+BEFORE_AUTO = "0193d45"
+"""The last release without `candidates: auto`."""
 SETTLING_TIME = timedelta(seconds=40)
 """Keeps a leak apart from the growth at start-up, so that the normal usage is known."""
 TOPIC = "it's-a-$ecret"
@@ -57,6 +59,7 @@ def test_two_commands_protect_a_host_from_a_leak(operator: Operator, tmp_path: P
     with receive_notifications(tmp_path / "notifications", host) as (url, read_messages):
         output = operator.run(first, stdin=f"{url}/{TOPIC}\r\n")
         assert "in mode observe; the dashboard is at http://127.0.0.1:18880/" in output
+        assert "later containers (candidates: auto)" in output
         assert output.endswith("review the settings, and run ./install --act\n")
         assert "Notifications work" in read_messages()
         files, container = operator.read_files(), operator.inspect("{{.State.StartedAt}}")
@@ -154,3 +157,29 @@ def test_upgrade_of_a_host_that_was_set_up_by_hand_loses_nothing(
         operator.run("evictd restore shop/worker; evictd notify test")
         wait_until_running(host, SHOP)
         assert "Notifications work" in read_messages()
+
+
+def test_upgrade_keeps_exactly_the_same_candidates(operator: Operator) -> None:
+    host = operator.host
+    start = "docker run --detach --init --network none --restart always --name"
+    idle = f"{host.engine.image} sleep 900"
+
+    def describe_candidates() -> tuple[list[str], str]:
+        host.until("all are observed", lambda: "_/labeled" in host.evictd("rank"))
+        ranked = re.findall(r"^ *\d+\. +(\S+)", host.evictd("rank"), re.MULTILINE)
+        summary = host.evictd("config", "check").partition("In act mode:")[2]
+        return sorted(ranked), summary.partition("\n\n")[0].strip()
+
+    operator.run(f"docker tag {host.engine.image} nginx:lab; {start} front nginx:lab sleep 900")
+    operator.install_release(BEFORE_AUTO)
+    operator.run(f"{start} later {idle}; {start} labeled --label evictd.priority=low {idle}")
+    before, settings = describe_candidates(), host.configuration.read_bytes()
+    image = operator.inspect("{{.Image}}")
+    assert before[0] == ["_/labeled", "shop/app", "shop/worker"]
+    assert "Unlisted, left running: _/later" in before[1]
+
+    assert "Covered automatically" not in operator.run("./install; ./install --act")
+    assert operator.inspect("{{.Image}}") != image
+    assert (describe_candidates(), host.configuration.read_bytes()) == (before, settings)
+    assert "_/later" in operator.run("evictd init --update")
+    assert "candidates" not in yaml.safe_load(host.configuration.read_text())

@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.installer import BUILT_IMAGE, Operator, load_built_image, prepare_operator
+from tests.lab.accounts import USER_ID, Account
+from tests.lab.installer import (
+    BUILT_IMAGE,
+    Operator,
+    load_built_image,
+    prepare_account,
+    prepare_operator,
+)
 from tests.lab.notification_receiver import receive_notifications
 from tests.lab.single_container import find_example
 
@@ -48,7 +56,14 @@ def assert_refused(operator: Operator, command: str, message: str, stdin: str = 
 
 
 @pytest.mark.parametrize(
-    "arguments", ["--notify ntfy://hunter2", "--notify=ntfy://hunter2", "--image", "--act --notify"]
+    "arguments",
+    [
+        "--notify ntfy://hunter2",
+        "--notify=ntfy://hunter2",
+        "--image",
+        "--act --notify",
+        "--uninstall --act",
+    ],
 )
 def test_wrong_usage_creates_nothing(operator: Operator, arguments: str) -> None:
     result = operator.attempt(f"./install {arguments}")
@@ -127,7 +142,6 @@ def test_act_is_reported_only_if_evictd_can_act(operator: Operator) -> None:
         "mode: observe\n": "may stop no running workload",
         "mode: observe\ntypo: 1\n": "configuration is invalid",
         f"{listed}nodes: [{{match: '*', mode: observe}}]\n": "Set it by hand",
-        '{"workloads": {"shop/app": {"priority": "low"}}}': "Set it by hand",
     }.items():
         file.write_text(text)
         assert_refused(operator, "./install --act", message)
@@ -135,6 +149,8 @@ def test_act_is_reported_only_if_evictd_can_act(operator: Operator) -> None:
 
     for before, after in {
         f'mode: "dry-run"  # trial\r\n{listed}': f"mode: act  # trial\r\n{listed}",
+        f"\ufeffmode:\n{listed}": f"\ufeffmode: act\n{listed}",
+        f"{{{listed}}}": f'{{"mode": "act", {listed}}}',
         listed.strip(): f"{listed}mode: act\n",
     }.items():
         file.write_bytes(before.encode())
@@ -170,18 +186,72 @@ def test_url_is_saved_only_if_it_works_and_replaces_none_of_the_operators(
         assert_refused(operator, notify, "notifications.urls is already set", url)
         host.configuration.write_text(settings)
 
-        override = operator.directory / "compose.override.yml"
-        override.write_text("services: {evictd: {mem_limit: 512m}}")
-        assert "Add 'environment: {EVICTD_NOTIFICATIONS_FILE: " in operator.run_failing(notify, url)
-        assert override.read_text() == "services: {evictd: {mem_limit: 512m}}"
-        override.unlink()
+        for name in ("compose.override.yml", "docker-compose.override.yml"):
+            override = operator.directory / name
+            override.write_text("services: {evictd: {mem_limit: 512m}}")
+            output = operator.run_failing(notify, url)
+            assert "Add 'environment: {EVICTD_NOTIFICATIONS_FILE: " in output
+            assert override.read_text() == "services: {evictd: {mem_limit: 512m}}"
+            assert list(operator.directory.glob("*override*")) == [override]
+            override.unlink()
 
         operator.run(notify, f"{url}/first")
         run = operator.inspect(RUN)
         assert "restart" not in operator.run(notify, f"{url}/second").partition("== Summary")[2]
         urls = operator.directory / "evictd-config/notifications.yaml"
         assert (urls.read_text(), operator.inspect(RUN)) == (f"urls:\n  - '{url}/second'\n", run)
-        assert read_messages().count("Notifications work") == 3
+        assert read_messages().count("Notifications work") == 4
 
         urls.write_text(f"{urls.read_text()}events: [evicted]\n")
         assert_refused(operator, notify, "notifications.yaml has been edited", url)
+
+
+def test_run_under_sudo_leaves_the_files_to_their_owner(engine: Any, tmp_path: Path) -> None:
+    with (
+        prepare_account(engine, Account.DOCKER_GROUP) as operator,
+        receive_notifications(tmp_path / "notifications", operator.host) as (url, _),
+    ):
+        operator.run("./install; chmod 640 ~/evictd-host/evictd-config/evictd.yaml")
+        operator.run("sudo ./install --notify; sudo ./install --act", url)
+        assert {path.stat().st_uid for path in operator.directory.rglob("*")} == {USER_ID}
+        assert operator.host.configuration.stat().st_mode & 0o777 == 0o640
+        operator.run("./install --notify", url)
+
+        operator.run("sudo chown root ~/evictd-host/evictd-config/notifications.yaml")
+        assert_refused(operator, "./install --notify", "run this with sudo", url)
+        assert "sudo rm '/usr/local/bin/evictd'" in operator.run_failing("./install --uninstall")
+
+
+def imitate_rootless_engine(operator: Operator) -> None:
+    client = operator.home / ".local/bin/docker"
+    client.parent.mkdir(parents=True, exist_ok=True)
+    client.write_text(
+        '#!/bin/sh\ncase "$*" in info*SecurityOptions*) echo name=rootless && exit ;; esac\n'
+        f'exec {shutil.which("docker")} "$@"\n'
+    )
+    client.chmod(0o755)
+
+
+def test_rootless_engine_gets_loopback_ports_and_upgrades(operator: Operator) -> None:
+    imitate_rootless_engine(operator)
+    assert "the dashboard is at http://127.0.0.1:18880/" in operator.run("./install")
+    shipped = operator.clone / "deploy/compose.single.yml"
+    shipped.write_text(shipped.read_text().replace("384m", "400m"))
+    assert "was kept" not in operator.run("rm ~/.local/bin/docker; ./install")
+    assert operator.inspect("{{.HostConfig.Memory}}") == str(400 << 20)
+    assert json.loads(operator.inspect("{{json .HostConfig.PortBindings}}")) == {
+        f"{port}/tcp": [{"HostIp": "127.0.0.1", "HostPort": port}] for port in ("18830", "18880")
+    }
+    assert "items" in operator.run("curl -sf http://127.0.0.1:18880/api/v1/nodes")
+    operator.run("evictd client-config -o script | sh")
+    assert "ready" in operator.run("mosquitto_sub -C 1 -W 10 -t 'evictd/v1/+/workers/all'")
+    assert "No restore is pending." in operator.run("./install --uninstall")
+
+
+def test_existing_installation_keeps_its_network(operator: Operator) -> None:
+    operator.run("./install")
+    files = operator.read_files()
+    imitate_rootless_engine(operator)
+    assert "evictd stays on the engine's host network" in operator.run("./install")
+    assert operator.inspect("{{.HostConfig.NetworkMode}}") == "host"
+    assert operator.read_files() == files
