@@ -1055,6 +1055,14 @@ components:
         restarting:
           type: boolean
           default: false
+        isForegroundRun:
+          type: boolean
+          default: false
+        similarNames:
+          type: array
+          items:
+            type: string
+          default: []
       required:
       - namespace
       - name
@@ -2192,9 +2200,9 @@ components:
         `Runtime`,
 
         `Stopping`, `Pressure`, `Headroom`, `Memory`, `Wait`, `Recovery`, `Dependency`,
-        `Readiness` or
+        `Readiness`,
 
-        `Pacing`.'
+        `Pacing` or `Unwanted`.'
       type: object
       properties:
         pod:
@@ -3875,7 +3883,9 @@ components:
 
 
         It reclaims disk space, restores a stopped workload or drops the record of
-        one (`Forget`).'
+        one (`Forget`). An
+
+        `automatic` restore is carried out only if it is still wanted.'
       type: object
       properties:
         uid:
@@ -3916,6 +3926,9 @@ components:
           - type: number
           - type: 'null'
           default: null
+        automatic:
+          type: boolean
+          default: false
         epoch:
           type: integer
           default: 0
@@ -3934,7 +3947,10 @@ components:
         Only node statistics sampled after `finished` reflect its result. `unstartable`
         marks a refused
 
-        restore for which retrying cannot help, such as that of a plain cgroup.'
+        restore for which retrying cannot help, such as that of a plain cgroup. `deferred`
+        marks one
+
+        that was refused for the `wait` in its `Stopped` record.'
       type: object
       properties:
         orderUid:
@@ -3960,6 +3976,9 @@ components:
           type: string
           default: ''
         unstartable:
+          type: boolean
+          default: false
+        deferred:
           type: boolean
           default: false
         addressChanges:
@@ -4023,7 +4042,10 @@ components:
         budgets keep counting it. `service`, `replicaName`, `aliases`, `addresses`
         and `attachedTo`
 
-        are as in its pod. `startError` says why the last start failed.'
+        are as in its pod. `startError` says why the last start failed. Its stop began
+        at
+
+        `stopTime`, and ended at `time`. Its last `wait` ended at `waitEndTime`.'
       type: object
       properties:
         uid:
@@ -4114,6 +4136,23 @@ components:
         startError:
           type: string
           default: ''
+        stopTime:
+          anyOf:
+          - type: string
+            format: date-time
+          - type: 'null'
+          default: null
+        wait:
+          anyOf:
+          - $ref: '#/components/schemas/RestoreWait'
+          - type: 'null'
+          default: null
+        waitEndTime:
+          anyOf:
+          - type: string
+            format: date-time
+          - type: 'null'
+          default: null
         epoch:
           type: integer
           default: 0
@@ -4136,6 +4175,19 @@ components:
           type: string
           default: ''
       required: []
+    RestoreWait:
+      title: RestoreWait
+      description: 'Why an automatic restore is unwanted: `OtherRelease`, `ProjectStopped`
+        or `ForegroundRun`.'
+      type: object
+      properties:
+        code:
+          type: string
+        message:
+          type: string
+          default: ''
+      required:
+      - code
     Wish:
       title: Wish
       description: 'An operator command: pause evictions (`Hold`), or restore or forget

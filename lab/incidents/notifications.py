@@ -68,6 +68,8 @@ class FixedSituation:
     origin_seconds: float = field(default_factory=lambda: asyncio.get_running_loop().time())
     running: dict[str, str] = field(default_factory=dict)
     """The UID of each running workload."""
+    waits: dict[str, str] = field(default_factory=dict)
+    """By name, why a restore is not wanted."""
     relieved: set[str] = field(default_factory=set)
     alarms: NodeAlarms | None = None
 
@@ -84,6 +86,11 @@ class FixedSituation:
 
     def is_running_again(self, node: str, stopped: dict[str, str]) -> bool:
         return node == NODE and all(self.running.get(n, uid) != uid for n, uid in stopped.items())
+
+    def explain_wait(self, node: str, stopped: dict[str, str]) -> str:
+        return next(
+            (self.waits[name] for name in stopped if name in self.waits and node == NODE), ""
+        )
 
     def has_pressure_ended(self, node: str, signal: str) -> bool:
         return node == NODE and signal in self.relieved

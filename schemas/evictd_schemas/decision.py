@@ -48,8 +48,8 @@ class AbsentPod(Struct, frozen=True, kw_only=True, rename="camel"):
     the earliest restore attempt. `falls` counts recent stops of workloads with this name.
 
     `obstacle` is `why` without the time that is left. Its `code` is `Operator`, `Runtime`,
-    `Stopping`, `Pressure`, `Headroom`, `Memory`, `Wait`, `Recovery`, `Dependency`, `Readiness` or
-    `Pacing`.
+    `Stopping`, `Pressure`, `Headroom`, `Memory`, `Wait`, `Recovery`, `Dependency`, `Readiness`,
+    `Pacing` or `Unwanted`.
     """
 
     pod: PodReference

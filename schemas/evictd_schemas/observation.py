@@ -235,7 +235,7 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """
     replica_name: str = ""
     """For the only replica of a Compose service, its name while there are several: `web-1`, or the
-    name of its container under Coolify.
+    name of its container under Coolify or Kamal.
     """
     label_problems: tuple[str, ...] = ()
     """A message for each evictd label or annotation that is invalid, unknown or misplaced."""
@@ -261,6 +261,10 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """True if its health check has failed for good, as opposed to not having passed yet."""
     restarting: bool = False
     """True if it has exited, and waits for its restart policy to start it again."""
+    is_foreground_run: bool = False
+    """True for an unlisted `docker run` with a client attached, whose `restore` is `manual`."""
+    similar_names: tuple[str, ...] = ()
+    """For a Kamal release, the other services whose names begin like those of its versions."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

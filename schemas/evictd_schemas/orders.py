@@ -10,7 +10,8 @@ from evictd_schemas.common import Moment, Number, PodReference, Timestamp, words
 class Order(Struct, frozen=True, kw_only=True, rename="camel"):
     """An instruction from the evictor to the responder worker.
 
-    It reclaims disk space, restores a stopped workload or drops the record of one (`Forget`).
+    It reclaims disk space, restores a stopped workload or drops the record of one (`Forget`). An
+    `automatic` restore is carried out only if it is still wanted.
     """
 
     uid: str
@@ -21,6 +22,7 @@ class Order(Struct, frozen=True, kw_only=True, rename="camel"):
     target: PodReference | None = None
     dry_run: bool = False
     deadline_seconds: Number | None = None
+    automatic: bool = False
     epoch: int = 0
     rev: int = 0
 
@@ -75,7 +77,8 @@ class OrderStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     """The progress of a disk cleanup, workload restore or other task that the evictor requested.
 
     Only node statistics sampled after `finished` reflect its result. `unstartable` marks a refused
-    restore for which retrying cannot help, such as that of a plain cgroup.
+    restore for which retrying cannot help, such as that of a plain cgroup. `deferred` marks one
+    that was refused for the `wait` in its `Stopped` record.
     """
 
     order_uid: str
@@ -84,6 +87,7 @@ class OrderStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     finished: Moment | None = None
     message: str = ""
     unstartable: bool = False
+    deferred: bool = False
     address_changes: tuple[AddressChange, ...] = ()
     epoch: int = 0
     rev: int = 0
@@ -96,13 +100,21 @@ class DrainRecord(Struct, frozen=True, kw_only=True, rename="camel"):
     boot_id: str = ""
 
 
+class RestoreWait(Struct, frozen=True, kw_only=True, rename="camel"):
+    """Why an automatic restore is unwanted: `OtherRelease`, `ProjectStopped` or `ForegroundRun`."""
+
+    code: str
+    message: str = ""
+
+
 class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
     """A workload that evictd stopped. It is keyed by name, because a restart changes the UID.
 
     `last_usage` (working set plus swap, in bytes) and `last_processes` are its usage when stopped.
     Its `group` is restored only when there is headroom for all members. `labels` lets disruption
     budgets keep counting it. `service`, `replica_name`, `aliases`, `addresses` and `attached_to`
-    are as in its pod. `start_error` says why the last start failed.
+    are as in its pod. `start_error` says why the last start failed. Its stop began at
+    `stop_time`, and ended at `time`. Its last `wait` ended at `wait_end_time`.
     """
 
     uid: str
@@ -126,6 +138,9 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
     attached_to: tuple[str, ...] = ()
     drain: DrainRecord | None = None
     start_error: str = ""
+    stop_time: Timestamp | None = None
+    wait: RestoreWait | None = None
+    wait_end_time: Timestamp | None = None
     epoch: int = 0
     rev: int = 0
 

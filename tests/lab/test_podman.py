@@ -124,6 +124,7 @@ def assert_evicted_and_restored(engine: PodmanService, directory: Path) -> Node:
     services = {
         "batch": service(engine, TAKES_MIB, labels={"evictd.priority": "low"}, **options),
         "web": service(engine, TAKES_MIB, labels={"evictd.protect": "true"}, **options),
+        "idle": service(engine, 1, **options),  # Without it, stopping web would stop the project.
     }
     settings = act_mode_settings(engine, THRESHOLD_MIB, evictionPressureTransitionPeriod="2s")
     node = Node(directory=directory, settings=settings)

@@ -28,6 +28,7 @@ def project(docker_engine: Any, tmp_path: Path) -> Iterator[Compose]:
             labels={"evictd.priority": "low"},
         ),
         "web": service(docker_engine, TAKES_MIB, labels={"evictd.protect": "true"}),
+        "idle": service(docker_engine, 1),  # Without it, stopping web would stop the project.
     }
     with compose_project(docker_engine, PROJECT, tmp_path, services) as compose:
         yield compose
@@ -47,7 +48,7 @@ def test_container_is_restored_only_when_it_fits(
     node = Node(directory=tmp_path, settings=settings)
     stopped_topic = f"stopped/{PROJECT}/batch"
     with node.run_single_process():
-        project("up", "--detach", "web")
+        project("up", "--detach", "web", "idle")
         node.until("web has allocated", lambda: working_set(node.pod("web")) > TAKES_MIB << 20)
         project("up", "--detach", "batch")
         node.until("a workload is evicted", lambda: node.subscriber.events("Evicted"))
@@ -70,7 +71,7 @@ def test_container_is_restored_only_when_it_fits(
         assert len(node.subscriber.events("Evicted")) == 1
         assert len(node.subscriber.events("Restored")) == 1
         lines = project("ps", "--all", "--format={{.Service}} {{.State}}")
-        assert sorted(lines.splitlines()) == ["batch running", "web exited"]
+        assert sorted(lines.splitlines()) == ["batch running", "idle running", "web exited"]
 
 
 HOLD = {"verb": "Hold"}
@@ -280,3 +281,40 @@ def test_restore_starts_a_recreated_container(deploy: Any) -> None:
         deployment.node.until("the workload is observed", lambda: deployment.node.pod("batch"))
         assert deployment.node.pod("batch")["runtimeId"] != former
         deployment.wait_until_record_cleared("batch")
+
+
+def test_restore_waits_for_a_stopped_project_and_for_another_release(deploy: Any) -> None:
+    deployment = deploy(db={}, worker={})
+    node, engine = deployment.node, deployment.engine
+    labels = ("--label=service=shop", "--label=role=job", "--label=destination")
+
+    def release(version: str) -> None:
+        name = f"shop-job-{version}"
+        cleanup.callback(engine.docker, "rm", "--force", name)
+        options = ("--detach", "--network=none", "--stop-timeout=0", f"--name={name}", *labels)
+        engine.docker("run", *options, engine.image, "sleep", "600")
+
+    def list_running() -> set[str]:
+        return set(engine.docker("ps", "--format={{.Names}}").split())
+
+    with ExitStack() as cleanup, node.run_single_process():
+        deployment.compose("up", "--detach")
+        release("v1")
+        node.publish(HOLD_TOPIC, HOLD)
+        for name in ("worker", "shop-job"):
+            node.until(f"{name} is listed", lambda name=name: node.pod(name))
+            pod = node.pod(name)
+            node.publish(*request(pod, type="Hard", reason={"signal": "memory.available"}))
+            node.until(f"{name} is held", lambda name=name: deployment.restore_blocker(name))
+        deployment.compose("stop", "--timeout", "1")
+        release("v2")
+        node.publish(HOLD_TOPIC, EXPIRED_HOLD)
+        node.until("the worker waits", lambda: "project" in deployment.restore_blocker("worker"))
+        node.until("v1 waits", lambda: "shop-job-v2" in deployment.restore_blocker("shop-job"))
+        node.wait_for_observations(5)
+        assert list_running() == {"shop-job-v2"}
+
+        deployment.compose("start", "db")
+        engine.docker("stop", "shop-job-v2")
+        expected = {"home-db-1", "home-worker-1", "shop-job-v1"}
+        node.until("both are restored", lambda: list_running() == expected, seconds=90)

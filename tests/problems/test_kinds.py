@@ -7,11 +7,13 @@ from tests.problems.examples import EARLIER, HOLD, REFUSAL, STATES, node, stoppe
 from tests.views.bus import NODE, NOW, FakeBus, ago
 
 from evictd.core import structs
+from evictd.core.restore_waits import PROJECT_STOPPED
 from evictd.doctor.checks.running_workers import StackFacts, check_stack
 from evictd.gateway.notifications.alarm_rules import RULES
 from evictd.problems import Code, find_problems
 from evictd.simulation.clock import START
 from evictd.views.problems import list_problems
+from evictd.views.workloads import describe_restore
 from evictd_schemas import WorkerStatus, topics
 from evictd_schemas.orders import DrainRecord
 
@@ -35,12 +37,19 @@ def test_every_code_is_documented_and_each_urgent_one_has_an_example():
     "state",
     [
         node(stopped=stopped()),
+        node(stopped=stopped(START.replace(year=2025), wait_end_time=EARLIER)),
         node(stopped=stopped(START.replace(year=2025), signal=None), holds=(HOLD,)),
         node(stopped=stopped(signal=None, drain=DrainRecord()), uptime_seconds=900),
     ],
 )
 def test_brief_or_requested_stop_is_routine(state):
     assert [problem.severity for problem in find_problems(state)] == ["routine"]
+
+
+def test_wait_that_the_operator_caused_is_explained_but_no_problem():
+    records = stopped(START.replace(year=2025), wait=PROJECT_STOPPED)
+    assert not find_problems(node(stopped=records))
+    assert PROJECT_STOPPED.message in describe_restore(*records.values(), None, START)
 
 
 def test_brief_failure_of_a_delivery_is_no_problem():

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from evictd.core.identity import find_shortened_name, is_pattern, matches_workload, names_deployment
+from evictd.core.identity import NO_PROJECT, find_shortened_name, is_pattern, matches_workload
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration, Workload
 
@@ -24,21 +24,30 @@ def protects_container(configuration: Configuration, name: str) -> bool:
     return entry is not None and is_name and is_protection(entry)
 
 
-def protects_deployment(configuration: Configuration, namespace: str, container: str) -> bool:
-    """Whether an entry, at any position, protects some deployment of this Coolify container."""
-    return any(
-        is_protection(entry) and names_deployment(key, namespace, container)
+def list_related_protections(configuration: Configuration, container: str) -> tuple[str, ...]:
+    """Return the protecting keys that may name a release of this container. Its labels decide."""
+    prefix = f"{container.partition('-')[0]}-"
+    return tuple(
+        key
         for key, entry in configuration.workloads.items()
+        if is_protection(entry) and key.rpartition("/")[2].startswith(prefix)
     )
 
 
+def names_namespace(key: str, namespace: str) -> bool:
+    """Whether a key is specific to a namespace. All containers without a project share theirs."""
+    if namespace == NO_PROJECT:
+        return key.startswith(f"{NO_PROJECT}/") and not is_pattern(key)
+    return namespace in key
+
+
 def covers_shortened_name(key: str, entry: Workload, namespace: str) -> bool:
-    """Whether an entry may match a Coolify application by its name without the deployment time.
+    """Whether an entry may match a release by its name without the version.
 
     A key such as `api` or `*-api` may have been written for other workloads. It therefore counts
-    only if it has the application's UUID, which is the namespace, or if the entry protects.
+    only if it has the namespace, or if the entry protects.
     """
-    return namespace in key or is_protection(entry)
+    return names_namespace(key, namespace) or is_protection(entry)
 
 
 def matches_entry(key: str, entry: Workload, pod: Pod) -> bool:

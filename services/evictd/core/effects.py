@@ -29,6 +29,7 @@ from evictd_schemas import (
     Stopped,
     WorkerStatus,
 )
+from evictd_schemas.orders import RestoreWait
 
 
 class StopResult(StrEnum):
@@ -96,6 +97,8 @@ class StartOutcome(Struct, frozen=True, kw_only=True):
     """As in the new instance's pod, if the runtime knows them already."""
     replacement_id: str = ""
     """The runtime ID, if the workload was recreated while it was stopped."""
+    wait: RestoreWait | None = None
+    """Set if no start was attempted because it is not wanted, which is no failure."""
 
     @property
     def runs(self) -> bool:

@@ -12,9 +12,9 @@ import re
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 
-from evictd.core import coolify
 from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.pods import COMPOSE_SERVICE_LABEL, is_active
+from evictd.core.releases import Platform, find_application, is_release_name
 from evictd.core.workload_kinds import SWARM_SERVICE_LABEL
 from evictd_schemas import Pod, PodReference, Stopped
 
@@ -53,8 +53,8 @@ def list_exact_names(pod: Pod) -> tuple[str, ...]:
 def find_former_name(pod: Pod) -> str | None:
     """Return the other `namespace/name` of a service's first replica, or None for other workloads.
 
-    That replica is `web` while it is the only one, and `web-1` otherwise. A Coolify deployment has
-    its container's name until the previous one is removed.
+    That replica is `web` while it is the only one, and `web-1` otherwise. A new release has its
+    container's name until it has replaced the previous one.
     """
     service = _service_name(pod)
     former = service if pod.name == f"{service}-1" else pod.replica_name
@@ -62,17 +62,15 @@ def find_former_name(pod: Pod) -> str | None:
 
 
 def find_predecessor(pod: Pod) -> str | None:
-    """Return the `namespace/name` that a Coolify deployment takes over once it is the only one."""
-    is_waiting = pod.service == coolify.remove_deployment_suffix(pod.name) != pod.name
-    return service_key(pod) if is_waiting else None
+    """Return the `namespace/name` that a new release takes over once it is the only one."""
+    return find_shortened_name(pod) if pod.name != pod.service else None
 
 
 def find_shortened_name(pod: Pod) -> str | None:
-    """Return the `namespace/name` of a Coolify application without the time of its deployment."""
-    if not coolify.is_application(pod.labels):
+    """Return the `namespace/name` of a release without its version; None for other workloads."""
+    if (application := find_application(pod.labels, pod.runtime_name)) is None:
         return None
-    name = coolify.remove_deployment_suffix(pod.runtime_name)
-    return service_key(pod) if pod.service == name != pod.runtime_name else None
+    return service_key(pod) if pod.service == application.name != pod.runtime_name else None
 
 
 def index_by_name(pods: Iterable[Pod]) -> dict[str, list[Pod]]:
@@ -111,7 +109,15 @@ def identify_stopped(name: str, record: Stopped) -> Pod:
 def is_started_again(name: str, record: Stopped, pod: Pod) -> bool:
     """Whether the pod is a new instance of the stopped workload `namespace/name`."""
     is_same = name in (qualified_name(pod), find_former_name(pod))
-    return is_same and pod.uid != record.uid and is_active(pod)
+    is_new = pod.uid != record.uid and is_active(pod)
+    return is_same and is_new and not is_provisional_successor(record, pod)
+
+
+def is_provisional_successor(record: Stopped, pod: Pod) -> bool:
+    """Whether a pod with a stopped workload's name is another release, which may yet fail."""
+    application = find_application(pod.labels, pod.runtime_name)
+    takes_name_early = application is not None and application.platform is Platform.KAMAL
+    return takes_name_early and pod.runtime_id != record.runtime_id
 
 
 def is_pattern(text: str) -> bool:
@@ -138,18 +144,14 @@ def is_container_name(text: str, pod: Pod) -> bool:
     return bool(text) and text == pod.runtime_name
 
 
-def names_deployment(key: str, namespace: str, container: str) -> bool:
-    """Whether a key of `workloads` names any deployment of the same Coolify container."""
-    stem = coolify.remove_deployment_suffix(key)
-    if stem == key or is_pattern(stem.rpartition("/")[2]):
-        return False
-    return matches_name(stem, f"{namespace}/{coolify.remove_deployment_suffix(container)}")
-
-
 def is_deployment_name(key: str, pod: Pod) -> bool:
-    """Whether a key of `workloads` names this or another deployment of a Coolify workload."""
-    is_application = coolify.is_application(pod.labels)
-    return is_application and names_deployment(key, pod.namespace, pod.runtime_name)
+    """Whether a key of `workloads` names this or another release of the workload."""
+    name = key.rpartition("/")[2]
+    application = find_application(pod.labels, pod.runtime_name)
+    if application is None or is_pattern(name) or not is_release_name(name, application):
+        return False
+    is_of_other = any(f"{name}-".startswith(f"{other}-") for other in pod.similar_names)
+    return not is_of_other and matches_name(key, f"{pod.namespace}/{name}")
 
 
 def group_by_service(pods: Iterable[Pod]) -> dict[str, list[Pod]]:

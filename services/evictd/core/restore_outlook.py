@@ -11,6 +11,7 @@ from evictd.core.causes import format_period
 from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import PROCESS_RUNTIME
 from evictd.core.pods import KUBERNETES_RUNTIME
+from evictd.core.restore_waits import FOREGROUND_RUN
 from evictd.core.workload_kinds import Kind
 from evictd.core.workload_policy import (
     RESTORE_ANNOTATION,
@@ -95,6 +96,8 @@ def describe_outlook(
     remedy = suggest_restore(qualified_name(pod))
     if pod.restore == RestorePolicy.NEVER:  # as for a `--rm` container or a transient unit
         return Outlook.MANUAL, f"it stays stopped; {remedy}, unless the stop has removed it"
+    if pod.is_foreground_run:
+        return Outlook.MANUAL, f"it stays stopped, because {FOREGROUND_RUN.message}; {remedy}"
     if pod.restore != RestorePolicy.AUTO or not allows_restore(reason):
         return Outlook.MANUAL, f"it stays stopped; {remedy}"
     when = reason.annotations.get(RESTORE_ANNOTATION, "once the pressure has ended and it fits")

@@ -17,6 +17,7 @@ from evictd.core.identity import identify_stopped
 from evictd.core.outages import OutageCause
 from evictd.core.reclaim_descriptions import INSPECT_ADVICE
 from evictd.core.restore_outlook import suggest_restore
+from evictd.core.restore_waits import is_left_by_operator
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
 from evictd.evictor.restore.orders import STILL_STOPPED_SECONDS
@@ -78,6 +79,8 @@ def find_removed_victims(state: NodeState) -> Iterator[Problem]:
 
 def find_crash_loops(state: NodeState) -> Iterator[Problem]:
     for concern in state.list_concerns(ConcernKind.CRASH_LOOP):
+        if (record := state.stopped.get(concern.subject)) and is_left_by_operator(record):
+            continue
         yield Problem(
             code=Code.CRASH_LOOP,
             subject=concern.subject,
@@ -140,7 +143,10 @@ def find_drain(state: NodeState) -> Iterator[Problem]:
 def find_stopped_workloads(state: NodeState) -> Iterator[Problem]:
     """A stop is routine while it is what an operator has asked for, or is about to end."""
     for name, record in state.stopped.items():
+        if is_left_by_operator(record):
+            continue
         stop, needs_operator = _describe_stop(state, name, record)
+        seconds = state.measure_seconds(record.wait_end_time or record.time)
         is_requested = record.signal is None
         if record.start_error or (is_requested and record.attempts):
             error = record.start_error or "see its log"
@@ -148,7 +154,7 @@ def find_stopped_workloads(state: NodeState) -> Iterator[Problem]:
                 stop, detail=error, remedy=f"correct that; {_suggest_start(name)}"
             )
             yield _make_urgent(stop, StopCause.REFUSED, "failed to start")
-        elif not is_requested and state.measure_seconds(record.time) >= STILL_STOPPED_SECONDS:
+        elif not is_requested and seconds >= STILL_STOPPED_SECONDS:
             yield _make_urgent(stop, StopCause.OVERDUE, "is still stopped")
         elif not is_requested and needs_operator:
             yield _make_urgent(stop, StopCause.NEEDS_OPERATOR, "stays stopped")
@@ -181,7 +187,7 @@ def _describe_stop(state: NodeState, name: str, record: Stopped) -> tuple[Proble
         detail = f"a hold pauses its restore {format_hold_expiry(hold.command)}"
         remedy = hold.release
     elif record.restore != RestorePolicy.AUTO or not is_auto_restorable(record.signal):
-        detail = "evictd does not start it by itself"
+        detail = record.wait.message if record.wait else "evictd does not start it by itself"
     elif blocker == BlockerKind.HEADROOM and has_left_files:
         remedy = f"its files remain, so free some space; {INSPECT_ADVICE}"
     elif blocker == BlockerKind.RUNTIME:

@@ -15,9 +15,10 @@ from msgspec import Struct
 
 from evictd.core.effects import StartOutcome, StopOutcome, StopResult
 from evictd.core.outages import ExitStatus
+from evictd.core.restore_waits import Surroundings
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.runtimes.settings import ReclaimOptions
-from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome
+from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome, Stopped
 
 KILLED_EXIT_CODE = 137
 """The exit code of a container that SIGKILL ended."""
@@ -321,6 +322,20 @@ class ExitReporter(Protocol):
 
     async def read_exit(self, namespace: str, name: str, runtime_id: str) -> ExitStatus | None:
         """Return None if the workload belongs to another runtime or the check fails."""
+        ...
+
+
+@runtime_checkable
+class SurroundingsReporter(Protocol):
+    """A runtime whose workloads have releases or projects, which can make a restore unwanted."""
+
+    async def read_surroundings(
+        self, record: Stopped, evicted: Collection[str]
+    ) -> Surroundings | None:
+        """Return None if the workload belongs to another runtime. Raises like `list`.
+
+        `evicted` has the runtime IDs of all workloads that evictd keeps stopped.
+        """
         ...
 
 

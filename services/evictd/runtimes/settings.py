@@ -17,11 +17,18 @@ from evictd.config.profiles import profile_of
 from evictd.config.workload_entries import (
     covers_shortened_name,
     is_auxiliary,
+    list_related_protections,
+    names_namespace,
     protects_container,
-    protects_deployment,
 )
-from evictd.core import coolify, structs
-from evictd.core.identity import find_shortened_name, is_pattern, list_names, matches_name
+from evictd.core import structs
+from evictd.core.identity import (
+    find_shortened_name,
+    is_deployment_name,
+    is_pattern,
+    list_names,
+    matches_name,
+)
 from evictd.core.keep_entries import keeps_container
 from evictd.core.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
 from evictd.core.protocol.responders import REGISTERED_PRIORITY
@@ -153,17 +160,17 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     separately. `webhooks` lists the webhook responders that serve the workload's namespace.
     `position` is the entry's index, or the number of entries if none matches. `is_pattern` means
     that the entry's key has a wildcard. `protects_container` means that some entry, which need not
-    be this one, protects a container with the name that was looked up. `protects_deployment` means
-    the same for any deployment of that container, if it is Coolify's. Without
-    `covers_shortened_name`, `fallback` applies instead if the name is that of a Coolify application
-    without its deployment time. `names_namespace` means that the entry's key has the namespace.
+    be this one, protects a container with the name that was looked up. `related_protections` has
+    the protecting keys that may name another release of that container. Without
+    `covers_shortened_name`, `fallback` applies instead if the name is that of a release without
+    its version. `names_namespace` means that the entry's key has the namespace.
     """
 
     named: bool = True
     position: int = 0
     is_pattern: bool = False
     protects_container: bool = False
-    protects_deployment: bool = False
+    related_protections: tuple[str, ...] = ()
     covers_shortened_name: bool = True
     names_namespace: bool = True
     fallback: "WorkloadSettings | None" = None
@@ -227,7 +234,7 @@ def find_settings(settings_for: SettingsFor, pod: Pod) -> WorkloadSettings | Non
     by_container = settings_for(pod.namespace, pod.runtime_name) if pod.runtime_name else None
     if by_container is not None and (
         by_container.protects_container
-        or (by_container.protects_deployment and coolify.is_application(pod.labels))
+        or any(is_deployment_name(key, pod) for key in by_container.related_protections)
     ):
         first = first or WorkloadSettings(named=False)
         return structs.replace(first, protect=True, evict_processes=first.evict_protected_processes)
@@ -311,7 +318,7 @@ def build_settings_lookup(configuration: Configuration) -> SettingsFor:
 
     def list_matches(namespace: str, name: str) -> Iterator[WorkloadSettings]:
         webhooks = _find_webhooks(configuration, namespace)
-        is_protected = protects_deployment(configuration, namespace, name)
+        related = list_related_protections(configuration, name)
         for position, (pattern, workload) in enumerate(configuration.workloads.items()):
             if matches_name(pattern, f"{namespace}/{name}"):
                 yield structs.replace(
@@ -319,16 +326,16 @@ def build_settings_lookup(configuration: Configuration) -> SettingsFor:
                     position=position,
                     is_pattern=is_pattern(pattern),
                     protects_container=protects_container(configuration, name),
-                    protects_deployment=is_protected,
+                    related_protections=related,
                     covers_shortened_name=covers_shortened_name(pattern, workload, namespace),
-                    names_namespace=namespace in pattern,
+                    names_namespace=names_namespace(pattern, namespace),
                 )
-        if webhooks or is_protected:
+        if webhooks or related:
             yield WorkloadSettings(
                 named=False,
                 position=len(configuration.workloads),
                 webhooks=webhooks,
-                protects_deployment=is_protected,
+                related_protections=related,
             )
 
     def settings_for(namespace: str, name: str) -> WorkloadSettings | None:

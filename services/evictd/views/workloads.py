@@ -57,9 +57,12 @@ def describe_restore(stopped: Stopped, state: PendingRestore | None, now: dateti
     """
     if state is not None and state.pod.uid != stopped.uid:
         state = None
+    wait = f" ({stopped.wait.message})" if stopped.wait else ""
     if not is_auto_restorable(stopped.signal) or stopped.restore != RestorePolicy.AUTO:
         failure = f" (its start failed: {stopped.start_error})" if stopped.start_error else ""
-        return RESTORE_MANUAL + failure
+        return RESTORE_MANUAL + (failure or wait)
+    if wait:
+        return f"later{wait}"
     retry_time = max(
         (time for time in (stopped.next_try_time, state and state.next_try_time) if time),
         default=None,

@@ -207,3 +207,11 @@ async def test_cleanups_after_each_deployment_are_reported_once_an_hour():
     messages = await receive(*cleanups)
     assert [item.seconds // HOUR for item in messages] == [0, 1]
     assert messages[0].body.endswith("60 min, further such cleanups appear only in evictd's log.")
+
+
+@pytest.mark.parametrize("running", [{}, {"shop/api": "its successor"}])
+async def test_stop_promises_no_restore_that_has_become_unwanted(running):
+    situation = FixedSituation(running=running, waits={"shop/api": "another release runs"})
+    (message,) = await receive(stop(0), situation=situation)
+    assert message.title == "shop/api stopped (vps)"
+    assert message.body.endswith("ran low. It stays stopped, because another release runs.")

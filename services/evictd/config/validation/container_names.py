@@ -6,7 +6,13 @@ import msgspec
 
 from evictd.config.errors import Note
 from evictd.config.workload_entries import is_protection, matches_entry
-from evictd.core.identity import is_container_name, is_deployment_name, matches_workload, name_entry
+from evictd.core.identity import (
+    NO_PROJECT,
+    is_container_name,
+    is_deployment_name,
+    matches_workload,
+    name_entry,
+)
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration, Workload
 
@@ -38,7 +44,9 @@ def container_name_warnings(configuration: Configuration, pods: Sequence[Pod]) -
             if others or not is_protection(workload):
                 yield path, f"names one deployment, and others get {kept}; write {name_entry(pod)}"
         elif name := _find_missed_application(key, workload, pods):
-            yield path, f"has no effect without the Coolify application's UUID; write {name}"
+            is_kamal = name.startswith(f"{NO_PROJECT}/")
+            missing = "Kamal service's full name" if is_kamal else "Coolify application's UUID"
+            yield path, f"has no effect without the {missing}; write {name}"
         for index, text in _check_list(workload.depends_on or (), pods):
             yield (*path, "dependsOn", index), text
     for index, text in _check_list(configuration.last_resort_exclude or (), pods):
@@ -46,7 +54,7 @@ def container_name_warnings(configuration: Configuration, pods: Sequence[Pod]) -
 
 
 def _find_missed_application(key: str, entry: Workload, pods: Sequence[Pod]) -> str | None:
-    """Return the Coolify application whose shortened name fits an entry that matches nothing."""
+    """Return the application whose shortened name fits an entry that matches nothing."""
     if any(matches_entry(key, entry, pod) for pod in pods):
         return None
     return next((name_entry(pod) for pod in pods if matches_workload(key, pod)), None)

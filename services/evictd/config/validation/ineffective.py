@@ -23,8 +23,8 @@ from evictd.config.validation.thresholds import (
 )
 from evictd.config.workload_entries import is_auxiliary, is_protection, protects_container
 from evictd.core.compiled_config import LastResort
-from evictd.core.coolify import DEPLOYMENT_SUFFIX
 from evictd.core.identity import is_pattern
+from evictd.core.releases import DEPLOYMENT_SUFFIX
 from evictd.core.signals.data_disks import mount_point_of
 from evictd.core.signals.names import (
     CONTAINERFS_AVAILABLE,

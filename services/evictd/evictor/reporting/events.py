@@ -42,6 +42,7 @@ from evictd.core.reclaim_descriptions import (
     has_truncated,
 )
 from evictd.core.restore_outlook import suggest_restore
+from evictd.core.restore_waits import WaitCode
 from evictd.core.signals.names import DISK_RESOURCES, PID_AVAILABLE, PSI_STARVED, resource_of
 from evictd.core.time import Now
 from evictd.evictor.eligibility import Verdict
@@ -356,9 +357,13 @@ def still_stopped(rules: Rules, name: str, workload: StoppedWorkload, now: Now) 
 def forgotten(rules: Rules, name: str, stopped: Stopped, *, by_operator: bool, now: Now) -> Emit:
     """Build the `Forgotten` event for a stopped workload that will no longer be restored.
 
-    `by_operator` is true after a Forget command, and false if the workload was removed.
+    `by_operator` is true after a Forget command, and false if the workload was removed or replaced.
     """
-    why = "an operator asked evictd to forget it" if by_operator else "it was removed"
+    why = "it was removed"
+    if by_operator:
+        why = "an operator asked evictd to forget it"
+    elif stopped.wait and stopped.wait.code == WaitCode.OTHER_RELEASE:
+        why = "another release has replaced it"
     data = Forgotten(message=f"{name} will not be restored: {why}", wished=by_operator)
     return _build_stopped_event(rules, now, data, name, stopped)
 

@@ -13,6 +13,7 @@ from evictd.core.causes import format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.formatting import qualified_name
 from evictd.core.holds import format_hold_expiry
+from evictd.core.identity import is_provisional_successor
 from evictd.core.pods import usage_of
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.names import (
@@ -73,7 +74,10 @@ def _find_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
     if context.update.observation.pods is None:
         yield Blocker(BlockerKind.RUNTIME, "the list of running workloads is unavailable")
     yield from _find_commands(context, name)
-    if name in context.pods or stopped.uid in context.terminating:
+    if is_automatic and stopped.wait is not None:
+        yield Blocker(BlockerKind.UNWANTED, stopped.wait.message)
+    is_running = name in context.pods and not is_provisional_successor(stopped, context.pods[name])
+    if is_running or stopped.uid in context.terminating:
         yield Blocker(BlockerKind.STOPPING, "its eviction has not finished")
     if workload.refusal:
         yield Blocker(BlockerKind.RUNTIME, workload.refusal)
@@ -328,6 +332,7 @@ def _restorable_group(context: RestoreContext, name: str) -> tuple[str, ...]:
         return (
             same
             and record.restore == RestorePolicy.AUTO
+            and record.wait is None
             and _is_relevant(record.signal or "", stopped)
             and not any(_find_commands(context, other))
         )

@@ -18,6 +18,7 @@ from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, Retract
 from evictd.core.identity import index_by_name, is_started_again
 from evictd.core.orders import OrderKind, OrderState
+from evictd.core.restore_waits import is_left_by_operator
 from evictd.core.time import Now, past_boot_seconds
 from evictd.evictor.disk.reclaim import is_order_done
 from evictd.evictor.reporting import events
@@ -177,6 +178,8 @@ def handle_order_status(
         return restores, ()
     if not is_order_done(status):
         return structs.replace(restores, returning=structs.replace(pending, has_begun=True)), ()
+    if status.deferred:  # The record has the reason, and blocks the next order.
+        return _finish_order(rules, restores)
     if status.unstartable and pending.name in restores.absent:
         restores = restores.changed(pending.name, refusal=status.message or "the runtime refused")
     if status.state == OrderState.REFUSED:  # no start was attempted, so no back-off
@@ -298,10 +301,12 @@ def _report_still_stopped(rules: Rules, restores: RestoreState, now: Now) -> Res
     effects = []
     for name, workload in restores.absent.items():
         history = restores.history_of(name)
-        is_late = now.boot_seconds - workload.since_boot_seconds >= STILL_STOPPED_SECONDS
+        resumed = workload.stopped.wait_end_time
+        since = past_boot_seconds(resumed, now) if resumed else workload.since_boot_seconds
+        is_late = now.boot_seconds - since >= STILL_STOPPED_SECONDS
         if workload.stopped.signal is None:
             is_late = workload.stopped.attempts > 0
-        is_known = history.reported or history.forgotten
+        is_known = history.reported or history.forgotten or is_left_by_operator(workload.stopped)
         if is_late and workload.blocker and not is_known and restores.returning is None:
             restores = restores.with_history(name, reported=True)
             effects.append(events.still_stopped(rules, name, workload, now))
@@ -394,6 +399,7 @@ def _start_next(context: RestoreContext, blockers: dict[str, list[Blocker]]) -> 
         signal=stopped.signal,
         target=instance_reference(name, stopped.uid),
         deadline_seconds=RESTORE_SECONDS,
+        automatic=not context.overrides.is_requested(name),
     )
     deadline = now.boot_seconds + RESTORE_SECONDS + STATUS_TIMEOUT_SECONDS
     pending = RestoreInFlight(name=name, order=order, deadline_boot_seconds=deadline)

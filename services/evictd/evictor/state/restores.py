@@ -39,6 +39,8 @@ class BlockerKind(StrEnum):
 
     OPERATOR = "Operator"
     """A command or setting, such as a hold or `restore: manual`."""
+    UNWANTED = "Unwanted"
+    """The `wait` in its `Stopped` record."""
     RUNTIME = "Runtime"
     STOPPING = "Stopping"
     PRESSURE = "Pressure"

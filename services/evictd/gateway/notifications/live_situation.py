@@ -4,6 +4,7 @@ from datetime import datetime
 
 from evictd.core.identity import index_by_name
 from evictd.core.pods import is_active
+from evictd.core.restore_waits import is_left_by_operator
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.gateway.notifications.alarms import NodeAlarms
 from evictd.gateway.state import GatewayState
@@ -37,6 +38,13 @@ class LiveSituation:
         return all(
             any(pod.uid != uid for pod in running.get(name, ())) for name, uid in stopped.items()
         )
+
+    def explain_wait(self, node: str, stopped: dict[str, str]) -> str:
+        for cached in self._state.cache.objects(topics.STOPPED, node):
+            record = cached.message
+            if record.wait and is_left_by_operator(record) and record.uid in stopped.values():
+                return record.wait.message
+        return ""
 
     def has_pressure_ended(self, node: str, signal: str) -> bool:
         pressure, resource = self._state.cache.get(topics.PRESSURE, node), resource_of(signal)

@@ -202,7 +202,14 @@ def _describe(incident: Incident, situation: Situation) -> _Entry:
     leader, status, end = incident.leader.wording, incident.status, incident.find(Role.END)
     title, state = leader.title, status.state
     has_ended = incident.has_ended(situation)
-    if has_ended and (problem := situation.find_alarm(incident.leader.node, incident.leader.topic)):
+    if status.role is Role.STOP and (
+        wait := situation.explain_wait(incident.leader.node, status.stopped)
+    ):
+        title = f"{incident.leader.topic} stopped"
+        state, has_ended = f"It stays stopped, because {wait}.", False
+    elif has_ended and (
+        problem := situation.find_alarm(incident.leader.node, incident.leader.topic)
+    ):
         alarm = describe_alarm(problem)  # The good news is no longer the whole truth.
         title, state, has_ended = alarm.title, alarm.state, False
     elif has_ended:

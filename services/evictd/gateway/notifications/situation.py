@@ -19,6 +19,9 @@ class Situation(Protocol):
     def is_running_again(self, node: str, stopped: dict[str, str]) -> bool:
         """Whether each of the workloads runs, with another UID than the given one."""
 
+    def explain_wait(self, node: str, stopped: dict[str, str]) -> str:
+        """Say which operator's action keeps one of these instances stopped; empty if none does."""
+
     def has_pressure_ended(self, node: str, signal: str) -> bool:
         """Whether the signal has a threshold, and none for its resource is met."""
 

@@ -29,7 +29,8 @@ from evictd.responder.builtin.hold_file import WHOLE_NODE, HoldFile
 from evictd.responder.builtin.outage_monitor import OutageMonitor
 from evictd.responder.builtin.policy import orders
 from evictd.responder.builtin.policy.disruption_budgets import is_for_node_pressure
-from evictd.responder.builtin.policy.eviction_actions import is_hard
+from evictd.responder.builtin.policy.eviction_actions import is_hard, is_restart_requested
+from evictd.responder.builtin.policy.progress_reports import build_record
 from evictd.responder.builtin.policy.state import (
     LookupResult,
     LookUpWorkload,
@@ -190,7 +191,9 @@ class RuntimeTasks:
         reattacher: NetworkReattacher,
         hold_file: HoldFile,
         states: Mapping[str, StopState],
+        restorer: RestoreExecutor,
     ) -> None:
+        self._restorer = restorer
         self._context = context
         self._executor = reattacher.executor
         self._reattacher = reattacher
@@ -256,7 +259,7 @@ class RuntimeTasks:
             return
         self._starting.add((key, uid))
         try:
-            outcome = await self._start_if_allowed(effect)
+            outcome = await self._start_if_allowed(key, effect)
         finally:
             self._starting.discard((key, uid))
         result = StartEnded(uid=uid, outcome=outcome)
@@ -308,9 +311,14 @@ class RuntimeTasks:
             return StopOutcome(result=StopResult.REFUSED, why=reason)
         return await self._executor.stop(effect.pod, effect.grace_seconds)
 
-    async def _start_if_allowed(self, effect: Start) -> StartOutcome:
+    async def _start_if_allowed(self, key: str, effect: Start) -> StartOutcome:
         if (reason := self._check_mode()) is not None:
             return StartOutcome(result=StartResult.REFUSED, why=reason)
+        state = self._states.get(key)
+        if state and state.eviction and state.pod and not is_restart_requested(state):
+            record = build_record(state, state.eviction, state.pod, self._context.clock.now())
+            if (wait := await self._restorer.check_wanted(record)) is not None:
+                return StartOutcome(result=StartResult.UNASKED, why=wait.message, wait=wait)
         return await self._reattacher.start(effect.pod, effect.runtime_id, START_SECONDS)
 
     async def _query_runtimes(self, effect: LookUpWorkload) -> LookupResult:

@@ -20,6 +20,7 @@ from evictd.core.events.restarts import FAILURE_PHRASES, RestartFailed, RestartF
 from evictd.core.formatting import qualified_name
 from evictd.core.outages import ExitStatus
 from evictd.core.pods import is_active
+from evictd.core.restore_waits import is_left_by_operator
 from evictd.infra.state_file import StateFile
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
@@ -124,6 +125,7 @@ class OutageMonitor:
             parsed.namespaced_name: record
             for topic, record in self._publisher.published.items()
             if isinstance(record, Stopped) and (parsed := topics.parse(topic)) is not None
+            if not is_left_by_operator(record)
         }
 
     def _update(self, state: OutageState) -> None:

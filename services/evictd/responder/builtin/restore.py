@@ -1,7 +1,7 @@
 """Restart evicted workloads when the evictor asks, and keep the list of stopped ones current.
 
 Each stopped workload has a retained `Stopped` message. It is deleted once the workload runs again
-or is removed, or when the evictor sends a Forget order.
+or is removed or superseded, or when the evictor sends a Forget order.
 """
 
 from collections.abc import Callable
@@ -14,6 +14,7 @@ from evictd.core import structs
 from evictd.core.effects import Emit, StartOutcome
 from evictd.core.formatting import qualified_name
 from evictd.core.identity import identify_stopped, index_by_name
+from evictd.core.restore_waits import Surroundings, find_wait, is_superseded
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.address_monitor import AddressMonitor
@@ -31,11 +32,12 @@ from evictd_schemas import (
     Stopped,
     topics,
 )
+from evictd_schemas.orders import RestoreWait
 
 START_SECONDS = 60.0
 """Timeout for starting a workload if the order has no deadline. Matches the evictor's value."""
 EXISTENCE_CHECK_SECONDS = 5.0
-"""Interval between checks that stopped workloads still exist. Each costs one engine request."""
+"""Interval between checks that stopped workloads still exist, and are still wanted."""
 MISSES_BEFORE_REMOVAL = 2
 """Consecutive checks that must miss a workload, since recreating one removes it briefly."""
 
@@ -83,7 +85,7 @@ class RestoreExecutor:
         due = anyio.current_time() - self._last_check_seconds >= EXISTENCE_CHECK_SECONDS
         if tasks is not None and due and not self._checking and records:
             self._last_check_seconds = anyio.current_time()
-            tasks.start_soon(self._clear_removed)
+            tasks.start_soon(self._review_records)
         now_seconds = anyio.current_time()
         self._reminder_seconds = min(self._reminder_seconds, now_seconds + REMINDER_DELAY_SECONDS)
         if records and now_seconds >= self._reminder_seconds:
@@ -128,6 +130,11 @@ class RestoreExecutor:
         reason = orders.check_stopped_record(target, record)
         if record is None or reason is not None:
             return orders.refused_status(order, reason or "", self._moment())
+        if order.automatic:
+            record = self._record_wait(topic, record, await self.check_wanted(record))
+            if record.wait is not None:
+                status = orders.refused_status(order, record.wait.message, self._moment())
+                return structs.replace(status, deferred=True)
         outcome = await self._start(order, target, record)
         status, updated = orders.restore_result(order, record, outcome, self._moment())
         self._update_record(topic, record, updated)
@@ -135,6 +142,23 @@ class RestoreExecutor:
         changes = self._addresses.compare_with_stop(qualified_name(target), outcome.addresses)
         await self._flush_journal()
         return structs.replace(status, address_changes=changes)
+
+    async def check_wanted(self, record: Stopped) -> RestoreWait | None:
+        """Return why a start must wait, or None. Call it just before every automatic start."""
+        return find_wait(record, await self._read_surroundings(record))
+
+    async def _read_surroundings(self, record: Stopped) -> Surroundings:
+        evicted = {item.runtime_id for _, _, item in self._records()}
+        return await self._executor.read_surroundings(record, evicted)
+
+    def _record_wait(self, topic: str, record: Stopped, wait: RestoreWait | None) -> Stopped:
+        """Return the record with this wait, and publish it if that is a change."""
+        if wait == record.wait:
+            return record
+        end_time = None if wait else self._moment().time
+        updated = structs.replace(record, wait=wait, wait_end_time=end_time)
+        self._update_record(topic, record, updated)
+        return updated
 
     def _update_record(self, topic: str, record: Stopped, updated: Stopped | None) -> None:
         """Replace a `Stopped` record, or delete it if `updated` is None, unless its UID changed.
@@ -161,18 +185,21 @@ class RestoreExecutor:
         seconds = order.deadline_seconds or START_SECONDS
         return await self._reattacher.start(target, record.runtime_id, seconds)
 
-    async def _clear_removed(self) -> None:
-        """Clear the `Stopped` records of workloads that no longer exist in their runtime."""
+    async def _review_records(self) -> None:
+        """Clear the `Stopped` records of removed workloads, and update the waits of the others."""
         self._checking = True
         try:
             for topic, target, record in self._records():
                 exists = await self._executor.exists(target, record.runtime_id)
                 missed = self._missed.get(topic, 0) + 1 if exists is False else 0
                 self._missed[topic] = missed
-                if (
-                    missed >= MISSES_BEFORE_REMOVAL
-                    and self._publisher.published.get(topic) == record
-                ):
+                surroundings = await self._read_surroundings(record) if exists else Surroundings()
+                if self._publisher.published.get(topic) != record:
+                    continue
+                if exists:
+                    self._record_wait(topic, record, find_wait(record, surroundings))
+                is_replaced = is_superseded(record, surroundings, self._moment().time)
+                if is_replaced or missed >= MISSES_BEFORE_REMOVAL:
                     self._publisher.retract(topic)
                     self._addresses.forget_stop(qualified_name(target))
         finally:

@@ -8,7 +8,7 @@ one. `NetworkReattacher` queues a restart for each under its own inbox key. The 
 before the container is stopped, and continues even if the caller stops waiting.
 """
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -23,6 +23,7 @@ from evictd.core.formatting import qualified_name
 from evictd.core.identity import refers_to
 from evictd.core.outages import ExitKind, ExitStatus
 from evictd.core.pods import pod_reference
+from evictd.core.restore_waits import Surroundings
 from evictd.infra.instance_map import InstanceMap
 from evictd.infra.scheduling import SharedRead, Throttle
 from evictd.infra.worker.context import WorkerContext
@@ -40,14 +41,17 @@ from evictd.runtimes.interface import (
     OomReporter,
     Preloader,
     RestartSuppressor,
+    SurroundingsReporter,
     WorkloadFinder,
 )
-from evictd_schemas import Pod, PodReference, PodStatistics
+from evictd_schemas import Pod, PodReference, PodStatistics, Stopped
 
 LIST_TIMEOUT_SECONDS = 10.0
 """Upper bound for listing one runtime's workloads. The runtime's own timeouts are shorter."""
 OOM_CHECK_SECONDS = 1.0
 """How long the question whether the kernel killed a workload may delay a report."""
+SURROUNDINGS_SECONDS = 5.0
+"""How long the question whether a restore is still wanted may delay it."""
 CONCURRENT_QUERIES = 8
 """Queries about single workloads, per runtime and urgency."""
 STOP_PRECEDENCE = {
@@ -230,6 +234,15 @@ class RuntimeExecutor:
                 if exists is not None:
                     return ExitStatus(kind=ExitKind.FAILED if exists else ExitKind.REMOVED)
         return None
+
+    async def read_surroundings(self, record: Stopped, evicted: Collection[str]) -> Surroundings:
+        """Describe a stopped workload's neighbors. The result is empty if no runtime can."""
+        for runtime in self._runtimes:
+            if isinstance(runtime, SurroundingsReporter):
+                with suppress(EvictdError), anyio.move_on_after(SURROUNDINGS_SECONDS):
+                    if surroundings := await runtime.read_surroundings(record, evicted):
+                        return surroundings
+        return Surroundings()
 
     def is_unwanted_restart(self, pod: Pod) -> bool:
         """Return whether an observed instance only ran until its runtime completed a stop."""

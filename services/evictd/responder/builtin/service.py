@@ -217,7 +217,6 @@ class DefaultResponder:
         """The current state of each inbox key."""
         self._hold_file = HoldFile(hold_file, context.run_blocking, context.clock)
         self.reattacher = NetworkReattacher(context, self.executor)
-        self.runtime_tasks = RuntimeTasks(context, self.reattacher, self._hold_file, self.states)
         self.unavailable = UnavailableWorkloads(self.publisher.published)
         disks = disks or Disks({})
         self.reclaimer = ReclaimExecutor(
@@ -236,6 +235,9 @@ class DefaultResponder:
             self._hold_file,
             addresses=self._addresses,
             outages=self._outages,
+        )
+        self.runtime_tasks = RuntimeTasks(
+            context, self.reattacher, self._hold_file, self.states, self.order_tasks.restorer
         )
         self._steering = Steering(context, self.publisher, self._hold_file, scores_file)
         self.refused = 0

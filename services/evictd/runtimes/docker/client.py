@@ -347,6 +347,20 @@ class Engine:
 
         return await self._fetch("events", INSPECT_SECONDS, tuple[EngineEvent, ...], request)
 
+    async def count_events(self, since: datetime, limit: int) -> int:
+        """Count the events of any kind that the engine still has, up to `limit`."""
+        parameters = {"since": f"{since.timestamp():.9f}", "until": f"{time.time():.9f}"}
+
+        async def request() -> int:
+            count = 0
+            async with self._query("events", params=parameters) as response:
+                with closing(response):
+                    while count < limit and await response.content.readline():
+                        count += 1
+            return count
+
+        return await self._fetch("events", INSPECT_SECONDS, int, request)
+
     async def _next_event(self, stream: Any) -> Any:
         """Return the next event, or None at the end. Only TCP streams need an idle timeout."""
         with anyio.move_on_after(None if self.is_local else EVENTS_IDLE_SECONDS):

@@ -1,11 +1,11 @@
 """Build a `Pod` from an inspected container, its `evictd.*` labels and the configuration."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 
 from evictd.core import structs
 from evictd.core.workload_kinds import apply_kind
-from evictd.core.workload_policy import EvictionAction, RestorePolicy
+from evictd.core.workload_policy import EvictionAction, RestorePolicy, is_job
 from evictd.runtimes.cgroup.mounts import normalize_limit
 from evictd.runtimes.docker import naming, protection
 from evictd.runtimes.docker.labels import COMMAND_ROLE, PROTECT, ROLE, LabelSettings, parse_labels
@@ -110,13 +110,17 @@ def build_pod(
     *,
     product: str,
     replicas: Replicas | None = None,
+    lasting_names: Iterable[str] = (),
     unit: ContainerUnit | None = None,
 ) -> Pod:
     """Build a container's `Pod`.
 
     Configuration overrides labels; built-in protection overrides both.
     """
-    named = identify_container(container, name, replicas or {})
+    named = structs.replace(
+        identify_container(container, name, replicas or {}),
+        similar_names=naming.list_similar_names(container, lasting_names),
+    )
     settings = find_settings(settings_for, named)
     enable = (
         label_settings.enable if settings is None or settings.enable is None else settings.enable
@@ -174,6 +178,8 @@ def build_pod(
         return structs.replace(result, protected=True, managed_by=manager, protected_reason=reason)
     if container.host_config.auto_remove:  # the stop deletes it
         result = structs.replace(result, restore=RestorePolicy.NEVER)
+    elif _is_foreground_run(container, result):
+        result = structs.replace(result, restore=RestorePolicy.MANUAL, is_foreground_run=True)
     opted_in = label_settings.protect is False or (
         settings is not None and settings.protect is False
     )
@@ -181,6 +187,12 @@ def build_pod(
     if container.host_config.auto_remove and not (is_owner_protected or opted_in):
         return structs.replace(result, protected=True, protected_reason=AUTO_REMOVE_REASON)
     return result
+
+
+def _is_foreground_run(container: ContainerDetails, pod: Pod) -> bool:
+    """Whether it is an unlisted job whose caller sees it fail. Compose attaches to services too."""
+    is_attached = bool(container.config.attach_stdout) and not naming.find_project(pod.labels)
+    return is_attached and is_job(pod) and not pod.labelled and pod.restore == RestorePolicy.AUTO
 
 
 def is_own_command(

@@ -51,14 +51,14 @@ def classify_exit(container: ContainerDetails, events: Sequence[EngineEvent]) ->
     The engine keeps only its last 256 events, and none across its own restart. Without them, the
     restart policy and the exit code decide.
     """
-    state, policy = container.state, container.host_config.restart_policy
+    state = container.state
     if state.running:
         return ExitKind.RUNNING
-    if any(map(_is_stop_request, events)):
+    if any(map(is_stop_request, events)):
         return ExitKind.STOPPED
     if state.error:
         return ExitKind.FAILED
-    if policy is not None and policy.name in ("always", "unless-stopped"):
+    if container.host_config.always_restarts:
         return ExitKind.STOPPED
     has_evidence = state.oom_killed or any(event.action == "die" for event in events)
     if state.exit_code == KILLED_EXIT_CODE and not has_evidence:
@@ -66,6 +66,6 @@ def classify_exit(container: ContainerDetails, events: Sequence[EngineEvent]) ->
     return ExitKind.ENDED if state.exit_code in (0, TERMINATED_EXIT_CODE) else ExitKind.FAILED
 
 
-def _is_stop_request(event: EngineEvent) -> bool:
+def is_stop_request(event: EngineEvent) -> bool:
     signal = str((event.actor.attributes or {}).get("signal", ""))
     return event.action == "stop" or (event.action == "kill" and signal not in RELOAD_SIGNALS)

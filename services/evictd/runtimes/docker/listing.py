@@ -22,7 +22,7 @@ from evictd.runtimes.docker import container_to_pod, naming, protection
 from evictd.runtimes.docker.cgroup_search import CgroupSearch
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.labels import STOP_GRACE_PERIOD, is_evictd_label
-from evictd.runtimes.docker.models import STOPPING, ContainerDetails, ContainerSummary, EngineInfo
+from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary, EngineInfo
 from evictd.runtimes.docker.naming import Replicas, WorkloadName
 from evictd.runtimes.docker.paths import DockerPaths, find_workload_paths
 from evictd.runtimes.docker.protection import OwnComponents
@@ -201,6 +201,7 @@ class ContainerDiscovery:
         self.container_ids: dict[PodReference, str] = {}
         self.listed: dict[PodReference, ListedContainer] = {}
         self.ended: dict[PodReference, ListedContainer] = {}
+        self.lasting_names: frozenset[str] = frozenset()
         self._following_since = inf
         self._changes = 0
         self._settings_generation = self._listed_generation = 0
@@ -292,8 +293,9 @@ class ContainerDiscovery:
     async def _build_listing(self, summaries: tuple[ContainerSummary, ...]) -> Listing:
         information = await self._cache.information()
         names = naming.assign_names(summaries)
+        self.lasting_names = naming.list_lasting_names(summaries)
         containers, errors = await self._inspect_all(
-            {item.id: names[item.id] for item in summaries if _may_be_running(item)}
+            {item.id: names[item.id] for item in summaries if item.may_be_running}
         )
         if steps := {item.container.id for item in containers if item.container.is_build_step}:
             names = naming.assign_names(summaries, steps)
@@ -344,7 +346,7 @@ class ContainerDiscovery:
         running = {
             item.id: naming.container_name(item)
             for item in await self._engine.containers()
-            if _may_be_running(item)
+            if item.may_be_running
             and item.id != container.id
             and self._unit_names.get(item.id, unit.name) == unit.name
         }
@@ -420,6 +422,7 @@ class ContainerDiscovery:
                 context.own_components,
                 product=context.product,
                 replicas=context.replicas,
+                lasting_names=self.lasting_names,
                 unit=context.units.get(item.container.id),
             )
             pod = _add_namespace_owners(pod, item, containers)
@@ -494,10 +497,6 @@ class ContainerDiscovery:
 def _summarize(summary: ContainerSummary) -> object:
     """Return what must stay the same for a container's last inspection to be reused."""
     return summary.names, summary.state, summary.trouble
-
-
-def _may_be_running(summary: ContainerSummary) -> bool:
-    return summary.state in ("running", "paused", "restarting", STOPPING, "")
 
 
 def _add_namespace_owners(

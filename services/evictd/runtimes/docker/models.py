@@ -100,6 +100,7 @@ class ContainerConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     stop_timeout: int | None = None
     stop_signal: str | int | None = None
     healthcheck: HealthCheck | None = None
+    attach_stdout: bool | None = None
 
 
 class LogConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
@@ -137,6 +138,12 @@ class HostConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
         """Whether the log has a `max-size`, which the `local` driver has by default."""
         log = self.log_config or LogConfig()
         return log.type == "local" or bool((log.config or {}).get("max-size"))
+
+    @property
+    def always_restarts(self) -> bool:
+        """Whether the engine starts the container again after any exit but a requested stop."""
+        policy = self.restart_policy
+        return policy is not None and policy.name in ("always", "unless-stopped")
 
     @property
     def lacks_restart_policy(self) -> bool:
@@ -301,6 +308,10 @@ class ContainerSummary(Struct, frozen=True, kw_only=True, rename="pascal"):
     image: str = ""
     image_id: str = field(default="", name="ImageID")
     host_config: SummaryHostConfig | None = None
+
+    @property
+    def may_be_running(self) -> bool:
+        return self.state in ("running", "paused", "restarting", STOPPING, "")
 
     @property
     def is_troubled(self) -> bool:

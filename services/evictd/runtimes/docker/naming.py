@@ -2,7 +2,7 @@
 
 A Compose container is named after its project and service, a Swarm task after its stack and
 service, and a container that builds images after its builder. Others keep their own name. The
-service of a Coolify application lacks the time of its deployment.
+service of a Coolify or Kamal release lacks its version.
 """
 
 from collections import Counter
@@ -11,9 +11,9 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
-from evictd.core import coolify
 from evictd.core.identity import NO_PROJECT
 from evictd.core.pods import COMPOSE_SERVICE_LABEL
+from evictd.core.releases import Platform, find_application, is_release_name
 from evictd.core.workload_kinds import BUILD_NAMESPACE, SWARM_SERVICE_LABEL, Kind
 from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary
 
@@ -54,8 +54,8 @@ def assign_names(
     """Map each container ID to a unique workload name. `build_steps` are the legacy builder's.
 
     Stopped replicas are counted, so stopping one does not rename the others. Of the tasks or steps
-    that share a name, the oldest running one gets it. Of overlapping deployments, the oldest gets
-    it even if it is stopped, since the new one may yet fail. The engine lists the newest first.
+    that share a name, the oldest running one gets it. Of overlapping releases, the oldest gets it,
+    unless it is only kept for a rollback. The engine lists the newest first.
     """
     containers = tuple(summaries)
     replicas = Counter(_compose_service(item.labels or {}) for item in containers)
@@ -73,7 +73,8 @@ def assign_names(
         others.pop(item.id, None)
     for item in (*(item for _, item in sorted(others.items())), *successive):
         name = LEGACY_BUILD if item.id in build_steps else _derive_name(item, replicas)
-        if (application := _find_application(item)) and application not in taken:
+        application = _find_application(item)
+        if application and application not in taken and not _is_kept_for_rollback(item):
             name = application
         if name in taken:
             unique_name = f"{name.name}-{item.id[:SHORT_ID_LENGTH]}"
@@ -123,7 +124,32 @@ def list_aliases(container: ContainerDetails, name: WorkloadName) -> tuple[str, 
         names.append(LEGACY_BUILD.key)
     if project and service and kind is not Kind.BUILD and not is_one_off(labels):
         names.append((project, service))
+    if application := _parse_application(labels, container.name.lstrip("/")):
+        names.append((application.namespace, container.name.lstrip("/")))
     return tuple("/".join(key) for key in dict.fromkeys(names) if key != name.key)
+
+
+def list_lasting_names(summaries: Iterable[ContainerSummary]) -> frozenset[str]:
+    """Return the names of the containers, with those of releases shortened."""
+    return frozenset(
+        application.name if (application := _find_application(item)) else container_name(item)
+        for item in summaries
+    )
+
+
+def list_similar_names(
+    container: ContainerDetails, lasting_names: Iterable[str]
+) -> tuple[str, ...]:
+    """Return the names of other services that could be taken for versions of a Kamal release."""
+    application = find_application(container.labels, container.name.lstrip("/"))
+    if application is None or application.platform is not Platform.KAMAL:
+        return ()
+    return tuple(sorted(name for name in lasting_names if is_release_name(name, application)))
+
+
+def find_project(labels: Mapping[str, str]) -> str | None:
+    """Return the project of a Compose service, or None for any other container."""
+    return service[0] if (service := _compose_service(labels)) else None
 
 
 def group_replicas(
@@ -139,11 +165,13 @@ def group_replicas(
     taken = set()
     for name, item in zip(workload_names, summaries, strict=True):
         taken.add(workload := "/".join(name.key))
+        if application := _find_application(item):
+            if name == application:
+                numbered[f"{name.namespace}/{container_name(item)}"] = (workload,)
+            continue
         if (service := _compose_service(item.labels or {})) is None:
             continue
         if (key := "/".join(service)) == workload:
-            if _find_application(item):
-                continue
             single[f"{key}-1"] = (workload,)
         else:
             numbered[key] = tuple(sorted((*numbered.get(key, ()), workload)))
@@ -190,15 +218,24 @@ def _find_application(summary: ContainerSummary) -> WorkloadName | None:
     return _parse_application(summary.labels or {}, container_name(summary))
 
 
-def _parse_application(labels: Mapping[str, str], own_name: str) -> WorkloadName | None:
-    """Return the lasting name of a service that Coolify has named after its deployment.
+def _is_kept_for_rollback(summary: ContainerSummary) -> bool:
+    application = find_application(summary.labels or {}, container_name(summary))
+    is_kamal = application is not None and application.platform is Platform.KAMAL
+    return is_kamal and not summary.may_be_running
 
-    Such a service has its container's name. Those of a Compose application are the operator's own.
+
+def _parse_application(labels: Mapping[str, str], own_name: str) -> WorkloadName | None:
+    """Return the lasting name of a workload that would otherwise be named after its deployment.
+
+    The services of a Compose application under Coolify already have the operator's own names.
     """
-    if not coolify.is_application(labels) or (service := _compose_service(labels)) is None:
+    application = find_application(labels, own_name)
+    if application is None or application.name == own_name:
         return None
-    name = coolify.remove_deployment_suffix(own_name)
-    return WorkloadName(namespace=service[0], name=name) if service[1] == own_name != name else None
+    if application.platform is Platform.KAMAL:
+        return WorkloadName(namespace=labels.get(PROJECT) or NO_PROJECT, name=application.name)
+    project, service = _compose_service(labels) or ("", "")
+    return WorkloadName(namespace=project, name=application.name) if service == own_name else None
 
 
 def _swarm_service(labels: Mapping[str, str]) -> tuple[str, str]:

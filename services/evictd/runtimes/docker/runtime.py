@@ -20,6 +20,7 @@ from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResu
 from evictd.core.errors import EvictdError, NotFoundError, PeerError
 from evictd.core.outages import ExitStatus
 from evictd.core.restart_level import is_stop_forbidden
+from evictd.core.restore_waits import Surroundings
 from evictd.core.workload_kinds import Kind
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.scheduling import Throttle, limit_threads
@@ -51,6 +52,7 @@ from evictd.runtimes.docker.start import (
 )
 from evictd.runtimes.docker.stats import StatsReader
 from evictd.runtimes.docker.storage import StorageReader
+from evictd.runtimes.docker.surroundings import SurroundingsReader
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits, is_unit
 from evictd.runtimes.interface import (
     KILLED_EXIT_CODE,
@@ -61,10 +63,11 @@ from evictd.runtimes.interface import (
     Proxy,
     ShouldContinue,
 )
+from evictd.runtimes.own_container import FULL_ID
 from evictd.runtimes.settings import ReclaimOptions, SettingsFor, no_settings
 from evictd.runtimes.storage import EngineStorage, EngineUsage, UsagePart
 from evictd.runtimes.systemd import Manager
-from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome
+from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome, Stopped
 
 CONFIRM_SECONDS = 5.0
 """Timeout for confirming a state change. The engine normally lags by only milliseconds."""
@@ -129,6 +132,7 @@ class DockerRuntime:
             run_blocking=run_blocking,
         )
         self._starter = ContainerStarter(engine)
+        self._surroundings = SurroundingsReader(engine)
         self._networks = SharedNetworks(engine, self._cache, self._check_direct_access)
         self._reclaimer = EngineReclaimer(
             engine,
@@ -253,6 +257,7 @@ class DockerRuntime:
 
         A hard eviction signals the container directly if evictd is allowed to; see `DirectStop`.
         """
+        self._surroundings.record_own_stop(pod.uid)
         listed = self._discovery.get_listed(pod)
         engine_stop = partial(self._stop_through_engine, pod, grace_seconds)
         if listed is None:
@@ -327,6 +332,14 @@ class DockerRuntime:
         if is_unit(runtime_id):
             return await self._units.exists(runtime_id)
         return await self._starter.exists(WorkloadName(namespace=namespace, name=name), runtime_id)
+
+    async def read_surroundings(
+        self, record: Stopped, evicted: Collection[str]
+    ) -> Surroundings | None:
+        """Describe a stopped container's other releases and its project."""
+        if FULL_ID.fullmatch(record.runtime_id) is None:
+            return None
+        return await self._surroundings.read(record, evicted)
 
     async def read_exit(self, namespace: str, name: str, runtime_id: str) -> ExitStatus | None:
         """Return what has become of a container or its unit, or None if that is unknown."""
@@ -442,6 +455,7 @@ class DockerRuntime:
             self._settings_for,
             components,
             product=product,
+            lasting_names=self._discovery.lasting_names,
             unit=unit,
         )
 

@@ -64,6 +64,7 @@ def test_confirmed_exit_is_reported_and_recorded() -> None:
             uid=UID,
             runtime_id="3fa9",
             time=START + timedelta(seconds=1003),
+            stop_time=START + timedelta(seconds=1000),
             signal="memory.available",
             eviction="web-0d9f6a52",
             restore="never",

@@ -20,7 +20,8 @@ from evictd.core.protocol.constants import (
     RetryCause,
 )
 from evictd.core.protocol.metadata import report_topic
-from evictd.core.time import Now, truncate_to_second
+from evictd.core.restore_waits import FOREGROUND_RUN
+from evictd.core.time import Now, add_seconds, truncate_to_second
 from evictd.core.workload_kinds import is_replaced
 from evictd.core.workload_policy import RestorePolicy, allows_restore
 from evictd.core.workload_processes import is_process
@@ -29,7 +30,16 @@ from evictd.responder.builtin.policy.kubernetes_default_responder import (
     PAUSE_MAX_SECONDS,
 )
 from evictd.responder.builtin.policy.state import Phase, ResponderEffect, StopState
-from evictd_schemas import PodReference, Reason, Report, RetryableFailure, Stopped, topics
+from evictd_schemas import (
+    Eviction,
+    Pod,
+    PodReference,
+    Reason,
+    Report,
+    RetryableFailure,
+    Stopped,
+    topics,
+)
 
 OVERDUE_SECONDS = 120.0
 """Heartbeats end when a stop runs this long past its grace period, so that the controller's
@@ -215,30 +225,39 @@ def record_stopped(
     pod = state.pod
     if state.eviction is None or pod is None or is_process(pod) or is_replaced(pod):
         return ()
-    stopped = Stopped(
+    stopped = build_record(state, state.eviction, pod, now)
+    if failure is not None and failure.wait is not None:
+        stopped = structs.replace(stopped, wait=failure.wait)
+    elif failure is not None:
+        stopped = structs.replace(stopped, attempts=1, start_error=describe_start_error(failure))
+    topic = topics.STOPPED.at(rules.node, namespace=pod.namespace, name=pod.name)
+    return (Publish(topic=topic, message=stopped),)
+
+
+def build_record(state: StopState, eviction: Eviction, pod: Pod, now: Now) -> Stopped:
+    """Describe the stop that has just ended."""
+    return Stopped(
         uid=pod.uid,
         runtime_id=pod.runtime_id,
         runtime_name=pod.runtime_name,
         time=truncate_to_second(now.utc),
         signal=signal_of(state),
-        eviction=state.eviction.metadata.name,
-        restore=_restore_policy(pod.restore, state.eviction.status.reason),
+        eviction=eviction.metadata.name,
+        restore=_restore_policy(pod.restore, eviction.status.reason),
         last_usage=restore_memory_bytes(pod.stats),
         last_processes=restore_process_count(pod.stats),
         depends_on=pod.depends_on,
         group=pod.group,
         labels=pod.labels,
-        attempts=0 if failure is None else 1,
-        start_error="" if failure is None else describe_start_error(failure),
         service=pod.service,
         replica_name=pod.replica_name,
         aliases=pod.aliases,
         addresses=pod.addresses,
         attached_to=pod.attached_to,
-        drain=record_drain(state.eviction.status.reason),
+        drain=record_drain(eviction.status.reason),
+        stop_time=add_seconds(now.utc, began_boot_seconds(state, now) - now.boot_seconds),
+        wait=FOREGROUND_RUN if pod.is_foreground_run else None,
     )
-    topic = topics.STOPPED.at(rules.node, namespace=pod.namespace, name=pod.name)
-    return (Publish(topic=topic, message=stopped),)
 
 
 def _restore_policy(configured: str, reason: Reason | None) -> str:
