@@ -87,3 +87,15 @@ async def test_reload_withdraws_the_advice_to_remove(docker, live, text):
     assert docker.is_storage_outdated
     assert (await advise(docker, "job", "Exited")).command == f"sudo tail {LOG}"
     assert not docker.is_storage_outdated
+
+
+async def test_exited_containers_that_hold_images_come_before_any_prune(tmp_path):
+    async with ImageEngine(tmp_path / "docker.sock") as store:
+        store.container("9", "web", "v3")
+        for number, image in enumerate(("v1", "v2", "v2", "v3")):
+            store.container(str(number), f"web-{number}", image, ExitCode=0)
+        docker = DockerRuntime(Engine(store.address))
+        item = await advise(docker, "", kind="Images")
+        await docker.close()
+    assert item.remedy.startswith("exited containers hold 2 of them")
+    assert item.command == "docker ps --all --filter status=exited"

@@ -44,6 +44,8 @@ class CleanupPolicy(Struct, frozen=True, kw_only=True):
     enabled: frozenset[str] = frozenset()
     has_kept_images: bool = False
     retention: Mapping[str, Retention] = {}
+    held_images: int = 0
+    """The number of images that only exited containers use, which keeps them from any cleanup."""
 
 
 class EngineStorage(Struct, frozen=True, kw_only=True):

@@ -73,7 +73,14 @@ def _choose_for_images(engine: str, policy: CleanupPolicy) -> tuple[str, str]:
     remedy = "enable reclaim.unusedImages for old releases"
     if UNUSED_IMAGES in policy.enabled:
         remedy = "reclaim.unusedImages is enabled, and its events say what it keeps and why"
-    elif DANGLING_IMAGES in policy.enabled and not policy.has_kept_images:
+    if policy.held_images:
+        held = (
+            f"exited containers hold {policy.held_images} of them, which no image cleanup removes; "
+            "remove the containers that you need for neither a rollback nor a restore"
+        )
+        return f"{held}; {remedy}", engine and f"{engine} ps --all --filter status=exited"
+    may_prune = DANGLING_IMAGES in policy.enabled and not policy.has_kept_images
+    if may_prune and UNUSED_IMAGES not in policy.enabled:
         remedy += ", or prune untagged images while no pull or build runs"
         return remedy, engine and f"{engine} image prune"
     return f"{remedy}; check which are needed", engine and f"{engine} image ls"

@@ -37,6 +37,7 @@ class RetentionReader:
         return CleanupPolicy(
             enabled=frozenset(self._reclaimer.steps),
             has_kept_images=bool(self._reclaimer.options.get_keep_list(UNUSED_IMAGES).patterns),
+            held_images=_count_held_images(summaries),
             retention={
                 pods[key].runtime_name: structs.replace(
                     item,
@@ -52,3 +53,8 @@ class RetentionReader:
         if kept.covers(pod):
             return f"reclaim.{step}.keep lists it"
         return explain_suspension(step, kept.patterns)
+
+
+def _count_held_images(summaries: Sequence[ContainerSummary]) -> int:
+    exited = {item.image_id for item in summaries if item.image_id and item.state == "exited"}
+    return len(exited - {item.image_id for item in summaries if item.may_be_running})
