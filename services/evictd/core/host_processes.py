@@ -27,7 +27,8 @@ _ESSENTIAL_NAMES = {
         *("incusd", "lxd", "lxc-*", "pvedaemon*", "pmxcfs"),
     ),
 }
-_ESSENTIAL_SERVICES = {"it may be evictd's MQTT broker": BROKERS, "it is evictd": ("evictd*",)}
+_OWN_PROCESS = "it is evictd"
+_ESSENTIAL_SERVICES = {"it may be evictd's MQTT broker": BROKERS, _OWN_PROCESS: ("evictd*",)}
 """These are also recognized by their unit, because some run under an interpreter's name.
 
 Login units are not, since the commands of a logged-in user can run in them.
@@ -38,6 +39,11 @@ _UNSAFE_CHARACTERS = re.compile(r"[^A-Za-z0-9_.-]")
 def is_host_process(pod: Pod) -> bool:
     """Whether the pod stands for a process outside all workloads."""
     return pod.runtime == PROCESS_RUNTIME
+
+
+def is_own_process(pod: Pod) -> bool:
+    """Whether the pod stands for one of evictd's commands or workers on the host."""
+    return is_host_process(pod) and pod.protected_reason == _OWN_PROCESS
 
 
 def explain_exemption(process: TrackedProcess, excluded: Sequence[str] = ()) -> str | None:

@@ -233,6 +233,12 @@ def test_own_limit_comes_before_the_threshold():
     ]
 
 
+def test_own_command_gets_no_forecast():
+    host = DefaultHost(HARD + 800, {"db": flat(500)}, processes={"evictd": FAST})
+    host.run(END - 20, step=10)
+    assert host.harness.state.decision.forecasts == ()
+
+
 def test_host_process_is_named():
     host = DefaultHost(HARD + 800, {"db": flat(500)}, processes={"backup": FAST})
     host.run(END - 20, step=10)

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from evictd.core.formatting import qualified_name
+from evictd.core.host_processes import is_own_process
 from evictd.core.pods import MEMORY
 from evictd.core.restart_level import measure_memory_use
 from evictd.core.signals.names import MEMORY_AVAILABLE
@@ -57,6 +58,8 @@ def find_growers(
             continue
         history, leak = measurement.history, leaks.get(pod.uid)
         if not (known or leak or trends.has_just_risen(history, name)):
+            continue
+        if is_own_process(pod) and not leak:  # On a slow host, a command's startup looks steady.
             continue
         usage = state.usage.samples[signal].usage_by(pod.uid) or 0
         own = min(measure_own_headroom(state, pod, usage)) if is_memory else math.inf
