@@ -4,6 +4,7 @@ import asyncio
 import shutil
 from datetime import timedelta
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 from msgspec import structs
@@ -14,6 +15,7 @@ from evictd.collector.oom_kills.victims import SLOW_RUNTIME_SECONDS
 from evictd.collector.sources.host_processes import ProcessTracker
 from evictd.core.errors import PeerError
 from evictd.core.host_processes import process_pod
+from evictd.core.outages import ExitKind, ExitStatus
 from evictd.core.pods import pod_reference
 from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes import Workload, WorkloadPaths
@@ -167,6 +169,19 @@ async def test_container_whose_cgroup_has_vanished(
     assert messages(watcher) == [expected]
     assert watcher.events[0].subject == "shop/app"
     assert bool(watcher.events[0].data["victims"]) is is_confirmed
+
+
+async def test_container_that_sigterm_ended_is_no_likely_victim(harness, kernel):
+    kernel.host.memory(20)
+    pod = kernel.start("app", 250, 400)
+    status = ExitStatus(kind=ExitKind.STOPPED, uid=pod.uid, was_terminated=True)
+    kernel.engine.read_exit = AsyncMock(return_value=status)
+    async with harness.running() as watcher:
+        await asyncio.sleep(15)
+        kernel.end("app")
+        kernel.host.kills(1)
+        await asyncio.sleep(25)
+    assert messages(watcher) == [f"{HOST} {UNIDENTIFIED}"]
 
 
 async def test_simultaneous_kills_are_reported_per_workload(harness, kernel):

@@ -46,6 +46,8 @@ class ExitStatus(Struct, frozen=True, kw_only=True):
     uid: str = ""
     follows_clean_exit: bool = False
     """It is running, and its predecessor is known to have exited with code 0."""
+    was_terminated: bool = False
+    """Its exit code shows that SIGTERM ended it, which the OOM killer never sends."""
 
 
 def list_reported(status: WorkerStatus) -> list[PodReference]:

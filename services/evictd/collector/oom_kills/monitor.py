@@ -33,7 +33,7 @@ from evictd.infra.concurrency import RunBlocking
 from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes import Runtime, Workload
 from evictd.runtimes.cgroup.mounts import locate
-from evictd.runtimes.interface import OomReporter
+from evictd.runtimes.interface import ExitReporter, OomReporter
 from evictd.runtimes.processes import PROCESS_ERRORS, open_process
 from evictd_schemas import Cause, Pod, ThresholdStatus, TrackedProcess
 from evictd_schemas.sources import Sources
@@ -194,15 +194,20 @@ class OomKillMonitor:
         runtimes = {runtime.name: runtime for runtime in self._runtimes}
         answers: dict[str, bool | None] = {}
 
-        async def ask(runtime: OomReporter, pod: Pod) -> None:
+        async def ask(runtime: OomReporter, item: Instance) -> None:
+            pod = item.pod
             answers[pod.uid] = None
             with suppress(EvictdError, OSError), anyio.move_on_after(RUNTIME_SECONDS):
                 answers[pod.uid] = await runtime.was_oom_killed(pod_reference(pod))
+                if not answers[pod.uid] and isinstance(runtime, ExitReporter):
+                    status = await runtime.read_exit(pod.namespace, pod.name, pod.runtime_id)
+                    if status is not None and status.uid == pod.uid:
+                        item.was_terminated = status.was_terminated
 
         async with anyio.create_task_group() as tasks:
             for item in suspects:
                 if isinstance(runtime := runtimes.get(item.pod.runtime), OomReporter):
-                    tasks.start_soon(ask, runtime, item.pod)
+                    tasks.start_soon(ask, runtime, item)
         return {uid for uid, answer in answers.items() if answer}, None not in answers.values()
 
     async def _drop_running_processes(self) -> None:

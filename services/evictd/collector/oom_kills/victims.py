@@ -54,6 +54,8 @@ class Instance:
     is_steered: bool = False
     is_cleared: bool = False
     """It has ended, and was either reported or gone too early to explain another kill."""
+    was_terminated: bool = False
+    """Its runtime says that SIGTERM ended it, so its end is no evidence of a kill."""
     kills: int = 0
     killed_at: Now | None = None
     has_breached: bool = False
@@ -232,7 +234,12 @@ def _sort_by_likelihood(instances: Iterable[Instance]) -> list[Instance]:
 def _is_likely_victim(item: Instance, host: HostMemory) -> bool:
     """Return whether an instance probably explains a kill that no cgroup has counted."""
     parent = host.find_rises(item.cgroup)
-    if item.kills or item.is_cleared or (parent is not None and parent.kills <= 0):
+    if (
+        item.kills
+        or item.is_cleared
+        or item.was_terminated
+        or (parent is not None and parent.kills <= 0)
+    ):
         return False
     is_favored = item.is_steered or item.usage.value >= host.capacity * LARGE_FRACTION
     if item.ended_seconds is None:

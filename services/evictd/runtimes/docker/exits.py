@@ -42,6 +42,7 @@ async def read_exit(engine: Engine, name: WorkloadName, container_id: str) -> Ex
         kind=classify_exit(container, events),
         uid=container_uid(container),
         follows_clean_exit=container.state.running and codes[-1:] == ["0"],
+        was_terminated=container.state.exit_code == TERMINATED_EXIT_CODE,
     )
 
 
