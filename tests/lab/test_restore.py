@@ -288,11 +288,11 @@ def test_restore_waits_for_a_stopped_project_and_for_another_release(deploy: Any
     node, engine = deployment.node, deployment.engine
     labels = ("--label=service=shop", "--label=role=job", "--label=destination")
 
-    def release(version: str) -> None:
+    def release(version: str, *flags: str) -> None:
         name = f"shop-job-{version}"
         cleanup.callback(engine.docker, "rm", "--force", name)
         options = ("--detach", "--network=none", "--stop-timeout=0", f"--name={name}", *labels)
-        engine.docker("run", *options, engine.image, "sleep", "600")
+        engine.docker("run", *options, *flags, engine.image, "sleep", "600")
 
     def list_running() -> set[str]:
         return set(engine.docker("ps", "--format={{.Names}}").split())
@@ -304,14 +304,16 @@ def test_restore_waits_for_a_stopped_project_and_for_another_release(deploy: Any
         for name in ("worker", "shop-job"):
             node.until(f"{name} is listed", lambda name=name: node.pod(name))
             pod = node.pod(name)
-            node.publish(*request(pod, type="Hard", reason={"signal": "memory.available"}))
+            node.publish(*request(pod, reason={"signal": "memory.available"}))
             node.until(f"{name} is held", lambda name=name: deployment.restore_blocker(name))
         deployment.compose("stop", "--timeout", "1")
-        release("v2")
+        release("v2", "--health-cmd=true", "--health-interval=10ms")
         node.publish(HOLD_TOPIC, EXPIRED_HOLD)
         node.until("the worker waits", lambda: "project" in deployment.restore_blocker("worker"))
         node.until("v1 waits", lambda: "shop-job-v2" in deployment.restore_blocker("shop-job"))
-        node.wait_for_observations(5)
+        stops = ("events", "--since=1h", "--until=0s", "--filter=event=stop")
+        node.until("health checks displace the stops", lambda: not engine.docker(*stops), 90)
+        node.wait_for_observations(12)
         assert list_running() == {"shop-job-v2"}
 
         deployment.compose("start", "db")
