@@ -10,10 +10,12 @@ They are those of docs/operating/choosing-the-victim.md, in the same order:
 them: the victim is the first candidate that the rule does not skip. Candidates are ranked by
 priority, lowest first, and among equals by usage above their request, largest first.
 
-A *candidate* is a workload that may be stopped. The *cause* is whatever has grown most, together
-with anything that has grown about as much (see `attribution.causes`). A candidate *yields* if it is
-stopped in place of the cause, and its *relief* is what that frees. A breach's *deficit* is the
-distance to the threshold, and its *reserve* is normally the threshold's own amount.
+A *candidate* is a workload that may be stopped. Anything else is *exempt*, and a *held* candidate
+is exempt until its hold ends. The *cause* is whatever has grown most above its usual peak, however
+long that took, together with anything that has grown at least half as much (see `attribution`). A
+candidate *yields* if it is stopped in place of the cause, and its *relief* is what that frees. A
+breach's *deficit* is the distance to the threshold, and its *reserve* is the threshold's own
+amount, up to 5% of capacity.
 
 A restarted workload that has only returned to a level which it had held for an hour is the cause
 only if no other candidate has grown (see `policy`).
@@ -167,7 +169,8 @@ class MakeRoom(Struct, frozen=True, kw_only=True):
 
         # The stop must end the pressure with room to spare.
         relief = breach.deficit + breach.reserve
-        # Two workloads may share that, but only if none suffices alone.
+        # Two workloads may share that, but only if none suffices alone. If 500Mi are needed and the
+        # largest frees 400Mi, a victim must free 100Mi, since the largest can supply the rest.
         limit = None if _is_protected(heaviest) else find_priority(heaviest)
         lower = (pod for pod in situation.candidates if _is_below(priority(pod), limit))
         sizes = nlargest(stops_left, (breach.measure_relief((pod,)) or 0 for pod in lower))
@@ -195,7 +198,7 @@ class MakeRoom(Struct, frozen=True, kw_only=True):
 class FullHost(Struct, frozen=True, kw_only=True):
     """Rule 3: nothing has grown, so stop the lowest priority that is large enough to help.
 
-    Among equals, those `above_median` go first, starting with the one that is furthest above.
+    Among equals, those above their own median usage go first, starting with the furthest above.
     """
 
     above_median: tuple[str, ...] = ()
@@ -296,7 +299,7 @@ def _find_too_small(breach: Breach, units: Units) -> list[str]:
     """Return the first candidates that would each free too little of what is needed.
 
     That is the deficit, but at least a tenth of the threshold. If the small candidates free enough
-    together, or there is no large one, only those much smaller than the largest of them count.
+    together, or there is no large one, return only those much smaller than the largest of them.
     """
     floor = min(breach.needed * SMALL_FRACTION, breach.large_relief)
     small: dict[str, int] = {}
@@ -307,8 +310,9 @@ def _find_too_small(breach: Breach, units: Units) -> list[str]:
     members = {pod.uid: pod for uid in small for pod in units[uid]}
     together = breach.measure_relief(tuple(members.values())) or 0
     if len(small) == len(units) or together >= breach.needed:
-        floor = max(small.values(), default=0) * SMALL_FRACTION
-    return [uid for uid, size in small.items() if size < floor]
+        largest = max(small.values(), default=0)
+        return [uid for uid, size in small.items() if size < largest * SMALL_FRACTION]
+    return list(small)
 
 
 def _list_ineffective_stops(breach: Breach) -> list[Relief]:
