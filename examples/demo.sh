@@ -67,7 +67,7 @@ report() { # RESPONDER TIME_FIELD [MORE_JSON]
     found=$(find_eviction "$1")
     [ -z "$found" ] || break
   done
-  [ -n "$found" ] || fail "$1 is not the active responder of any Eviction; start the section again"
+  [ -n "$found" ] || fail "$1 is not active; name the responder of the latest ResponderActive event, or start the section again"
   topic=${found% *}/responders/$1
   payload="{\"evictionUid\": \"${found#* }\", \"$2\": \"$(date -u +%Y-%m-%dT%H:%M:%SZ)\"${3:-}}"
   echo "+ mosquitto_pub -t $topic -m '$payload'" >&2

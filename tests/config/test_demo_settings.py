@@ -101,6 +101,14 @@ def test_walkthrough_node_ignores_the_top_level(file, setting):
     assert demo_settings(file + setting, TRY_IT_NODE) == demo_settings("{}", TRY_IT_NODE)
 
 
+def test_added_signal_leaves_the_walkthrough_node_its_others():
+    text = SHIPPED + "    evictionMinimumReclaim: {memory.available: 200Mi}"
+    assert demo_settings(text, TRY_IT_NODE)["evictionMinimumReclaim"] == {
+        "memory.available": "200Mi",
+        "nodefs.available": "5Gi",
+    }
+
+
 @pytest.mark.parametrize("node", ["demo-7", TRY_IT_NODE])
 def test_own_entry_applies_as_written(node):
     text = HOST_ONLY + "settleSeconds: 3\nnodes: [{match: demo-*, demo: true, mode: dry-run}]"

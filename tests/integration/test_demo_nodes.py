@@ -274,3 +274,10 @@ def test_remote_host_with_a_demo_name_is_not_served(
     assert all_evictions(deployment, f"{node}-other") == []
     kinds = {topic.split("/")[3] for topic in deployment.subscriber.below(f"evictd/v1/{node}/")}
     assert kinds == {"workers", "observation"}
+
+
+def test_status_does_not_name_a_stopped_pod_as_next(deployment: Deployment, node: str) -> None:
+    publish_burst(deployment, node, [example("memory-pressure")])
+    until("the eviction", lambda: deployment.subscriber.events(node, "Evicted"))
+    status = json.loads(deployment.ends("status", "--node", node, "-o", "json").stdout)
+    assert status["next"]["name"] == "cache"

@@ -13,7 +13,9 @@ from evictd.app import config_files
 from evictd.cli.parameter_types import Command
 
 
-def config_option(command: Command, default: str = "built-in settings") -> Command:
+def config_option(
+    command: Command, default: str = "EVICTD_CONFIG, else built-in settings"
+) -> Command:
     """Add `--config FILE`. `default` describes the default in the help text."""
     return click.option(
         "--config",

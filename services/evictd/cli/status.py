@@ -199,7 +199,8 @@ def _format_next_victim(status: NodeStatus) -> str:
             return "next:        no further eviction would help; see `evictd rank`"
         if status.only_as_cause:
             return "next:        only a workload that causes the pressure; see `evictd rank`"
-        return "next:        no evictable workload; see `evictd rank`"
+        other = " other" if status.leaving else ""
+        return f"next:        no{other} evictable workload; see `evictd rank`"
     acts = status.mode == Mode.ACT
     word = "" if acts else f" (nothing is stopped in mode {status.mode})"
     return f"next:        {status.next.namespace}/{status.next.name}{word}: {status.next.why}"

@@ -63,10 +63,23 @@ def resolve_demo_settings(
         return merge_settings(entry, inherited)
     additions = entry and structs.replace(entry, eviction_hard=None)
     if node == TRY_IT_NODE:
-        return merge_settings(additions, WALKTHROUGH_DEFAULTS)
+        return _merge_by_signal(additions, WALKTHROUGH_DEFAULTS)
     if entry is not None:
         return merge_settings(additions, merge_settings(DEMO_DEFAULTS, inherited))
     return _add_default_thresholds(merge_settings(inherited, DEMO_DEFAULTS))
+
+
+def _merge_by_signal(upper: NodeSettings | None, lower: NodeSettings) -> NodeSettings:
+    """Merge settings, keeping the signals of `lower` that a map in `upper` does not list."""
+    merged = merge_settings(upper, lower)
+    maps = {
+        name: msgspec.convert(
+            configured_thresholds(value) | configured_thresholds(getattr(merged, name)), Signals
+        )
+        for name in NodeSettings.__struct_fields__
+        if isinstance(value := getattr(lower, name), Signals)
+    }
+    return structs.replace(merged, **maps)
 
 
 def _is_shipped(entry: NodeOverride) -> bool:

@@ -67,7 +67,12 @@ from evictd.core.protocol.constants import (
     ResponderState,
 )
 from evictd.core.protocol.metadata import eviction_topic, report_topic
-from evictd.core.protocol.outcomes import WarningKind, is_restarting, list_warnings
+from evictd.core.protocol.outcomes import (
+    WarningKind,
+    classify_unfinished,
+    is_restarting,
+    list_warnings,
+)
 from evictd.core.protocol.responders import responder_status
 from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.restore_outlook import (
@@ -98,7 +103,7 @@ from evictd_schemas import (
 _EVICTED = RequestConditionType.TARGET_EVICTED
 RESPONDER_EVENTS: dict[str, tuple[type[ResponderTransition], str]] = {
     ResponderState.ACTIVE: (ResponderActive, "is now handling the eviction of"),
-    ResponderState.INTERRUPTED: (ResponderInterrupted, "was interrupted during the eviction of"),
+    ResponderState.INTERRUPTED: (ResponderInterrupted, "{unfinished} during the eviction of"),
     ResponderState.COMPLETED: (ResponderCompleted, "completed its part in the eviction of"),
 }
 """The event for each new state of a responder, and the verb of its message."""
@@ -311,7 +316,7 @@ def _responder_event(
     entry = responder_status(eviction.status.responders, name) or ResponderStatus(name=name)
     definition, phrase = RESPONDER_EVENTS[state]
     shown = name_participant(name)
-    message = f"{shown} {phrase} {_subject(eviction)}"
+    message = f"{shown} {phrase.format(unfinished=classify_unfinished(entry))} {_subject(eviction)}"
     if entry.interrupted_reason is not None:
         message += f": {describe_interruption(entry.interrupted_reason)}"
     if entry.failed:

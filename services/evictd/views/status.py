@@ -50,6 +50,7 @@ from evictd.views.node_health import (
     get_current_pressure,
     list_protecting_workers,
 )
+from evictd.views.node_snapshot import recover_snapshot, without_simulated_victims
 from evictd.views.nodes import list_clearing_conditions, list_node_names, summarize_conditions
 from evictd.views.outages import RestartSummary, summarize_restarts
 from evictd.views.problems import read_node_state
@@ -407,9 +408,12 @@ def list_resources(rules: Rules, observation: Observation | None) -> tuple[Avail
 
 
 def get_ranking(cache: Cache, rules: Rules, node: str, now: datetime) -> tuple[RankedPod, ...]:
-    """Return a node's workloads in eviction order, as last published or else computed locally."""
+    """Return a node's workloads in eviction order, as last published or else computed locally.
+
+    A demo node has no sample after a stop, so its published ranking still starts with the victim.
+    """
     decision = cache.get(topics.DECISION, node)
-    if decision is not None and decision.ranking:
+    if decision is not None and decision.ranking and not rules.simulated:
         return filter_eligible(
             decision.ranking, spared=stops_only_writer(rules, decision.signal or "")
         )
@@ -419,8 +423,12 @@ def get_ranking(cache: Cache, rules: Rules, node: str, now: datetime) -> tuple[R
         return ()
     update = PressureUpdate(pressure=pressure, observation=observation)
     moment = Now(boot_seconds=observation.uptime_seconds or 0.0, utc=now)
-    state = EvictorState().with_holds(list_all_holds(cache, node, now))
-    explanation = explain_ranking(NodeSnapshot(rules=rules, state=state, update=update, now=moment))
+    if rules.simulated:
+        snapshot = without_simulated_victims(recover_snapshot(cache, rules, update, moment))
+    else:
+        state = EvictorState().with_holds(list_all_holds(cache, node, now))
+        snapshot = NodeSnapshot(rules=rules, state=state, update=update, now=moment)
+    explanation = explain_ranking(snapshot)
     return filter_eligible(explanation.ranking, spared=explanation.spared)
 
 

@@ -56,6 +56,8 @@ async def test_responder_that_just_left_gets_ten_seconds(node, status, returns):
     assert (await finish(node))["warnings"] == (
         [] if returns else [f"responder {SAVE} was skipped"]
     )
+    if not returns:
+        assert f"{SAVE} was skipped" in node.event("ResponderInterrupted")["data"]["message"]
 
 
 @pytest.mark.parametrize(("status", "skipped"), [("lost", [SAVE]), ("disconnected", [])])

@@ -10,7 +10,7 @@ from evictd.core.plain_words import describe_interruption
 from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, RequestConditionType, ResponderState
 from evictd.core.protocol.responders import responder_error, responder_status
-from evictd_schemas import EvictionStatus
+from evictd_schemas import EvictionStatus, ResponderStatus
 
 DETAIL_LENGTH_MAX = 300
 
@@ -64,8 +64,12 @@ def _list_unfinished_responders(status: EvictionStatus) -> Iterator[EvictionWarn
             why = describe_interruption(entry.interrupted_reason or "the workload exited first")
             if entry.message:
                 why += f', and its last report was "{sanitize_text(entry.message)}"'
-            kind = WarningKind.INTERRUPTED if entry.heartbeat_time else WarningKind.SKIPPED
-            yield EvictionWarning(kind, entry.name, why)
+            yield EvictionWarning(classify_unfinished(entry), entry.name, why)
+
+
+def classify_unfinished(entry: ResponderStatus) -> WarningKind:
+    """A responder that has never reported has not begun, even if it was Active."""
+    return WarningKind.INTERRUPTED if entry.heartbeat_time else WarningKind.SKIPPED
 
 
 def summarize_warnings(status: EvictionStatus) -> str:
