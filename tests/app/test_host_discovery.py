@@ -186,7 +186,7 @@ def test_first_matching_workload_pattern_applies() -> None:
         position=1, is_pattern=True, priority=5, restore="never", requests={"memory": 1024}
     )
     assert settings_for("anywhere", "batch") == WorkloadSettings(
-        position=2, priority=-5, covers_shortened_name=False
+        position=2, priority=-5, covers_shortened_name=False, names_namespace=False
     )
     assert settings_for("other", "web") is None
 

@@ -81,6 +81,7 @@ class DiskFilling(SignalEvent, frozen=True, kw_only=True):
     service: IfSet[str] = ""
     step_seconds: IfSet[float] = 0
     logging: IfSet[bool] = False
+    returns_soon: IfSet[bool] = False
     urgent: bool = False
     """Only hours are left."""
     rate: str = ""

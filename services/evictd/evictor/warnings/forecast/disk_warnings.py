@@ -183,7 +183,7 @@ def _report_filling(
         outlook=described.outlook,
         remedy=remedy,
         offender=build_disk_offender(item.signal, writer, is_log=bool(writer) and item.logging),
-        **{key: value for key, value in structs.asdict(item).items() if key != "returns_soon"},
+        **structs.asdict(item),
     )
     subject = (
         None
