@@ -5,10 +5,13 @@
 
 import asyncio
 import json
+import logging
 import subprocess
 import sys
 import time
 from collections.abc import Mapping
+
+import structlog
 
 from evictd.client import EvictdError, connect
 from evictd.core.workload_policy import is_auto_restorable
@@ -90,16 +93,24 @@ def restore(node: str, name: str, obstacle: str) -> str:
     print(f"Starting {name}")
     seconds = HELD_SECONDS if obstacle.startswith(HELD) else START_SECONDS
     result = run_evictd("restore", f"--node={node}", f"--timeout={seconds}s", name)
-    output = (result.stdout + result.stderr).strip()
     if not result.returncode:
-        print(output)
+        print(result.stdout.strip())
         return ""
     run_evictd("restore", f"--node={node}", "--end", name)
-    return output.partition("; the restore is still pending")[0] or "`evictd restore` failed"
+    output = (result.stderr + result.stdout).partition("; the restore is still pending")[0]
+    return "\n  ".join(dict.fromkeys(output.splitlines())) or "`evictd restore` failed"
+
+
+def print_failure(name: str, error: str, record: Stopped | None) -> None:
+    print(f"{name} could not be restored:\n  {error or 'It was stopped again.'}")
+    if record is not None:
+        if record.start_error:
+            print(f"  Its last start failed: {record.start_error}")
+        print(f"  If it may stay stopped, run `evictd forget {name}`.")
 
 
 def finish_restores() -> bool:
-    """Try each pending restore once, and return whether none is left."""
+    """Try each pending restore once, and return whether all have succeeded."""
     url = read_output("client-config", "--output=url")
     node = read_output("node-name")
     errors: dict[str, str] = {}
@@ -118,18 +129,20 @@ def finish_restores() -> bool:
             break
         name = choose_next(untried)
         errors[name] = restore(node, name, obstacles[name])
-    for name in sorted(records.keys() - pending.keys()):
+    # A failed start can also end the record, or turn it into one for a manual restore.
+    failed = [name for name, error in errors.items() if error or name in pending]
+    for name in sorted(records.keys() - failed):
         print(f"{name} stays stopped: {reasons[name]}")
         print("  `docker ps --all` lists its container, which you can start by hand.")
-    for name in pending:
-        print(f"{name} is not running: {errors[name] or 'it was stopped again'}")
-        print(f"  If it may stay stopped, run `evictd forget {name}`.")
+    for name in failed:
+        print_failure(name, errors[name], pending.get(name))
     if not errors:
         print("No restore is pending.")
-    return not pending
+    return not failed
 
 
 if __name__ == "__main__":
+    structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
     try:
         sys.exit(0 if finish_restores() else 1)
     except EvictdError as error:

@@ -51,6 +51,7 @@ def assert_nothing_is_removed(operator: Operator, reason: str) -> None:
     before = operator.run(describe)
     output = operator.run_failing(UNINSTALL)
     assert reason in output
+    assert "mqtt://" not in output
     assert "nothing was removed" in output
     assert operator.run(describe) == before
 
