@@ -117,9 +117,9 @@ def check_leak(operator: Operator, name: str, port: int, *, is_listed: bool = Fa
         seconds=90,
     )
     log = host.read_log().removeprefix(log)
-    assert re.findall(r"(\S+) was evicted", log) == [name], log
+    assert re.findall(r"Evicted: .*?(\S+) was evicted", log) == [name], log
     assert ("covered automatically" in log) != is_listed, log
-    assert "SystemOOM" not in log
+    assert "kernel" not in log
     assert describe_others(operator, container) == others
     operator.run("evictd status --check")
     return answer
