@@ -6,6 +6,7 @@
 import asyncio
 import json
 import logging
+import re
 import subprocess
 import sys
 import time
@@ -28,6 +29,8 @@ HELD_SECONDS = 10
 # The beginnings of two obstacles that share the code `Operator`.
 MANUAL = "manual restore required"
 HELD = "held "
+NO_ROOM = re.compile(r"not enough headroom|Pressure is active$|is below its threshold")
+"""A start despite one of these obstacles could make the kernel kill another workload."""
 
 
 def run_evictd(*arguments: str) -> subprocess.CompletedProcess[str]:
@@ -90,6 +93,8 @@ async def read_stopped(url: str, node: str) -> tuple[dict[str, Stopped], dict[st
 
 def restore(node: str, name: str, obstacle: str) -> str:
     """Start a workload. Return why that failed, or an empty string."""
+    if NO_ROOM.search(obstacle):
+        return f"{obstacle}\n  Make room for it, or start it anyway with `evictd restore {name}`."
     print(f"Starting {name}")
     seconds = HELD_SECONDS if obstacle.startswith(HELD) else START_SECONDS
     result = run_evictd("restore", f"--node={node}", f"--timeout={seconds}s", name)

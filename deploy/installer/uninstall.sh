@@ -30,7 +30,7 @@ workloads that 'evictd status' lists, run 'docker rm --force evictd', and run th
   checked=$(($(date +%s) - 1))
   docker stop evictd >/dev/null
   stops=$(list_stops_since "$checked")
-  [ -z "$stops" ] || fail "evictd may just have stopped$stops, so nothing was removed. Run this again."
+  [ -z "$stops" ] || fail "evictd or the kernel may just have stopped$stops, so nothing was removed. Run this again."
   docker rm evictd >/dev/null
   trap - EXIT
   say "Removed the container 'evictd'."

@@ -84,6 +84,17 @@ def test_held_or_failed_start_removes_nothing(operator: Operator) -> None:
     assert operator.read_files() == files
 
 
+def test_workload_without_room_is_not_started(operator: Operator) -> None:
+    operator.run("./install; ./install --act")
+    evict_for_an_hour(operator, "shop-worker-1")
+    host = operator.host
+    host.configure(
+        evictionSoft={"memory.available": "99%"}, evictionSoftGracePeriod={"memory.available": "1h"}
+    )
+    host.evictd("reload")
+    assert_nothing_is_removed(operator, "start it anyway with `evictd restore shop/worker`")
+
+
 def test_earlier_release_is_enabled_and_removed_without_an_upgrade(operator: Operator) -> None:
     operator.install_release("0193d45")
     operator.host.configure(mode="observe")
