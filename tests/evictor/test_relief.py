@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 from msgspec import structs
-from tests.evictor.harness import EvictorHarness, pod_of, round_trip, rules_of
+from tests.evictor.harness import EvictorHarness, pod_of, round_trip, rules_of, uid_of
 
 from evictd.core.compiled_config import Candidates
 from evictd.evictor.inputs import PressureUpdate
@@ -95,6 +95,30 @@ def test_at_most_two_lower_priorities_yield_to_an_exempt_leak(leaker, fields, pr
     assert ("already been evicted" if victims else "only a lower priority") in reason
     assert " grew from " in host.reports[-1].partition(", and available memory fell to ")[0]
     assert "; nothing else is evicted for it. " in host.reports[-1]
+
+
+def start_again(host, name, usage, **fields):
+    host.add(name, usage, uid=uid_of(f"{name} 2"), **fields)
+    host.free -= usage
+    host.victims.remove(name)
+
+
+def test_workload_that_yields_again_counts_once():
+    host = Host(1600).add("a b c", 2000, priority=-10).add("vault", 100, protected=True)
+    assert host.run(35, "vault", 20) == ["a"]
+    host.run(1, "vault", -700)
+    host.run(70)
+    start_again(host, "a", 2000, priority=-20)
+    host.run(70)
+    assert host.run(175, "vault", 20) == ["a", "b"]
+
+
+def test_redeployed_victim_is_stopped_at_once_if_it_leaks():
+    host = Host(1600).add("a", 2000, priority=-10).add("vault", 100, protected=True)
+    assert host.run(35, "vault", 20) == ["a"]
+    host.run(1, "vault", -700)
+    start_again(host, "a", 2000, priority=-10)
+    assert host.run(8, "a", 100) == ["a"]
 
 
 def test_limit_of_two_survives_a_restart():

@@ -50,6 +50,7 @@ from evictd.evictor.selection.policies.common import (
     name_protected,
     wait_for_list,
 )
+from evictd.evictor.state.failures import delay_retry
 from evictd.evictor.usage.verification import completed_stops
 from evictd_schemas import Cause, RankedPod, Shortfall
 
@@ -70,7 +71,7 @@ def select(subject: Subject) -> Selection:
         and subject.state.evictions.failures
         and is_hard_threshold(subject.threshold)
     ):
-        retried = _select(subject, breach, retry_failed=True)
+        retried = _select(_retry_restarted_causes(subject, breach), breach, retry_failed=True)
         selection = retried if retried.unit else selection
     if selection.process:
         return selection
@@ -116,6 +117,20 @@ def _is_refilling(subject: Subject) -> bool:
         elapsed_seconds(stop.observed, now) < REFILL_SECONDS
         for stop in completed_stops(state, subject.threshold.signal)
     )
+
+
+def _retry_restarted_causes(subject: Subject, breach: Breach | None) -> Subject:
+    """End the retry delay of each cause that something else has restarted.
+
+    The delay avoids a fight over a workload that must stay stopped, and a cause need not.
+    """
+    context, uids = subject.context, breach.cause_uids if breach else ()
+    names = {qualified_name(pod) for pod in context.active_pods if pod.uid in uids}
+    failures = {
+        name: delay_retry(item, context.now, 0) if item.told.every_life and name in names else item
+        for name, item in subject.state.evictions.failures.items()
+    }
+    return structs.replace(subject, state=subject.state.with_evictions(failures=failures))
 
 
 def _prefer_new_growth(subject: Subject, breach: Breach) -> Breach:

@@ -30,6 +30,7 @@ from typing import Self, TypeAlias
 from msgspec import Struct
 
 from evictd.core.causes import Rule
+from evictd.core.formatting import qualified_name
 from evictd.core.host_processes import is_host_process
 from evictd.core.pods import priority
 from evictd.core.signals.names import STALL_SIGNALS
@@ -163,7 +164,7 @@ class MakeRoom(Struct, frozen=True, kw_only=True):
         above_median = situation.list_above_median()
         if (until := breach.find_futility_end(heaviest.pod)) is not None:
             return StopNothing(YieldingDidNotHelp(cause, until), above_median)
-        stops_left = YIELDING_MAX - sum(stop.rule == Rule.EXEMPT for stop in breach.stops)
+        stops_left = YIELDING_MAX - _count_yielding(breach)
         if stops_left <= 0:
             return StopNothing(EnoughHaveYielded(cause, YIELDING_MAX), above_median)
 
@@ -262,6 +263,12 @@ class StopNothing(Struct, frozen=True):
 def find_priority(cause: Consumer) -> int:
     """Return the priority of a cause. Anything outside the workloads has the default of 0."""
     return 0 if cause.pod is None or is_host_process(cause.pod) else priority(cause.pod)
+
+
+def _count_yielding(breach: Breach) -> int:
+    """Count the workloads that are stopped under rule 2. Only the latest stop of each lasts."""
+    latest = {qualified_name(stop.pod): stop.rule for stop in breach.stops}
+    return sum(rule == Rule.EXEMPT for rule in latest.values())
 
 
 def _is_protected(cause: Consumer) -> bool:
