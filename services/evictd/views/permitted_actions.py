@@ -91,7 +91,8 @@ def _group_workloads(snapshot: NodeSnapshot) -> dict[str, list[str]]:
         elif explain_only_as_cause(snapshot.rules, pod, row, MEMORY_AVAILABLE):
             label = STOPPED_AS_CAUSE
         else:
-            label = UNLISTED if row.code == VerdictCode.NOT_OPTED_IN else PROTECTED
+            is_unlisted = row.code in (VerdictCode.NOT_OPTED_IN, VerdictCode.AUTOMATIC)
+            label = UNLISTED if is_unlisted else PROTECTED
         groups[label].append(qualified_name(pod))
     return {label: sorted(names) for label, names in groups.items()}
 

@@ -60,8 +60,10 @@ def _suggest_setting(pod: Pod) -> str:
         return ", or set `lastResort: evict`"
     if pod.protected:
         return ", or remove its protection"
+    if not pod.labelled and needs_protection(pod):
+        return ", or protect it with `evictd init --update`, so that others make room for it"
     if not pod.labelled:
-        return "" if needs_protection(pod) else ", or opt it in with `evictd init --update`"
+        return ", or opt it in with `evictd init --update`"
     return ", or see `evictd explain` for what blocks its eviction"
 
 
