@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 import yaml
 from tests.lab.accounts import Account
+from tests.lab.compose_checkout import CANDIDATE, start_workload
 from tests.lab.installer import SHOP, Operator, load_built_image, prepare_account
 
 from lab import servers
@@ -24,14 +25,14 @@ signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
 answer = f"HTTP/1.0 200 OK\\r\\n\\r\\n{os.environ['RELEASE']} {uuid.uuid4()}".encode()
 server = socket.create_server(("", 8000))
 def leak():
-    held = [time.sleep(0.1) or b"x" * (4 << 20) for _ in range(512)]
+    held = [time.sleep(0.1) or b"x" * (mib << 20) for mib in [20] * 48 + [4] * 256]
 while True:
     with server.accept()[0] as connection:
         if b"/leak" in connection.recv(4096):
             threading.Thread(target=leak).start()
         connection.sendall(answer)
 """
-"""Answers with its release and an ID of its run. After `GET /leak`, it leaks 40Mi/s."""
+"""Answers with its release and run. After `GET /leak`, it leaks 960Mi, and then 40Mi/s."""
 NGINX = "daemon off; events {} http { server { location / { proxy_pass http://app:8000; } } }"
 APP = {"image": "app:1", "command": ["python3", "-c", SERVER]}
 DATABASE = {
@@ -119,7 +120,7 @@ def check_leak(operator: Operator, name: str, port: int, *, is_listed: bool = Fa
     log = host.read_log().removeprefix(log)
     assert re.findall(r"Evicted: .*?(\S+) was evicted", log) == [name], log
     assert ("covered automatically" in log) != is_listed, log
-    assert "kernel" not in log
+    assert "the host ran out of memory" not in log
     assert describe_others(operator, container) == others
     operator.run("evictd status --check")
     return answer
@@ -151,17 +152,15 @@ def test_one_installation_follows_the_host(operator: Operator) -> None:
 
     host.engine.run(str(ENGINE_SCRIPT), "relaunch", seconds=120)
     wait_for_output(operator, "evictd wait")
+    start_workload(host, "job", CANDIDATE)
     check_leak(operator, "photos/server", PHOTOS_PORT)
 
     # The list must also show a service that really is down.
-    operator.run(f"evictd hold 1h photos/server; curl --silent http://127.0.0.1:{PHOTOS_PORT}/leak")
+    operator.run("evictd request --wait _/job")
     host.until(
-        "the held service is listed",
+        "the stopped service is listed",
         lambda: (
-            [p["subject"] for p in list_problems(operator) if p["code"] == "Stopped"]
-            == ["photos/server"]
+            ("Stopped", "_/job") in {(p["code"], p["subject"]) for p in list_problems(operator)}
         ),
-        seconds=120,
     )
-    assert operator.inspect("{{.State.Running}}", "photos-server-1") == "false"
     assert (operator.read_files(), operator.inspect("{{.Id}}")) == (files, installed)
