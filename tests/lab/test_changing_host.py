@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 from tests.lab.accounts import Account
-from tests.lab.compose_checkout import CANDIDATE, start_workload
+from tests.lab.compose_checkout import CANDIDATE
 from tests.lab.installer import SHOP, Operator, load_built_image, prepare_account
 
 from lab import servers
@@ -152,7 +152,7 @@ def test_one_installation_follows_the_host(operator: Operator) -> None:
 
     host.engine.run(str(ENGINE_SCRIPT), "relaunch", seconds=120)
     wait_for_output(operator, "evictd wait")
-    start_workload(host, "job", CANDIDATE)
+    operator.run(f"docker run --detach --init --name job {CANDIDATE} app:2 sleep 900")
     check_leak(operator, "photos/server", PHOTOS_PORT)
 
     # The list must also show a service that really is down.
