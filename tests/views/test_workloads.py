@@ -82,7 +82,8 @@ def test_hold_file_requires_a_responder_journal(tmp_path: Path) -> None:
     hold_file.add_hold(tmp_path / "hold", hold("shop/web"), NOW)
     (text,) = map(str, workloads.summarize_file_holds(tmp_path, NOW))
     assert text == (
-        "shop/web is on hold until 2026-01-01T12:01:30Z, except for hard evictions, "
+        "shop/web is on hold until 2026-01-01T12:01:30Z, except for hard evictions "
+        "if it has opted in, "
         f"by the file {tmp_path / 'hold'}"
     )
 

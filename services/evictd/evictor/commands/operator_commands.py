@@ -255,7 +255,9 @@ def _explain_unstartable(state: EvictorState, stopped: dict[str, StoppedWorkload
 def describe_hold(command: OperatorCommand) -> str:
     """Describe a hold: its target, expiry and effect on hard evictions."""
     target = command.target or "every workload"
-    kind = ", even for hard evictions" if command.include_hard else ", except for hard evictions"
+    kind = ", except for hard evictions if it has opted in"
+    if command.include_hard:
+        kind = ", even for hard evictions"
     return f"{target} is on hold {format_hold_expiry(command)}{kind}"
 
 
