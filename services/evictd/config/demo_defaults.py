@@ -10,6 +10,8 @@ There are three cases:
 The top-level `mode` and `candidates` say what may happen to real workloads, and never apply.
 """
 
+from typing import Any
+
 import msgspec
 
 from evictd.config.profiles import configured_thresholds, merge_settings, resolve_thresholds
@@ -72,7 +74,7 @@ def resolve_demo_settings(
 def _merge_by_signal(upper: NodeSettings | None, lower: NodeSettings) -> NodeSettings:
     """Merge settings, keeping the signals of `lower` that a map in `upper` does not list."""
     merged = merge_settings(upper, lower)
-    maps = {
+    maps: dict[str, Any] = {
         name: msgspec.convert(
             configured_thresholds(value) | configured_thresholds(getattr(merged, name)), Signals
         )
