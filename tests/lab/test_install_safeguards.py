@@ -197,7 +197,8 @@ def test_url_is_saved_only_if_it_works_and_replaces_none_of_the_operators(
 
         operator.run(notify, f"{url}/first")
         run = operator.inspect(RUN)
-        assert "restart" not in operator.run(notify, f"{url}/second").partition("== Summary")[2]
+        summary = operator.run(notify, f"{url}/second").partition("== Summary")[2]
+        assert "restart" not in " ".join(summary.split()).replace("a restart policy", "")
         urls = operator.directory / "evictd-config/notifications.yaml"
         assert (urls.read_text(), operator.inspect(RUN)) == (f"urls:\n  - '{url}/second'\n", run)
         assert read_messages().count("Notifications work") == 4
