@@ -20,6 +20,7 @@ from evictd.core.causes import (
 from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.time import elapsed_seconds
+from evictd.core.workload_policy import RestorePolicy
 from evictd.evictor.attribution.samples import expected_relief
 from evictd.evictor.inputs import is_hard_threshold
 from evictd.evictor.selection import groups
@@ -122,10 +123,12 @@ def _is_refilling(subject: Subject) -> bool:
 def _retry_restarted_causes(subject: Subject, breach: Breach | None) -> Subject:
     """End the retry delay of each cause that something else has restarted.
 
-    The delay avoids a fight over a workload that must stay stopped, and a cause need not.
+    The delay avoids a fight over a workload that must stay stopped. There is none over a cause
+    that evictd would restore itself.
     """
     context, uids = subject.context, breach.cause_uids if breach else ()
-    names = {qualified_name(pod) for pod in context.active_pods if pod.uid in uids}
+    causes = (pod for pod in context.active_pods if pod.uid in uids)
+    names = {qualified_name(pod) for pod in causes if pod.restore == RestorePolicy.AUTO}
     failures = {
         name: delay_retry(item, context.now, 0) if item.told.every_life and name in names else item
         for name, item in subject.state.evictions.failures.items()
