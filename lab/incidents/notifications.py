@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Iterable, Sequence
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
@@ -120,7 +120,10 @@ async def deliver_events(
     present = situation or FixedSituation()
     wanted = settings or Notifications()
     selector = NoticeSelector(wanted, present)
-    alarms = present.alarms = NodeAlarms(NODE, present)
+    # An all-clear asks whether its workload runs, which a simulation shows only through events.
+    restored: dict[str, str] = {}
+    alarms = NodeAlarms(NODE, situation or replace(present, running=restored))
+    present.alarms = alarms
 
     async def deliver(message: Message) -> None:
         parts = message.title, message.body, message.severity, message.is_urgent
@@ -140,6 +143,7 @@ async def deliver_events(
     timeline: list[Event | ProblemList] = [*events, *lists]
     for item in sorted(timeline, key=lambda item: item.time) if lists else timeline:
         await asyncio.sleep(round((item.time - present.now).total_seconds(), 1))
+        _record_restore(restored, item)
         if isinstance(item, ProblemList):
             await cancel_and_wait(reviewing)
             reviewing = asyncio.create_task(review(item.problems))
@@ -152,3 +156,8 @@ async def deliver_events(
     await cancel_and_wait(reviewing)
     await cancel_and_wait(sending)
     return deliveries
+
+
+def _record_restore(restored: dict[str, str], item: Event | ProblemList) -> None:
+    if isinstance(item, Event) and read_data(item).reason == "Restored":
+        restored[item.subject or ""] = item.id

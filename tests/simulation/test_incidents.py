@@ -182,7 +182,7 @@ EXPECTED_MISSES = {
     21: ["not relieved"],  # As in seed 5.
     35: ["4 notifications"],  # A warning, and three evictions that are days apart.
     37: ["service-2 stopped needlessly", "8 notifications"],  # Two workloads keep yielding.
-    53: ["6 notifications"],  # Yielding does not help.
+    53: ["8 notifications"],  # Yielding does not help, and the alarm returns after its all-clear.
     54: ["not relieved"],
 }
 
