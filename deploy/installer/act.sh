@@ -19,7 +19,7 @@ enable_evictions() {
     fail "no workloads are listed, so the mode was not changed; run 'evictd init' first"
   docker exec evictd cp /etc/evictd/evictd.yaml /tmp/before-act.yaml
   trap undo_act_mode EXIT
-  # The container has write access, whoever owns the file.
+  # The container has write access regardless of the owner of the file.
   run_script set_act_mode.py /etc/evictd/evictd.yaml ||
     fail "cannot edit $directory/evictd-config/evictd.yaml. Set 'mode: act' by hand, and run 'evictd reload'."
   evictd config check -o json 2>/dev/null | grep -q '"mode": "act"' ||
