@@ -12,9 +12,9 @@ from uuid import UUID
 import click
 
 from evictd.config import load_text, rules_of
-from evictd.core import usage_history
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
-from evictd.core.usage_history import DAY_SECONDS, OUTSIDE, UsageHistories
+from evictd.core.usage import history as usage_history
+from evictd.core.usage.history import DAY_SECONDS, OUTSIDE, UsageHistories
 from evictd.evictor.attribution.causes import find_causes
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import UsageSample

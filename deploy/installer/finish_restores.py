@@ -15,7 +15,7 @@ from collections.abc import Mapping
 import structlog
 
 from evictd.client import EvictdError, connect
-from evictd.core.workload_policy import is_auto_restorable
+from evictd.core.workloads.policy import is_auto_restorable
 from evictd_schemas import Stopped, topics
 
 EVICTION_SECONDS = 60

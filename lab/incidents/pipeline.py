@@ -1,9 +1,9 @@
 """Restart the simulated evaluator and evictor, keeping only what the broker and the disk hold."""
 
-from evictd.core import usage_history
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Publish, Retract, Tick
 from evictd.core.time import Now
+from evictd.core.usage import history as usage_history
 from evictd.evaluator.state import EvaluatorState
 from evictd.evictor.inputs import (
     EvictorInput,

@@ -15,14 +15,14 @@ from math import inf
 
 from evictd.collector.schedule import DROP_FRACTION, delay_after_pressure
 from evictd.config import load_text, rules_of
-from evictd.core.causes import CAUSE_ANNOTATION, cause_annotations
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
 from evictd.core.events.envelope import read_data
 from evictd.core.events.warnings import LeakSuspected
-from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import PROCESS_NAMESPACE
+from evictd.core.text.causes import CAUSE_ANNOTATION, cause_annotations
 from evictd.core.time import Now
+from evictd.core.workloads.host_processes import PROCESS_NAMESPACE
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.inputs import is_hard_threshold
 from evictd.simulation.clock import VirtualTime
 from evictd.simulation.report import Timeline

@@ -9,7 +9,7 @@ import pytest
 from evictd.app.demo_collector import IDLE_SECONDS, STARTUP_SECONDS, DemoCollector
 from evictd.config import rules_of
 from evictd.core import structs
-from evictd.core.demo_node_detection import TRY_IT_NODE, NodeKind
+from evictd.core.demo.detection import TRY_IT_NODE, NodeKind
 from evictd.core.time import Now
 from evictd.evaluator.state import EvaluatorState, ObservationUpdate
 from evictd.evaluator.step import evaluate

@@ -15,7 +15,7 @@ from click.testing import Result
 from evictd.cli.simulate import create_recording_file
 from evictd.config import ConfigurationError, load_text
 from evictd.core.errors import InputError
-from evictd.core.redaction import redact
+from evictd.core.text.redaction import redact
 from evictd.infra.bus.address import parse_address
 from evictd.simulation.recording import encode_header, parse_recording
 

@@ -15,8 +15,8 @@ from click.testing import Result
 from evictd.app import event_log
 from evictd.app.pressure_log import CONDITIONS, PressureLog
 from evictd.collector.oom_kills.reports import KillReporter
-from evictd.core.advice import Excess, build_disk_offender, build_offender
 from evictd.core.errors import NotFoundError
+from evictd.core.text.advice import Excess, build_disk_offender, build_offender
 from evictd.infra.bus import Delivery
 from evictd_schemas import Event, NodeCondition, OomKill, Pod, PodReference, Pressure, topics
 

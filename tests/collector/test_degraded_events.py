@@ -6,7 +6,7 @@ import pytest
 from msgspec import structs
 
 from evictd.collector.sources import psi
-from evictd.core.host_features import NO_MEMORY_ACCOUNTING
+from evictd.core.text.host_features import NO_MEMORY_ACCOUNTING
 from evictd.doctor.checks.host import check_psi
 from evictd.doctor.probes.host import probe_psi
 from evictd.runtimes.cgroup.mounts import locate

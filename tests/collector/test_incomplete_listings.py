@@ -16,7 +16,7 @@ from evictd.collector.listings import (
 )
 from evictd.core.errors import HostError
 from evictd.core.observations import merge_observation
-from evictd.core.pods import is_active
+from evictd.core.workloads.pods import is_active
 from evictd.runtimes import Listing, Workload
 from evictd_schemas import Pod
 

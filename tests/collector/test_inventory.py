@@ -21,10 +21,10 @@ from evictd.collector.inventory.pods import survey_pods
 from evictd.collector.inventory.remedies import add_remedy
 from evictd.collector.observation import Readings
 from evictd.collector.sources.disk import FileSystem
-from evictd.core import usage_history
-from evictd.core.disk_items import ItemKind, ItemState
+from evictd.core.disk.items import ItemKind, ItemState
 from evictd.core.errors import PeerError
 from evictd.core.time import Now
+from evictd.core.usage import history as usage_history
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.interface import WritableMount
 from evictd.runtimes.storage import (

@@ -14,9 +14,9 @@ from evictd.collector.oom_kills.limits import AncestorCounts, HostMemory, find_l
 from evictd.collector.oom_kills.victims import SLOW_RUNTIME_SECONDS
 from evictd.collector.sources.host_processes import ProcessTracker
 from evictd.core.errors import PeerError
-from evictd.core.host_processes import process_pod
-from evictd.core.outages import ExitKind, ExitStatus
-from evictd.core.pods import pod_reference
+from evictd.core.workloads.host_processes import process_pod
+from evictd.core.workloads.outages import ExitKind, ExitStatus
+from evictd.core.workloads.pods import pod_reference
 from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.processes import open_process

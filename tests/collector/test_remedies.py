@@ -6,7 +6,7 @@ from tests.runtimes.docker.image_engine import ImageEngine
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.collector.inventory.remedies import add_remedy
 from evictd.config import load_text
-from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
+from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.settings import compile_reclaim_settings
 from evictd_schemas import DiskItem

@@ -6,7 +6,7 @@ import pytest
 
 from evictd.collector.sources.starvation import StarvationMeter, count_refaults
 from evictd.collector.sources.workloads import WorkloadMeter
-from evictd.core.starvation import build_reading
+from evictd.core.usage.starvation import build_reading
 from evictd.doctor.checks.host import check_starvation
 from evictd.doctor.probes.host import probe_psi
 from evictd.runtimes import Workload, WorkloadPaths

@@ -3,7 +3,7 @@
 import pytest
 
 from evictd.collector.sources import workloads
-from evictd.core.restart_level import measure_memory_use
+from evictd.core.workloads.restart_level import measure_memory_use
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd_schemas import Pod
 

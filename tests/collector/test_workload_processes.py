@@ -22,7 +22,7 @@ from evictd.collector.workload_processes.procfs import ProcessFiles
 from evictd.collector.workload_processes.roles import Position, find_position
 from evictd.collector.workload_processes.slots import STARTUP_SECONDS, build_slot, find_long_lived
 from evictd.collector.workload_processes.tracker import WorkloadSample, WorkloadTracker
-from evictd.core.workload_processes import ProcessRole, Scope
+from evictd.core.workloads.processes import ProcessRole, Scope
 from evictd.runtimes import WorkloadPaths
 from evictd.runtimes.processes import TICKS_PER_SECOND
 

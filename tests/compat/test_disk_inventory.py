@@ -11,7 +11,7 @@ from tests.infra.test_journal_upgrade import find_lost_fields
 from evictd.collector.inventory.accounting import Accountant, Consumer, Survey
 from evictd.collector.inventory.service import FILE_NAME
 from evictd.collector.sources.disk import FileSystem
-from evictd.core import usage_history
+from evictd.core.usage import history as usage_history
 from evictd_schemas import DiskInventory, Moment
 
 FILE = "disk-inventory.json"

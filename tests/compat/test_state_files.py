@@ -16,7 +16,7 @@ from tests.compat.conftest import for_releases_with, read_recording_time
 from evictd.app.config_files import find_saved
 from evictd.app.stored_holds import read_stored_holds
 from evictd.config import load_text
-from evictd.core import usage_history
+from evictd.core.usage import history as usage_history
 from evictd.gateway import sessions
 from evictd.gateway.node_history import load_local_history, load_snapshots
 from evictd.infra import reserved_file

@@ -10,7 +10,7 @@ from evictd.config import load_text, rules_for, rules_of
 from evictd.config.compile import offline_rules_of, settings_of
 from evictd.config.demo_defaults import SHIPPED_DEMO_ENTRY
 from evictd.core.compiled_config import Mode
-from evictd.core.demo_node_detection import SIMULATED_MACHINE, TRY_IT_NODE, NodeKind, node_kind
+from evictd.core.demo.detection import SIMULATED_MACHINE, TRY_IT_NODE, NodeKind, node_kind
 from evictd.views.config import list_settings
 from evictd_schemas.configuration import Configuration
 

@@ -3,7 +3,7 @@
 import pytest
 
 from evictd.config import ConfigurationError, load_text, rules_of
-from evictd.core.image_gc import ImageGCPolicy
+from evictd.core.disk.image_gc import ImageGCPolicy
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.settings import compile_reclaim_settings
 

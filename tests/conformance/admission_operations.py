@@ -8,7 +8,7 @@ from tests.conformance.protocol_objects import decode, parse_pod, to_time, with_
 
 from evictd.core.protocol.constants import UPSTREAM
 from evictd.core.validation import fields, messages
-from evictd.core.validation_problem import Problem
+from evictd.core.validation.problem import Problem
 from evictd_schemas import Eviction, EvictionRequest, EvictionStatus
 
 Given = Mapping[str, Any]

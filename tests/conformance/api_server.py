@@ -47,7 +47,7 @@ from evictd.core.validation.messages import (
     enum_problems,
     priority_problems,
 )
-from evictd.core.validation_problem import Problem
+from evictd.core.validation.problem import Problem
 from evictd_schemas import Condition, EvictionStatus, ResponderStatus, TargetResponder
 
 CONDITIONS_MAX = 100

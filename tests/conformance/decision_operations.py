@@ -8,12 +8,12 @@ from tests.conformance.kubelet_reference import calculate_effective_grace
 from tests.conformance.pods import parse_pod, parse_statistics
 from tests.conformance.signals_operations import parse_threshold
 
-from evictd.core import pods
 from evictd.core.compiled_config import KUBELET
 from evictd.core.signals.filesystems import DiskPart
 from evictd.core.signals.names import Resource
 from evictd.core.signals.quantities import round_away
 from evictd.core.signals.thresholds import Threshold, ThresholdComparator, value_text
+from evictd.core.workloads import pods
 from evictd.evictor.requests.builder import pressure_reason
 from evictd.evictor.selection import ranking
 from evictd_schemas import (

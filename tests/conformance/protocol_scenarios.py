@@ -38,7 +38,7 @@ from evictd.core.protocol.metadata import next_number
 from evictd.core.protocol.responders import responder_status
 from evictd.core.time import Now
 from evictd.core.validation.messages import request_problems
-from evictd.core.validation_problem import Problem
+from evictd.core.validation.problem import Problem
 from evictd_schemas import (
     Condition,
     Eviction,

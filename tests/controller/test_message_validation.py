@@ -14,7 +14,7 @@ from evictd.core.validation.messages import (
     registration_problems,
     report_problems,
 )
-from evictd.core.validation_problem import Problem
+from evictd.core.validation.problem import Problem
 from evictd_schemas import EvictionRequest, Registration, Report
 
 RULES = ControllerRules(node="edge", hard_requesters=("evictd.io/node-pressure",))

@@ -7,7 +7,7 @@ import pytest
 
 from evictd.config import rules_of
 from evictd.core.compiled_config import Rules
-from evictd.core.demo_node_detection import NodeKind
+from evictd.core.demo.detection import NodeKind
 from evictd.core.validation.decoding import decode
 from evictd.evaluator.ignored_input import explain_ignored_input
 from evictd_schemas import Observation

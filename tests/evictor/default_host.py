@@ -7,7 +7,7 @@ from msgspec import structs
 from tests.evictor.harness import NODE, START, EvictorHarness, pod_of, uid_of
 
 from evictd.config import load_text, rules_of
-from evictd.core import usage_history
+from evictd.core.usage import history as usage_history
 from evictd.evictor.inputs import SavedUsage
 from evictd_schemas import MemoryStatistics, PodStatistics, SignalReading, TrackedProcess
 

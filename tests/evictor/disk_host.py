@@ -8,8 +8,8 @@ from tests.evictor.harness import NODE, START, pod_of, round_trip, uid_of
 from tests.evictor.restore_harness import RestoreHarness
 
 from evictd.config import load_text, rules_of
-from evictd.core import usage_history
-from evictd.core.workload_policy import allows_restore
+from evictd.core.usage import history as usage_history
+from evictd.core.workloads.policy import allows_restore
 from evictd.evictor.inputs import OrderStatusUpdate, SavedUsage
 from evictd_schemas import (
     ContainerStatistics,

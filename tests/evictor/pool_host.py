@@ -7,7 +7,7 @@ from tests.evictor.default_host import MIB, DefaultHost, flat
 
 from evictd.collector.workload_processes import tracker
 from evictd.collector.workload_processes.growth import Member
-from evictd.core.workload_processes import Scope
+from evictd.core.workloads.processes import Scope
 from evictd.runtimes import WorkloadPaths
 from evictd.runtimes.processes import TICKS_PER_SECOND
 

@@ -20,8 +20,8 @@ from tests.evictor.default_host import (
     started,
 )
 
-from evictd.core.pods import COMPOSE_SERVICE_LABEL
-from evictd.core.usage_history import Series, UsageHistory
+from evictd.core.usage.history import Series, UsageHistory
+from evictd.core.workloads.pods import COMPOSE_SERVICE_LABEL
 from evictd.evictor.attribution.growth import Measurement
 
 MEMORY = "memory.available"

@@ -14,7 +14,7 @@ from tests.evictor.default_host import (
     started,
 )
 
-from evictd.core.workload_kinds import SWARM_SERVICE_LABEL
+from evictd.core.workloads.kinds import SWARM_SERVICE_LABEL
 
 LOW = -1000
 BUILD = {"kind": "Build", "priority": LOW}

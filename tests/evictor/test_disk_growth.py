@@ -7,7 +7,7 @@ import pytest
 from tests.evictor.harness import START, EvictorHarness, StepResult, amount, pod_of, rules_of
 
 from evictd.core.compiled_config import Mode
-from evictd.core.pods import pod_reference
+from evictd.core.workloads.pods import pod_reference
 from evictd.evictor.attribution.disk.forecast import find_writers
 from evictd.evictor.disk.descriptions import describe_growth
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking

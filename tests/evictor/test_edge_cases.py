@@ -9,9 +9,9 @@ from tests.evictor.pressure.test_reclaim import limited
 from tests.evictor.restore_harness import restore_harness, restored_names
 from tests.evictor.test_disk_victim_selection import DISK, host, observe_disk, writer
 
-from evictd.core import pods
 from evictd.core.effects import Emit
 from evictd.core.time import Now
+from evictd.core.workloads import pods
 from evictd.evictor.inputs import CommandUpdate, EvictionUpdate
 from evictd.evictor.requests.grace import pressure_grace_seconds
 from evictd.evictor.state.records import (

@@ -10,9 +10,9 @@ from tests.evictor.harness import NODE, START, EvictorHarness, StepResult, pod_o
 from tests.evictor.test_disk_victim_selection import DISK, observe_second_writer, writer
 
 from evictd.core.compiled_config import Candidates, Mode
-from evictd.core.formatting import qualified_name
-from evictd.core.plain_words import has_custom_message
-from evictd.core.pods import pod_reference
+from evictd.core.text.plain_words import has_custom_message
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import pod_reference
 from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict
 from evictd.evictor.inputs import (
     CommandUpdate,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from evictd.core.pods import pod_reference
+from evictd.core.workloads.pods import pod_reference
 from evictd.evictor.eligibility import Verdict
 from evictd.evictor.selection import groups
 from evictd_schemas import Pod, RankedPod

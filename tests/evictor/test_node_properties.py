@@ -11,9 +11,9 @@ from tests.evictor.harness import StepResult, amount, round_trip, rules_of, uid_
 from tests.evictor.restore_harness import HARD, SOFT, RestoreHarness
 
 from evictd.core.effects import Tick
-from evictd.core.formatting import qualified_name
-from evictd.core.holds import find_hold
-from evictd.core.workload_policy import allows_restart
+from evictd.core.protocol.holds import find_hold
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.policy import allows_restart
 from evictd.evictor.inputs import (
     CommandUpdate,
     EvictorInput,

@@ -3,7 +3,7 @@
 import pytest
 from tests.evictor.default_host import DAY, HARD, HOUR, MIB, MINUTE, DefaultHost, flat, leak, ramp
 
-from evictd.core.advice import find_annotated_offender
+from evictd.core.text.advice import find_annotated_offender
 
 START, MODEL, HEADROOM = 200, 6_000, 500
 LOADED_AT = DAY

@@ -11,8 +11,8 @@ from tests.evictor.harness import NODE, START, uid_of
 from tests.evictor.restore_harness import RestoreHarness, restore_harness, restored_names
 
 from evictd.config import load_text, rules_of
-from evictd.core.identity import refers_to
-from evictd.core.pods import COMPOSE_SERVICE_LABEL, pod_reference
+from evictd.core.workloads.identity import refers_to
+from evictd.core.workloads.pods import COMPOSE_SERVICE_LABEL, pod_reference
 from evictd.evictor.inputs import CommandUpdate
 from evictd_schemas import OperatorCommand, Pod
 

@@ -9,8 +9,8 @@ from tests.evictor.harness import NODE, START, pod_of
 from tests.evictor.restore_harness import RestoreHarness, only_order, restored_names
 
 from evictd.config import load_text, rules_of
-from evictd.core.restart_level import MemoryUse, measure_memory_use
-from evictd.core.workload_policy import is_restarted
+from evictd.core.workloads.policy import is_restarted
+from evictd.core.workloads.restart_level import MemoryUse, measure_memory_use
 from evictd.evictor.state.excess import Excess
 from evictd_schemas import MemoryStatistics, PodStatistics
 

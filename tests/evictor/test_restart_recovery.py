@@ -9,7 +9,7 @@ from tests.evictor.harness import START, EvictorHarness, StepResult, round_trip,
 from tests.evictor.restore_harness import HARD, RestoreHarness, restore_harness
 
 from evictd.core.time import Now
-from evictd.core.workload_policy import ACTION_ANNOTATION
+from evictd.core.workloads.policy import ACTION_ANNOTATION
 from evictd.evictor.inputs import RecoveredState
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.failures import (

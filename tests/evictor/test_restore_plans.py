@@ -7,7 +7,7 @@ from tests.evictor.harness import NODE, START, uid_of
 from tests.evictor.restore_harness import RestoreHarness, only_order, restored_names
 
 from evictd.config import load_text, rules_of
-from evictd.core.pods import pod_reference
+from evictd.core.workloads.pods import pod_reference
 from evictd.evictor.inputs import build_context
 from evictd.evictor.restore.plans import plan_restores
 from evictd.evictor.selection.policies.common import Selection

@@ -2,7 +2,7 @@
 
 from tests.evictor.restore_harness import only_order, restore_harness
 
-from evictd.core.restore_waits import PROJECT_STOPPED
+from evictd.core.workloads.restore_waits import PROJECT_STOPPED
 from evictd.evictor.inputs import OrderStatusUpdate
 from evictd_schemas import OrderStatus
 

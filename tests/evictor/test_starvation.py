@@ -4,9 +4,9 @@ import pytest
 from msgspec import structs
 from tests.evictor.default_host import HARD, HOUR, MIB, DefaultHost, flat, leak, ramp
 
-from evictd.core.plain_words import describe_evicted
 from evictd.core.signals.names import PSI_STARVED
-from evictd.core.starvation import build_reading
+from evictd.core.text.plain_words import describe_evicted
+from evictd.core.usage.starvation import build_reading
 
 PROTECTED = {"protected": True}
 JOB = ramp(10, 4_000, 600, 20)

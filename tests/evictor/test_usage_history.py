@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.evictor.harness import NODE, START
 
-from evictd.core import usage_history
-from evictd.core.usage_history import DAY_SECONDS, INTERVALS_MAX, STOPPED_MAX
+from evictd.core.usage import history as usage_history
+from evictd.core.usage.history import DAY_SECONDS, INTERVALS_MAX, STOPPED_MAX
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import UsageSample
 from evictd.evictor.attribution.tracking import record_samples

@@ -4,7 +4,7 @@ import pytest
 from tests.gateway.conftest import BEARER, NODE_URL, RunningGateway
 from tests.views.bus import NODE
 
-from evictd.core import bridge_topics
+from evictd.core.network import bridge_topics
 from evictd_schemas import topics
 
 

@@ -12,7 +12,7 @@ import pytest
 from tests.gateway.conftest import NODE_URL, RunningGateway, StartGateway
 from tests.views.bus import EVICTED, MIB, NODE, WEB, ago, pod
 
-from evictd.core.usage_history import OUTSIDE, Series, UsageHistory, encode
+from evictd.core.usage.history import OUTSIDE, Series, UsageHistory, encode
 from evictd.gateway.usage_api import VALUES_MAX
 from evictd.gateway.usage_recorder import OTHER_NODES_MAX, WORKLOADS_MAX, UsageRecorder
 from evictd.gateway.usage_steps import SteppedHistory, build_grid

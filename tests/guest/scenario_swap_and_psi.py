@@ -16,7 +16,7 @@ from evictd.collector import schedule
 from evictd.collector.schedule import KernelPsiTrigger
 from evictd.collector.sources import memory
 from evictd.collector.sources.workloads import measure, read_memory_statistics
-from evictd.core.restart_level import measure_memory_use
+from evictd.core.workloads.restart_level import measure_memory_use
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.cgroup.mounts import locate

@@ -8,8 +8,8 @@ from datetime import UTC, datetime
 import pytest
 from tests.waiting import until
 
-from evictd.core import bridge_topics
-from evictd.core.bridge_topics import INBOUND, LISTING, LISTING_END
+from evictd.core.network import bridge_topics
+from evictd.core.network.bridge_topics import INBOUND, LISTING, LISTING_END
 from evictd.infra.bus import central_inputs
 from evictd.infra.bus.bridge_reconnect import BridgeReconnect
 from evictd.infra.bus.central_inputs import CentralInputs

@@ -15,7 +15,7 @@ from evictd.core.effects import Publish, Retract, WakeAt
 from evictd.core.events.envelope import emit
 from evictd.core.events.pressure import EvictionThresholdMet
 from evictd.core.events.restores import Restored
-from evictd.core.validation_problem import Problem
+from evictd.core.validation.problem import Problem
 from evictd.infra.bus import Delivery, Router
 from evictd.infra.clock import LoopClock
 from evictd.infra.revision_counter import EPOCH_MAX, Epoch

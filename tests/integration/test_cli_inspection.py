@@ -11,8 +11,8 @@ import msgspec
 
 from evictd.client import connect
 from evictd.config import load_text, rules_of
-from evictd.core.pods import pod_reference
 from evictd.core.time import Now
+from evictd.core.workloads.pods import pod_reference
 from evictd.evaluator.state import EvaluatorState, ObservationUpdate
 from evictd.evaluator.step import evaluate
 from evictd.evictor.inputs import PressureUpdate

@@ -20,7 +20,7 @@ from tests.waiting import until
 
 from evictd.client import connect as connect_cache
 from evictd.core.errors import HostError, InputError, PeerError
-from evictd.core.topic_templates import TopicPair
+from evictd.core.protocol.topic_templates import TopicPair
 from evictd.infra.broker import OwnedBroker, access_list, account, mosquitto, owned_address
 from evictd.infra.broker.acl import USERS, TopicResponder
 from evictd.infra.broker.directory import BrokerDirectory

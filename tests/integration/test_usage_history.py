@@ -9,7 +9,7 @@ from msgspec import structs
 from tests.integration.deployment import until
 from tests.integration.monitored_node import run_monitored_node, run_webhook
 
-from evictd.core import usage_history
+from evictd.core.usage import history as usage_history
 
 MIB = 1 << 20
 MEMORY = "memory.available"

@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 from tests.lab.projects import main_process, release
 
-from evictd.core.orders import HOST_RECLAIM_STEPS, OPT_IN_RECLAIM_STEPS
+from evictd.core.protocol.orders import HOST_RECLAIM_STEPS, OPT_IN_RECLAIM_STEPS
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.settings import ReclaimOptions, UnusedImages
 from lab.cgroups import CGROUPS

@@ -10,8 +10,8 @@ import anyio
 
 from evictd.collector.oom_kills.reports import KillReporter
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
-from evictd.core.outages import ExitKind, ExitStatus
-from evictd.core.pods import pod_reference
+from evictd.core.workloads.outages import ExitKind, ExitStatus
+from evictd.core.workloads.pods import pod_reference
 from evictd.runtimes import Listing, Workload
 from evictd_schemas import MemoryStatistics, Observation, OomKill, Pod, PodStatistics, SignalReading
 

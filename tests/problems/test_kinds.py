@@ -7,7 +7,7 @@ from tests.problems.examples import EARLIER, HOLD, REFUSAL, STATES, node, stoppe
 from tests.views.bus import NODE, NOW, FakeBus, ago
 
 from evictd.core import structs
-from evictd.core.restore_waits import PROJECT_STOPPED
+from evictd.core.workloads.restore_waits import PROJECT_STOPPED
 from evictd.doctor.checks.running_workers import StackFacts, check_stack
 from evictd.gateway.notifications.alarm_rules import RULES
 from evictd.problems import Code, find_problems

@@ -8,7 +8,7 @@ import pytest
 from tests.responder.factories import make_work
 
 from evictd.core.errors import InputError
-from evictd.core.topic_templates import TopicPair
+from evictd.core.protocol.topic_templates import TopicPair
 from evictd.infra.bus import Bus, Delivery, RetainedSnapshot, Router
 from evictd.responder import Responder
 from evictd.responder.remote_hooks import REPORTED_ERRORS_MAX, WorkloadTopic

@@ -9,7 +9,7 @@ from typing import Protocol
 import anyio
 
 from evictd.core.effects import StartResult, StopOutcome, StopResult
-from evictd.core.workload_policy import EvictionAction, RestorePolicy
+from evictd.core.workloads.policy import EvictionAction, RestorePolicy
 from evictd.runtimes import Change, ChangeKind, Runtime, Workload
 from evictd_schemas import PodReference
 from lab.timeouts import TIMEOUT_FACTOR

@@ -6,9 +6,9 @@ from typing import Any
 import jsonschema
 import pytest
 
-from evictd.core.holds import CommandVerb
-from evictd.core.orders import OrderKind, OrderState
 from evictd.core.protocol.constants import Intent, PresenceStatus, RequestType
+from evictd.core.protocol.holds import CommandVerb
+from evictd.core.protocol.orders import OrderKind, OrderState
 from evictd_schemas import (
     EvictionRequest,
     Observation,

@@ -37,12 +37,12 @@ from tests.problems.examples import STATES
 from tests.simulation.scenario_events import record_scenario
 
 from evictd.core import structs
-from evictd.core.advice import suggest_setting
 from evictd.core.events import cleanups, evictions, kernel, pressure, restores, warnings, workers
 from evictd.core.events.definition import DEFINITIONS
-from evictd.core.host_features import NO_MEMORY_ACCOUNTING
-from evictd.core.restore_outlook import Outlook
 from evictd.core.signals.names import PSI_STARVED
+from evictd.core.text.advice import suggest_setting
+from evictd.core.text.host_features import NO_MEMORY_ACCOUNTING
+from evictd.core.text.restore_outlook import Outlook
 from evictd.gateway.notifications.drains import DrainSummaries
 from evictd.gateway.notifications.messages import compose, group_notices
 from evictd.problems import find_problems

@@ -12,7 +12,7 @@ from tests.views.bus import NODE, ago
 from evictd.cli.rank import rank_command
 from evictd.config import load_text
 from evictd.config.validation.patterns import match_warnings
-from evictd.core.identity import format_workload_key
+from evictd.core.workloads.identity import format_workload_key
 from evictd_schemas import Observation, Pod
 
 NAMES = ("job[1]", "job1", "db*", "dbx", "a?", "ab", 'say"hi', "back\\slash", "x:y", "größe")

@@ -85,7 +85,7 @@ ALIASES: dict[str, dict[str, str]] = {
     "cli.checkup.kernel": {
         "BOOT_FILES": "evictd.doctor.checks.host:BOOT_FILES",
         "CgroupFacts": "evictd.doctor.checks.host:CgroupFacts",
-        "MEMORY_WORDS": "evictd.core.host_features:MEMORY_CGROUP_PARAMETERS",
+        "MEMORY_WORDS": "evictd.core.text.host_features:MEMORY_CGROUP_PARAMETERS",
         "PIDS_FEW": "evictd.doctor.checks.host:RECOMMENDED_PID_MAX",
         "Sysctls": "evictd.doctor.checks.host:Sysctls",
         "ThreadBudget": "evictd.doctor.checks.host:CgroupPidLimit",
@@ -124,7 +124,7 @@ ALIASES: dict[str, dict[str, str]] = {
         "findings": "evictd.doctor.checks.config:check_config",
     },
     "cli.checkup.stalls": {
-        "ON": "evictd.core.host_features:PSI_PARAMETER",
+        "ON": "evictd.core.text.host_features:PSI_PARAMETER",
         "StallFacts": "evictd.doctor.checks.host:PsiFacts",
         "WITHOUT": "evictd.doctor.checks.host:NO_PSI_IMPACT",
         "findings": "evictd.doctor.checks.host:check_psi",

@@ -165,7 +165,7 @@ class Application:
 
             yield WorkerSpec(role=Role.EVALUATOR, build=Evaluator)
         if Role.EVICTOR in self.roles:
-            from evictd.core import usage_history
+            from evictd.core.usage import history as usage_history
             from evictd.evictor.commands import hold_store
             from evictd.evictor.service import Evictor
 

@@ -1,6 +1,6 @@
 """Stand in for the collector of demo nodes: repeat their samples, and remove idle nodes.
 
-`core.demo_samples` decides what to publish. This module keeps the timers.
+`core.demo.samples` decides what to publish. This module keeps the timers.
 """
 
 import asyncio
@@ -13,8 +13,8 @@ import msgspec
 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
-from evictd.core.demo_samples import sample_after_period, sample_after_reclaim
-from evictd.core.orders import OrderKind
+from evictd.core.demo.samples import sample_after_period, sample_after_reclaim
+from evictd.core.protocol.orders import OrderKind
 from evictd.core.validation.authorship import is_hand_published
 from evictd.infra.bus import Bus, Delivery
 from evictd.infra.concurrency import DECODE_ERRORS

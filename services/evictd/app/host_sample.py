@@ -13,8 +13,8 @@ from evictd.collector.sampler import Sample, Sampler
 from evictd.config import rules_of
 from evictd.core import structs
 from evictd.core.errors import InputError
-from evictd.core.pods import KUBERNETES_RUNTIME
-from evictd.core.redaction import redact
+from evictd.core.text.redaction import redact
+from evictd.core.workloads.pods import KUBERNETES_RUNTIME
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
 from evictd.runtimes import Runtime, Workload

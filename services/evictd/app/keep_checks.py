@@ -12,9 +12,9 @@ from evictd.config import ConfigProblem, Loaded
 from evictd.config.errors import Note, did_you_mean
 from evictd.config.keep_lists import get_keep_sections, validate_keep_lists
 from evictd.config.validation.settings import locate_problem
+from evictd.core.disk.keep_entries import can_match, keeps_container
 from evictd.core.errors import EvictdError
-from evictd.core.keep_entries import can_match, keeps_container
-from evictd.core.orders import DEAD_CONTAINERS, UNUSED_IMAGES
+from evictd.core.protocol.orders import DEAD_CONTAINERS, UNUSED_IMAGES
 
 TIMEOUT_SECONDS = 3.0
 """Per list. Kept short, because it delays the start."""

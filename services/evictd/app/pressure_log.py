@@ -20,7 +20,6 @@ from msgspec import Struct
 
 from evictd.app.event_log import RotatingLog, read_records, rotated_path
 from evictd.core import structs
-from evictd.core.advice import Offender
 from evictd.core.bounded import store_recent
 from evictd.core.compiled_config import Mode
 from evictd.core.events.cleanups import CleanupEvent, ReclaimFinished
@@ -30,10 +29,11 @@ from evictd.core.events.evictions import EvictionRequested, EvictionResult
 from evictd.core.events.kernel import SystemOOM
 from evictd.core.events.pressure import ThresholdEvent, WouldEvict
 from evictd.core.events.warnings import DiskFilling
-from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.names import ConditionType, condition_of
+from evictd.core.text.advice import Offender
 from evictd.core.time import in_utc
+from evictd.core.workloads.names import qualified_name
 from evictd.infra.bus import Delivery, RetainedSnapshot
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd_schemas import Decision, Event, Pressure, topics

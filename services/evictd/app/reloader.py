@@ -17,7 +17,7 @@ from evictd.config.keep_lists import describe_suspensions
 from evictd.config.reloading import apply_reloadable, describe_changes, list_pending_keys
 from evictd.core import structs
 from evictd.core.errors import EvictdError, InputError
-from evictd.core.redaction import redact
+from evictd.core.text.redaction import redact
 from evictd.infra.concurrency import in_thread
 from evictd_schemas import ConfigurationStatus, ReloadRequest
 

@@ -12,7 +12,7 @@ from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import engine_address
 from evictd.config import is_owned
 from evictd.config.compile import is_loopback
-from evictd.core.host_processes import BROKERS
+from evictd.core.workloads.host_processes import BROKERS
 from evictd.runtimes import Runtime
 from evictd.runtimes.builds.runtime import BuildRuntime
 from evictd.runtimes.cgroup.runtime import CgroupPaths, CgroupRuntime

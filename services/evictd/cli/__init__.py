@@ -14,7 +14,7 @@ import traceback
 
 from evictd.cli.commands import evictd
 from evictd.core.errors import Bug, EvictdError
-from evictd.core.redaction import redact
+from evictd.core.text.redaction import redact
 from evictd.infra.tuning.lazy_imports import avoid_unused_imports
 
 __all__ = ["evictd", "main"]

@@ -22,8 +22,8 @@ from evictd.config import rules_of
 from evictd.core import structs
 from evictd.core.errors import PeerError
 from evictd.core.protocol.constants import CENTRAL_NODE
-from evictd.core.redaction import redact
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE
+from evictd.core.text.redaction import redact
 from evictd.evictor.inputs import PressureUpdate
 from evictd.infra import logs
 from evictd.infra.concurrency import in_thread

@@ -26,7 +26,7 @@ from evictd.cli.ranking_input import build_snapshot
 from evictd.config import ConfigurationError, Loaded, rules_of
 from evictd.config.validation.settings import locate_problem
 from evictd.core.compiled_config import Rules
-from evictd.core.demo_node_detection import NodeKind, node_kind
+from evictd.core.demo.detection import NodeKind, node_kind
 from evictd.core.errors import HostError
 from evictd.infra import files, storage
 from evictd.infra.broker.acl import access_list, external_login_problem

@@ -12,7 +12,7 @@ from evictd.app.reloader import StartupConfig
 from evictd.config import ConfigProblem, ConfigurationError, Loaded, load
 from evictd.config.loader import load_valid_sections
 from evictd.config.overrides import BROKER_KEYS
-from evictd.core.redaction import redact
+from evictd.core.text.redaction import redact
 from evictd_schemas.configuration import Configuration
 
 

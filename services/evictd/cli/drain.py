@@ -26,13 +26,13 @@ from evictd.client import Cache
 from evictd.config import rules_of
 from evictd.core import structs
 from evictd.core.compiled_config import Candidates, Rules
-from evictd.core.drains import DRAIN_ANNOTATION, format_names, format_restore_command
 from evictd.core.errors import EvictdError, HostError, NotFoundError
-from evictd.core.formatting import sanitize_text
-from evictd.core.pods import KUBERNETES_RUNTIME, pod_reference
 from evictd.core.protocol.constants import CENTRAL_NODE, RequestType
-from evictd.core.redaction import redact
-from evictd.core.workload_policy import RestorePolicy
+from evictd.core.protocol.drains import DRAIN_ANNOTATION, format_names, format_restore_command
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.redaction import redact
+from evictd.core.workloads.pods import KUBERNETES_RUNTIME, pod_reference
+from evictd.core.workloads.policy import RestorePolicy
 from evictd.operations.drain import Drain, explain_undrainable
 from evictd.operations.drain_plan import (
     LOSS_DESCRIPTIONS,

@@ -21,10 +21,10 @@ from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.restore import print_reply
 from evictd.client import Cache
 from evictd.core.errors import HostError, InputError, NotFoundError, PeerError
-from evictd.core.formatting import sanitize_text
-from evictd.core.holds import CommandVerb
 from evictd.core.protocol.constants import CENTRAL_NODE, CLI_PARTICIPANT
+from evictd.core.protocol.holds import CommandVerb
 from evictd.core.signals.quantities import DurationError, DurationRangeError, parse_duration
+from evictd.core.text.formatting import sanitize_text
 from evictd.evictor.commands.operator_commands import describe_hold
 from evictd.infra.concurrency import in_thread
 from evictd.operations.holds import (

@@ -39,8 +39,8 @@ from evictd.config.validation.patterns import coverage_warnings
 from evictd.core import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import HostError
-from evictd.core.formatting import sanitize_text
-from evictd.core.log_advice import ROTATION_ADVICE
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.log_advice import ROTATION_ADVICE
 from evictd.doctor.checks.logs import describe_unrotated
 from evictd.doctor.probes.logs import probe_logs
 from evictd.views.process_settings import list_covered

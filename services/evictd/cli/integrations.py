@@ -11,7 +11,7 @@ from evictd.cli.connection import run_async
 from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Command
 from evictd.core.errors import HostError, InputError, NotFoundError, PeerError
-from evictd.core.redaction import redact
+from evictd.core.text.redaction import redact
 from evictd.gateway.home_assistant.connection import remove_devices
 from evictd.gateway.notifications import apprise_process
 from evictd.infra import apprise_installation

@@ -18,9 +18,10 @@ from evictd.collector.sources.kubelet import SUMMARY_ENDPOINT, SummaryResponse, 
 from evictd.config.loader import load_kubelet_thresholds
 from evictd.core import structs
 from evictd.core.errors import InputError, NotFoundError, PeerError
-from evictd.core.formatting import qualified_name, sanitize_text
-from evictd.core.kubernetes_pods import PodList, convert_pod, normalize_uid
-from evictd.core.pods import is_active, is_critical
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.workloads.kubernetes_pods import PodList, convert_pod, normalize_uid
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active, is_critical
 from evictd.evictor.selection.explanation import NodeSnapshot
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import DECODE_ERRORS

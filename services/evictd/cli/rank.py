@@ -13,7 +13,8 @@ from evictd.cli.ranking_input import build_snapshot, load_snapshot, snapshot_opt
 from evictd.cli.service_notices import explain_process_eviction, suggest_for_host
 from evictd.config import rules_of
 from evictd.core.errors import NotFoundError
-from evictd.core.formatting import qualified_name, sanitize_text
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, explain_ranking
 from evictd.operations.name_lookup import find_one, pod_names, resolve_container

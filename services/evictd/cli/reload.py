@@ -24,8 +24,8 @@ from evictd.config.keep_lists import describe_suspensions
 from evictd.config.validation.patterns import match_warnings
 from evictd.config.validation.settings import locate_problem
 from evictd.core.errors import InputError
-from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import CENTRAL_NODE
+from evictd.core.text.formatting import sanitize_text
 from evictd.operations.reload import ReloadResult, reload_node
 from evictd.views.formatting import STRUCTURED, Output, format_list
 from evictd.views.stopped_records import read_stopped_pods

@@ -18,8 +18,8 @@ from evictd.cli.request_progress import (
     warn_without_terminal,
 )
 from evictd.cli.restart import RollingRestart
-from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import RequestType
+from evictd.core.text.formatting import sanitize_text
 from evictd.core.time import add_seconds
 from evictd.evictor.restore.dependencies import READY_SECONDS
 from evictd.infra.concurrency import in_thread

@@ -10,7 +10,7 @@ import click
 from evictd.cli.connection import utc_now
 from evictd.cli.output import print_notice
 from evictd.client import Cache
-from evictd.core.formatting import sanitize_text
+from evictd.core.text.formatting import sanitize_text
 from evictd.operations.eviction_requests import (
     RequestHandle,
     RequestOutcome,

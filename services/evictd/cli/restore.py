@@ -13,8 +13,9 @@ from evictd.cli.output import output_option, print_notice, print_result
 from evictd.client import Cache
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError
-from evictd.core.formatting import qualified_name, sanitize_text
-from evictd.core.holds import CommandVerb
+from evictd.core.protocol.holds import CommandVerb
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.mode import find_configured_mode
 from evictd.operations.name_lookup import (
     NO_STOPPED_WORKLOADS,

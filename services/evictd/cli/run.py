@@ -23,7 +23,7 @@ from evictd.config import Loaded, is_owned, owned_port
 from evictd.config.compile import listens_on_all_interfaces
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import InputError
-from evictd.core.hosts import ALL_INTERFACES, LOOPBACK
+from evictd.core.network.hosts import ALL_INTERFACES, LOOPBACK
 from evictd.gateway.worker import with_gateway
 from evictd.infra.broker import OwnedBroker
 from evictd.infra.concurrency import in_thread

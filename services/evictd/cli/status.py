@@ -19,16 +19,16 @@ from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.ranking_input import describe_unknown_node
 from evictd.client import Cache
 from evictd.core import structs
-from evictd.core.causes import describe_cause, describe_leak
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import HostError, NotFoundError, PeerError
-from evictd.core.formatting import sanitize_text
-from evictd.core.identity import identify_stopped
-from evictd.core.plain_words import name_participant
 from evictd.core.protocol.constants import CENTRAL_NODE, DEFAULT_RESPONDER, ConditionStatus
-from evictd.core.restart_level import describe_stop_signal
 from evictd.core.signals.data_disks import describe_file_system
 from evictd.core.signals.names import IMAGEFS_AVAILABLE, MEMORY_AVAILABLE, NODEFS_AVAILABLE
+from evictd.core.text.causes import describe_cause, describe_leak
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.plain_words import name_participant
+from evictd.core.workloads.identity import identify_stopped
+from evictd.core.workloads.restart_level import describe_stop_signal
 from evictd.evictor.mode import format_mode
 from evictd.infra.concurrency import in_thread
 from evictd.infra.runtime_directory import runtime_directory

@@ -20,9 +20,9 @@ from evictd.client import Cache
 from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core import structs
 from evictd.core.errors import EvictdError, InputError, PeerError
-from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ONLINE_STATUSES
-from evictd.core.redaction import redact
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.redaction import redact
 from evictd.evictor.mode import find_configured_mode, format_mode
 from evictd.infra.concurrency import in_thread
 from evictd.operations.reply_watcher import TimedOutError

@@ -18,7 +18,7 @@ from evictd.cli.resource_selection import (
     select_events,
 )
 from evictd.client import Cache, Change
-from evictd.core.formatting import sanitize_text
+from evictd.core.text.formatting import sanitize_text
 from evictd.views.evictions import EVICTIONS, build_eviction_item
 from evictd.views.formatting import (
     EMPTY_CELL,

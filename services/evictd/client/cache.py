@@ -15,8 +15,8 @@ from typing import Any, Generic, TypeVar
 import anyio
 import msgspec
 
-from evictd.core import bridge_topics
 from evictd.core.errors import PeerError
+from evictd.core.network import bridge_topics
 from evictd.core.protocol.constants import PresenceStatus
 from evictd.core.validation.decoding import Decoded, decode
 from evictd.core.validation.topic_advice import explain_output_topic

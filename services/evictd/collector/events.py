@@ -11,8 +11,8 @@ from evictd.collector.sources.workloads import MeasuredWorkload
 from evictd.core.effects import Emit
 from evictd.core.events.envelope import emit
 from evictd.core.events.workers import ProtectionDegraded, SourceFailed
-from evictd.core.formatting import qualified_name
-from evictd.core.host_features import NO_MEMORY_ACCOUNTING
+from evictd.core.text.host_features import NO_MEMORY_ACCOUNTING
+from evictd.core.workloads.names import qualified_name
 from evictd_schemas import Pod
 from evictd_schemas.topics import Role
 

@@ -12,8 +12,8 @@ from evictd.collector.background_reader import Probe
 from evictd.collector.observation import Readings
 from evictd.collector.schedule import DROP_CAPACITY_FRACTION
 from evictd.collector.sources import host_processes, kernel_files
-from evictd.core.pods import reclaimable_bytes
 from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, Resource, resource_of
+from evictd.core.workloads.pods import reclaimable_bytes
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes import Workload, WorkloadPaths

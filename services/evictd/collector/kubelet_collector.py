@@ -14,8 +14,8 @@ from evictd.collector.service import Collector, SampleRequest
 from evictd.collector.sources.kubelet import SUMMARY_ENDPOINT, SummaryResponse, build_readings
 from evictd.core.effects import BusEffect
 from evictd.core.errors import PeerError
-from evictd.core.pods import KUBERNETES_RUNTIME
 from evictd.core.signals.kubelet_summary import NodeSummary
+from evictd.core.workloads.pods import KUBERNETES_RUNTIME
 from evictd.infra.clock import Clock
 from evictd.infra.worker.context import WorkerContext
 from evictd.runtimes import Listing

@@ -13,8 +13,8 @@ from evictd.collector.sources.memory import V1_USAGE, V2_USAGE
 from evictd.collector.sources.workloads import read_memory_statistics
 from evictd.core import structs
 from evictd.core.errors import HostError
-from evictd.core.pods import MEMORY
-from evictd.core.restart_level import POLL_SECONDS_MIN, MemoryUse, measure_memory_use
+from evictd.core.workloads.pods import MEMORY
+from evictd.core.workloads.restart_level import POLL_SECONDS_MIN, MemoryUse, measure_memory_use
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd_schemas import Pod
 

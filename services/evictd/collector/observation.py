@@ -8,10 +8,10 @@ import msgspec
 from msgspec import Struct
 
 from evictd.core import observations, structs
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import is_active, memory_bytes
 from evictd.core.time import Now
 from evictd.core.validation.decoding import PODS_MAX
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active, memory_bytes
 from evictd_schemas import Layout, Observation, Pod, SignalReading
 from evictd_schemas.topics import PAYLOAD_BYTES_MAX
 

@@ -6,8 +6,8 @@ from evictd.collector.observation import Readings
 from evictd.collector.schedule import DROP_CAPACITY_FRACTION
 from evictd.collector.sources.memory import MEMORY
 from evictd.core import structs
-from evictd.core.pods import memory_bytes
 from evictd.core.time import Now
+from evictd.core.workloads.pods import memory_bytes
 from evictd_schemas import MemoryStatistics, PodStatistics, SignalReading
 
 UNEXPLAINED_FRACTION = 1 / 3

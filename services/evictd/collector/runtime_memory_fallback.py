@@ -12,8 +12,8 @@ from msgspec import Struct
 from evictd.collector.background_reader import Probe
 from evictd.collector.sources.workloads import MeasuredWorkload
 from evictd.core import structs
-from evictd.core.pods import pod_reference
 from evictd.core.time import Now
+from evictd.core.workloads.pods import pod_reference
 from evictd.infra.clock import Clock
 from evictd.runtimes import Runtime, UsageReporter
 from evictd_schemas import MemoryStatistics, Pod, PodReference, PodStatistics

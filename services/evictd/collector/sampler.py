@@ -25,13 +25,14 @@ from evictd.collector.sources.allocatable import AllocatableMeter
 from evictd.collector.sources.data_disks import DataDiskReader, DataDisks, DiskQuery, build_query
 from evictd.collector.sources.disk import DiskUsage, FileSystem
 from evictd.collector.sources.workloads import MeasuredWorkload
-from evictd.core import starvation, structs
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
-from evictd.core.identity import is_unnamed_job
-from evictd.core.pods import memory_bytes
 from evictd.core.signals import filesystems
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.time import Now
+from evictd.core.usage import starvation
+from evictd.core.workloads.identity import is_unnamed_job
+from evictd.core.workloads.pods import memory_bytes
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes import Runtime, Workload

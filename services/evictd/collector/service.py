@@ -26,10 +26,10 @@ from evictd.collector.workload_processes.scanner import WorkloadProcessScanner
 from evictd.core import observations, structs
 from evictd.core.effects import BusEffect
 from evictd.core.errors import EvictdError, HostError
-from evictd.core.identity import is_unnamed_job
-from evictd.core.orders import OrderState
+from evictd.core.protocol.orders import OrderState
 from evictd.core.signals.names import PSI_STARVED
-from evictd.core.validation_problem import Problem
+from evictd.core.validation.problem import Problem
+from evictd.core.workloads.identity import is_unnamed_job
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.limits import TokenBucket
 from evictd.infra.worker.context import WorkerContext

@@ -2,8 +2,8 @@
 
 from collections.abc import Callable, Sequence
 
-from evictd.core.redaction import REDACTED, redact_arguments, redact_url
 from evictd.core.structs import asdict, replace
+from evictd.core.text.redaction import REDACTED, redact_arguments, redact_url
 from evictd.infra.bus.tls import is_pem
 from evictd_schemas.configuration import Configuration, ConfiguredResponder, Workload
 from evictd_schemas.connections import Bridge, Tls

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from difflib import get_close_matches
 
 from evictd.core.errors import InputError
-from evictd.core.redaction import redact, redact_quoted_urls
+from evictd.core.text.redaction import redact, redact_quoted_urls
 
 KeyPath = tuple[str | int, ...]
 """Keys and indices from the top of the configuration down to one value."""

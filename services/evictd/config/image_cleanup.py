@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from evictd.config.errors import Note
-from evictd.core.image_gc import (
+from evictd.core.disk.image_gc import (
     DEFAULT_HIGH_PERCENT,
     DEFAULT_LOW_PERCENT,
     DISABLED_PERCENT,

@@ -7,8 +7,8 @@ at the next start. It fails `config check`, and suspends its step.
 from collections.abc import Iterator
 
 from evictd.config.errors import Note
-from evictd.core.keep_entries import can_match, explain_suspension
-from evictd.core.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
+from evictd.core.disk.keep_entries import can_match, explain_suspension
+from evictd.core.protocol.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
 from evictd_schemas.reclaim import DeadContainers, Reclaim, TruncateLogs, UnusedImages
 
 FIELDS = {

@@ -2,7 +2,12 @@
 
 from collections.abc import Iterator
 
-from evictd.core.identity import NO_PROJECT, find_shortened_name, is_pattern, matches_workload
+from evictd.core.workloads.identity import (
+    NO_PROJECT,
+    find_shortened_name,
+    is_pattern,
+    matches_workload,
+)
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration, Workload
 

@@ -8,17 +8,7 @@ from collections.abc import Iterator
 
 from evictd.controller.state import ReceivedRequest, TargetState
 from evictd.core import structs
-from evictd.core.advice import find_annotated_offender
-from evictd.core.cause_growth import find_annotated_growth
-from evictd.core.causes import (
-    CAUSE_ANNOTATION,
-    FALLBACK_ANNOTATION,
-    GROWTH_ANNOTATION,
-    NOTE_ANNOTATION,
-    cause_annotations,
-)
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.drains import REASON_LENGTH_MAX, record_drain
 from evictd.core.effects import ControllerEffect, Emit, Publish, Retract, SaveToHistory
 from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import emit
@@ -37,19 +27,8 @@ from evictd.core.events.evictions import (
     ResponderTransition,
     find_failure_event,
 )
-from evictd.core.following import parse_following
-from evictd.core.formatting import qualified_name, sanitize_text
-from evictd.core.identity import service_key
-from evictd.core.plain_words import (
-    describe_evicted,
-    describe_interruption,
-    describe_pressure,
-    has_custom_message,
-    name_participant,
-    name_participants,
-)
-from evictd.core.pods import is_active
 from evictd.core.protocol import responders
+from evictd.core.protocol.cause_growth import find_annotated_growth
 from evictd.core.protocol.conditions import (
     failure_reason,
     find_condition,
@@ -66,6 +45,8 @@ from evictd.core.protocol.constants import (
     RequestType,
     ResponderState,
 )
+from evictd.core.protocol.drains import REASON_LENGTH_MAX, record_drain
+from evictd.core.protocol.following import parse_following
 from evictd.core.protocol.metadata import eviction_topic, report_topic
 from evictd.core.protocol.outcomes import (
     WarningKind,
@@ -74,22 +55,42 @@ from evictd.core.protocol.outcomes import (
     list_warnings,
 )
 from evictd.core.protocol.responders import responder_status
-from evictd.core.restart_level import RESTART_SIGNAL
-from evictd.core.restore_outlook import (
+from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
+from evictd.core.text.advice import find_annotated_offender
+from evictd.core.text.causes import (
+    CAUSE_ANNOTATION,
+    FALLBACK_ANNOTATION,
+    GROWTH_ANNOTATION,
+    NOTE_ANNOTATION,
+    cause_annotations,
+)
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.plain_words import (
+    describe_evicted,
+    describe_interruption,
+    describe_pressure,
+    has_custom_message,
+    name_participant,
+    name_participants,
+)
+from evictd.core.text.restore_outlook import (
     BACK_OFF_ANNOTATION,
     FREES_SPACE_ANNOTATION,
     Outlook,
     describe_outlook,
     describe_own_exit,
 )
-from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
 from evictd.core.time import Now
-from evictd.core.workload_policy import EvictionAction
-from evictd.core.workload_processes import (
+from evictd.core.workloads.identity import service_key
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active
+from evictd.core.workloads.policy import EvictionAction
+from evictd.core.workloads.processes import (
     PROGRAM_ANNOTATION,
     SERVICE_ANNOTATION,
     find_process_workload,
 )
+from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd_schemas import (
     Eviction,
     EvictionRequest,

@@ -18,7 +18,6 @@ from evictd.controller.state import (
 )
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.pods import DEFAULT_GRACE_SECONDS
 from evictd.core.protocol import targets
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, HEARTBEAT_SECONDS, InterruptionReason
 from evictd.core.protocol.responders import (
@@ -30,6 +29,7 @@ from evictd.core.protocol.responders import (
     final_report_deadline,
 )
 from evictd.core.time import Now, add_seconds
+from evictd.core.workloads.pods import DEFAULT_GRACE_SECONDS
 from evictd_schemas import Eviction, ResponderStatus
 
 RECONNECT_TIMEOUT_SECONDS = 10.0

@@ -36,7 +36,6 @@ from evictd.controller.state import (
 )
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules, PodList
-from evictd.core.host_processes import process_pods
 from evictd.core.observations import (
     is_duplicate,
     merge_observation,
@@ -54,8 +53,9 @@ from evictd.core.validation.messages import (
     registration_problems,
     report_problems,
 )
-from evictd.core.validation_problem import Problem
-from evictd.core.workload_processes import list_targets
+from evictd.core.validation.problem import Problem
+from evictd.core.workloads.host_processes import process_pods
+from evictd.core.workloads.processes import list_targets
 from evictd.infra.limits import REGISTRATION_BYTES_MAX, ByteBudget
 from evictd.infra.worker.decoder import DecodedMessage
 from evictd_schemas import (

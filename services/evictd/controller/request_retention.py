@@ -22,8 +22,8 @@ from typing import Any
 from msgspec import json
 
 from evictd.controller.withdrawals import Retention, Withdrawals
-from evictd.core import bridge_topics
 from evictd.core.bounded import store_recent
+from evictd.core.network import bridge_topics
 from evictd.core.protocol.conditions import has_eviction_intent
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.infra.bus import Delivery, RetainedSnapshot

@@ -28,11 +28,9 @@ from evictd.controller.state import (
     with_request,
 )
 from evictd.controller.unlisted_targets import describe_listed_pods, describe_wait
-from evictd.core import pods, structs
+from evictd.core import structs
 from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import is_host_process
 from evictd.core.protocol import targets
 from evictd.core.protocol.conditions import (
     NEVER,
@@ -62,10 +60,13 @@ from evictd.core.protocol.responders import (
     is_active_responder_committed,
     is_past_point_of_no_return,
 )
-from evictd.core.restart_level import is_stop_forbidden
-from evictd.core.restore_outlook import explain_unrestartable
+from evictd.core.text.restore_outlook import explain_unrestartable
 from evictd.core.time import Now, format_time
-from evictd.core.workload_processes import is_process
+from evictd.core.workloads import pods
+from evictd.core.workloads.host_processes import is_host_process
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.processes import is_process
+from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd_schemas import (
     Eviction,
     EvictionRequestSpec,

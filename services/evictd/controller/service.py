@@ -37,7 +37,7 @@ from evictd.core.protocol.metadata import eviction_topic
 from evictd.core.time import Now
 from evictd.core.validation.authorship import is_hand_written
 from evictd.core.validation.messages import eviction_problems
-from evictd.core.validation_problem import Problem
+from evictd.core.validation.problem import Problem
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.ignored_message_events import Notices
 from evictd.infra.limits import ByteBudget

@@ -11,10 +11,10 @@ from heapq import nsmallest
 from evictd.controller.state import ReceivedRequest, TargetState, with_request
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.formatting import qualified_name
 from evictd.core.protocol import targets
 from evictd.core.time import Now, add_seconds
-from evictd.core.workload_processes import is_process
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.processes import is_process
 from evictd_schemas import Pod, PodReference
 
 OBSERVATION_DELAY_SECONDS = 2.0

@@ -5,8 +5,16 @@ package. Nothing here reads a clock, performs I/O, logs, waits or uses randomnes
 runs, replay, simulation and conformance tests can therefore run the same code.
 
 - `signals`: signal names, quantities and thresholds
+- `workloads`: a workload's identity, resources and settings
+- `usage`: usage over time
+- `disk`: disk items, and what a reclaim keeps
+- `protocol`: the rules for requests, Evictions, responders, orders and holds
+- `events`: the definition of every event
 - `validation`: message decoding and validation
-- `protocol`: the rules for EvictionRequests, Evictions and responders
-- `effects`: the side effects that a step can request
-- `compiled_config`: the compiled configuration of a node
+- `text`: shared sentences and formats
+- `demo`: demo nodes
+- `network`: addresses, certificates and bridges
+
+A step reads `compiled_config`, `observations` and `time`, and returns `effects`. `admission` is the
+kubelet's rule for new pods. The remaining modules are utilities that know nothing of eviction.
 """

@@ -2,8 +2,8 @@
 
 from collections.abc import Collection
 
-from evictd.core.pods import is_critical, qos_class
 from evictd.core.signals.names import ConditionType
+from evictd.core.workloads.pods import is_critical, qos_class
 from evictd_schemas import Pod, Toleration
 
 BEST_EFFORT = "BestEffort"

@@ -7,12 +7,12 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from evictd.core.identity import refers_to
-from evictd.core.image_gc import ImageGCPolicy
+from evictd.core.disk.image_gc import ImageGCPolicy
 from evictd.core.protocol.constants import EVICTD, PRESSURE_REQUESTERS, Policy
-from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.data_disks import list_mount_points
 from evictd.core.signals.thresholds import Threshold
+from evictd.core.workloads.identity import refers_to
+from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd_schemas import Layout, Pod, PodReference, Registration
 
 
@@ -30,7 +30,7 @@ class Candidates(StrEnum):
     ALL = "all"
     LABELLED = "labelled"
     AUTO = "auto"
-    """The same candidates as `LABELLED`. See `core.auto_coverage` for the other containers."""
+    """The same candidates as `LABELLED`. See `core.workloads.auto_coverage` for the other containers."""
 
 
 class LastResort(StrEnum):
@@ -117,7 +117,7 @@ class Profile(Struct, frozen=True, kw_only=True):
     readable.
     """
     plain_words: bool = False
-    """Annotate requests with the figures that `core.plain_words` describes, and leave the kubelet's
+    """Annotate requests with the figures that `core.text.plain_words` describes, and leave the kubelet's
     phrases out of events. The request's own message has the kubelet's wording in every profile.
     Demo nodes get the annotations in either profile, since they are what a new user sees first.
     """

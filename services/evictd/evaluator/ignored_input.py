@@ -4,15 +4,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 
 from evictd.core.compiled_config import Rules
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import FINAL_PHASES, MEMORY, STORAGE, effective_request
-from evictd.core.restart_level import RestartLevelError, parse_restart_level
 from evictd.core.signals.filesystems import with_containerfs
 from evictd.core.signals.names import SIGNALS
 from evictd.core.validation.authorship import is_hand_published
 from evictd.core.validation.hand_published_samples import describe_unknown_signals
 from evictd.core.validation.misspelled_fields import find_similar
-from evictd.core.workload_policy import EvictionAction, RestorePolicy
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import FINAL_PHASES, MEMORY, STORAGE, effective_request
+from evictd.core.workloads.policy import EvictionAction, RestorePolicy
+from evictd.core.workloads.restart_level import RestartLevelError, parse_restart_level
 from evictd.evaluator.reading_plausibility import effective_readings
 from evictd_schemas import MemoryStatistics, Observation, Pod, PodResources
 

@@ -18,12 +18,12 @@ from evictd.core.events.pressure import (
     ThresholdReading,
 )
 from evictd.core.events.workers import ObservationStale
-from evictd.core.formatting import describe_breach, format_threshold, threshold_kind
 from evictd.core.observations import GAP_INTERVALS, sequence_of
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.names import ConditionType, condition_of
 from evictd.core.signals.quantities import format_reading, round_away
 from evictd.core.signals.thresholds import Part, Threshold, ThresholdComparator, value_text
+from evictd.core.text.formatting import describe_breach, format_threshold, threshold_kind
 from evictd.core.time import Now, in_utc, observation_moment
 from evictd.evaluator.hard_threshold_forecast import Forecast
 from evictd.evaluator.sampling_interval import MINIMUM_INTERVAL_SECONDS, next_observation_seconds

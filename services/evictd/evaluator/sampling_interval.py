@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable, Iterator
 
-from evictd.core.restart_level import measure_memory_use
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.time import elapsed_seconds, observation_moment
+from evictd.core.workloads.restart_level import measure_memory_use
 from evictd.evaluator.state import EvaluatorState
 from evictd_schemas import Moment, Number, Observation, Pod, ThresholdStatus
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from evictd.core.demo_samples import drop_stopped_pods
+from evictd.core.demo.samples import drop_stopped_pods
 from evictd.core.effects import BusEffect, BusEffects, Tick
 from evictd.core.events.envelope import read_data
 from evictd.core.events.evictions import Evicted
@@ -18,7 +18,7 @@ from evictd.core.observations import (
 from evictd.core.time import Now
 from evictd.core.validation.decoding import Decoded
 from evictd.core.validation.hand_published_samples import complete
-from evictd.core.validation_problem import Problem
+from evictd.core.validation.problem import Problem
 from evictd.evaluator.ignored_input import explain_ignored_input
 from evictd.evaluator.state import (
     EvaluatorInput,

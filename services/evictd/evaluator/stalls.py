@@ -10,11 +10,11 @@ from math import exp
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.pods import is_active
 from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_MEMORY_FULL, PSI_MEMORY_SOME
 from evictd.core.signals.thresholds import Readings
-from evictd.core.starvation import is_at_own_limit
 from evictd.core.time import elapsed_seconds
+from evictd.core.usage.starvation import is_at_own_limit
+from evictd.core.workloads.pods import is_active
 from evictd_schemas import MemoryStatistics, Moment, Pod, SignalReading
 
 MEMORY_STALL_SIGNALS = frozenset({PSI_MEMORY_SOME, PSI_MEMORY_FULL})

@@ -10,7 +10,7 @@ from evictd.core import structs
 from evictd.core.compiled_config import Rules, is_layout_unsupported
 from evictd.core.effects import BusEffects, Publish, Retract, Tick, WakeAt
 from evictd.core.observations import GAP_INTERVALS, NODE_EXPIRY_SECONDS, sequence_of
-from evictd.core.orders import OrderState
+from evictd.core.protocol.orders import OrderState
 from evictd.core.time import Now, is_later_in_boot, observation_moment
 from evictd.evaluator.pressure import (
     build_pressure,

@@ -3,14 +3,14 @@
 from collections.abc import Sequence
 from enum import StrEnum
 
-from evictd.core.auto_coverage import (
+from evictd.core.compiled_config import Candidates, LastResort, Rules
+from evictd.core.workloads.auto_coverage import (
     AutoCoverage,
     describe_auto_coverage,
     find_auto_coverage,
     is_excluded,
 )
-from evictd.core.compiled_config import Candidates, LastResort, Rules
-from evictd.core.pods import is_critical
+from evictd.core.workloads.pods import is_critical
 from evictd_schemas import Pod, RankedPod
 
 

@@ -11,12 +11,12 @@ from typing import TypeAlias
 from msgspec import Struct
 
 from evictd.core.compiled_config import Rules, is_layout_unsupported
-from evictd.core.host_processes import process_pods
 from evictd.core.observations import sequence_of
-from evictd.core.pods import is_active
 from evictd.core.signals.names import resource_of, urgency
 from evictd.core.time import Now
-from evictd.core.usage_history import UsageHistories
+from evictd.core.usage.history import UsageHistories
+from evictd.core.workloads.host_processes import process_pods
+from evictd.core.workloads.pods import is_active
 from evictd_schemas import (
     Decision,
     Eviction,

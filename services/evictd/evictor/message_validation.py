@@ -4,12 +4,12 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from evictd.core.holds import CommandVerb
-from evictd.core.orders import OrderState
+from evictd.core.protocol.holds import CommandVerb
+from evictd.core.protocol.orders import OrderState
 from evictd.core.validation import fields
 from evictd.core.validation.fields import invalid, too_many
 from evictd.core.validation.messages import enum_problems
-from evictd.core.validation_problem import Problem
+from evictd.core.validation.problem import Problem
 from evictd_schemas import OperatorCommand, OrderStatus, Pressure, Stopped
 
 THRESHOLDS_MAX = 1_000

@@ -5,11 +5,11 @@ must be restored.
 """
 
 from evictd.core import structs
-from evictd.core.auto_coverage import AutoCoverage, find_auto_coverage
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
-from evictd.core.orders import OPT_IN_RECLAIM_STEPS
-from evictd.core.restart_level import has_restart_level
-from evictd.core.workload_processes import Scope, find_scope
+from evictd.core.protocol.orders import OPT_IN_RECLAIM_STEPS
+from evictd.core.workloads.auto_coverage import AutoCoverage, find_auto_coverage
+from evictd.core.workloads.processes import Scope, find_scope
+from evictd.core.workloads.restart_level import has_restart_level
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.state import EvictorState

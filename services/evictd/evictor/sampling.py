@@ -5,8 +5,8 @@ every ten seconds.
 """
 
 from evictd.core.time import Now
-from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
-from evictd.core.workload_processes import ProcessOutcome
+from evictd.core.workloads.policy import RestorePolicy, is_auto_restorable
+from evictd.core.workloads.processes import ProcessOutcome
 from evictd.evictor.state import EvictorState
 
 INTERVAL_SECONDS = 0.25

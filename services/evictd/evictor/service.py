@@ -14,18 +14,19 @@ from typing import Any
 import anyio
 from anyio.abc import TaskGroup
 
-from evictd.core import structs, usage_history
+from evictd.core import structs
 from evictd.core.effects import BusEffect, BusEffects, Emit, Tick
 from evictd.core.events.envelope import encode_data, read_data
 from evictd.core.events.workers import WishAnswered
-from evictd.core.formatting import qualified_name
 from evictd.core.observations import merge_observation, observation_problems, sequence_of
-from evictd.core.outages import list_reported
-from evictd.core.pods import is_active
 from evictd.core.protocol.constants import ONLINE_STATUSES, PRESSURE_REQUESTERS
 from evictd.core.time import Now
+from evictd.core.usage import history as usage_history
 from evictd.core.validation.fields import participant_problems
-from evictd.core.validation_problem import Problem
+from evictd.core.validation.problem import Problem
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.outages import list_reported
+from evictd.core.workloads.pods import is_active
 from evictd.evictor.commands.hold_store import HoldStore
 from evictd.evictor.commands.holds import HoldKeeper
 from evictd.evictor.commands.operator_commands import CommandState, announce_holds

@@ -24,8 +24,8 @@ from msgspec import Struct
 
 from evictd.config.errors import did_you_mean
 from evictd.config.file_editing import read_setting, replace_settings
-from evictd.core.certificate_expiry import describe_expiry
 from evictd.core.errors import HostError, InputError
+from evictd.core.network.certificate_expiry import describe_expiry
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.fleet.certificates import create_certificates, renew_certificates
 from evictd.fleet.logins import Login, LoginRole

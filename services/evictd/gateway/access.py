@@ -20,7 +20,7 @@ from aiohttp import web
 
 from evictd.app.gateway_token import load_token
 from evictd.config.listen_address import parse_listen_address
-from evictd.core.hosts import is_loopback_host
+from evictd.core.network.hosts import is_loopback_host
 from evictd.gateway.routing import Access, ApiError
 from evictd.gateway.sessions import Sessions
 from evictd_schemas.integrations import Gateway

@@ -20,7 +20,8 @@ import msgspec
 import structlog
 
 from evictd.client import Bus, Cache, CacheEntry, Change, Delivery, RetainedSnapshot
-from evictd.core import bridge_topics, structs
+from evictd.core import structs
+from evictd.core.network import bridge_topics
 from evictd.core.validation.decoding import Decoded
 from evictd.infra.worker.decode_cache import SHARED_DECODER
 from evictd_schemas import topics

@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 
 from evictd.client import Cache
-from evictd.core.demo_node_detection import TRY_IT_NODE
+from evictd.core.demo.detection import TRY_IT_NODE
 from evictd.core.protocol.responders import active_responder
 from evictd.evictor.inputs import PressureUpdate
 from evictd.gateway.models import Input, Output

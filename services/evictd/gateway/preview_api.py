@@ -3,8 +3,8 @@
 from datetime import UTC, datetime
 from http import HTTPStatus
 
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import is_active
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active
 from evictd.gateway.models import PreviewQuery
 from evictd.gateway.routing import NODE_PATH, ApiError, Call, Route, field_errors
 from evictd.operations.name_lookup import (

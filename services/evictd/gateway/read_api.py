@@ -6,10 +6,10 @@ from itertools import pairwise
 
 from evictd.client import Cache
 from evictd.core import structs
-from evictd.core.formatting import qualified_name
-from evictd.core.plain_words import INTERRUPTIONS, describe_reason, name_participants
-from evictd.core.pods import OWN_COMPONENTS
 from evictd.core.signals.names import PID_AVAILABLE, SIGNALS, ConditionType, resource_of
+from evictd.core.text.plain_words import INTERRUPTIONS, describe_reason, name_participants
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import OWN_COMPONENTS
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.explanation import explain_ranking
 from evictd.gateway.models import (

@@ -18,7 +18,7 @@ from evictd.app.live_configuration import LiveConfiguration
 from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core.backoff import CONNECTION_SECONDS_MAX, BackOff
 from evictd.core.errors import EvictdError
-from evictd.core.redaction import redact
+from evictd.core.text.redaction import redact
 from evictd.gateway import demo, preview_api, read_api, write_api
 from evictd.gateway.access import load_policy
 from evictd.gateway.commands import clear_finished

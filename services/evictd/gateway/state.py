@@ -13,9 +13,9 @@ from evictd.app.live_configuration import LiveConfiguration
 from evictd.client import Bus, Change
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
-from evictd.core.demo_node_detection import NodeKind, node_kind
-from evictd.core.formatting import qualified_name
+from evictd.core.demo.detection import NodeKind, node_kind
 from evictd.core.observations import active_conditions
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.mode import find_configured_mode
 from evictd.gateway.cache import DeferredCache
 from evictd.gateway.models import NodeList, NodeSummary, Signal

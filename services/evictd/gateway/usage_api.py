@@ -13,12 +13,12 @@ from pathlib import Path
 import structlog
 
 from evictd.client import Cache
-from evictd.core import usage_history
 from evictd.core.errors import HostError
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import OWN_COMPONENTS
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.usage_history import OUTSIDE, UsageHistory
+from evictd.core.usage import history as usage_history
+from evictd.core.usage.history import OUTSIDE, UsageHistory
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import OWN_COMPONENTS
 from evictd.gateway.models import Usage, UsageQuery, WorkloadUsage
 from evictd.gateway.routing import NODE_PATH, Call, Route, field_errors
 from evictd.gateway.usage_recorder import WORKLOADS_MAX

@@ -1,6 +1,6 @@
 """Record each workload's memory from the observations that the gateway receives.
 
-The records have the evictor's measure and format (see `core/usage_history.py`), so they
+The records have the evictor's measure and format (see `core/usage/history.py`), so they
 continue its saved history. They take about 1.5 KiB per workload, which is too much for every node
 of a fleet: besides the local node, only the most recently viewed nodes are recorded.
 """
@@ -12,10 +12,8 @@ from datetime import datetime
 
 from evictd.core import structs
 from evictd.core.bounded import drop_oldest
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import is_active, usage_of
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.usage_history import (
+from evictd.core.usage.history import (
     USAGE_MAX,
     Series,
     UsageHistory,
@@ -23,6 +21,8 @@ from evictd.core.usage_history import (
     drop_stopped,
     find_next_time,
 )
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active, usage_of
 from evictd_schemas import Moment, Pod
 
 OTHER_NODES_MAX = 8

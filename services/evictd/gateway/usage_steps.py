@@ -4,7 +4,7 @@ import math
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 
-from evictd.core.usage_history import DAY_SECONDS, UsageHistory
+from evictd.core.usage.history import DAY_SECONDS, UsageHistory
 
 SAMPLE_SECONDS_MAX = 60.0
 AGE_SHARE_MAX = 0.25

@@ -5,9 +5,9 @@ from functools import partial
 from http import HTTPStatus
 
 from evictd.core.compiled_config import Mode
-from evictd.core.formatting import qualified_name
-from evictd.core.holds import CommandVerb
 from evictd.core.protocol.constants import RequestType
+from evictd.core.protocol.holds import CommandVerb
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.mode import find_configured_mode
 from evictd.gateway.commands import build_command, end_holds
 from evictd.gateway.models import (

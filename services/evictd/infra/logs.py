@@ -18,8 +18,8 @@ from structlog.typing import EventDict, Processor
 
 from evictd.core.events.definition import event_title
 from evictd.core.events.envelope import read_data
-from evictd.core.formatting import sanitize_text
-from evictd.core.redaction import redact
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.redaction import redact
 
 QUEUE_BYTES_MAX = 1 << 20
 """Log output that may wait for a blocked reader. Further lines are dropped and counted."""

@@ -7,9 +7,9 @@ from enum import StrEnum
 
 from evictd.core import structs
 from evictd.core.compiled_config import Budget, Rules
-from evictd.core.formatting import qualified_name
-from evictd.core.holds import find_hold, format_hold_expiry
-from evictd.core.pods import KUBERNETES_RUNTIME, is_active, is_critical, is_never_evicted
+from evictd.core.protocol.holds import find_hold, format_hold_expiry
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import KUBERNETES_RUNTIME, is_active, is_critical, is_never_evicted
 from evictd.evictor.eligibility import find_exemption
 from evictd.evictor.selection.groups import sort_dependents_first
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads, first_violation

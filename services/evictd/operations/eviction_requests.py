@@ -14,8 +14,6 @@ from evictd.core.errors import InputError
 from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import read_data
 from evictd.core.events.workers import MessageRejected
-from evictd.core.formatting import sanitize_text
-from evictd.core.plain_words import name_participant
 from evictd.core.protocol.conditions import (
     failure_reason,
     find_condition,
@@ -36,6 +34,8 @@ from evictd.core.protocol.outcomes import is_restarting, list_warnings, summariz
 from evictd.core.protocol.responders import (
     active_responder_status,
 )
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.plain_words import name_participant
 from evictd.core.time import format_time
 from evictd.evictor.requests.builder import request_name
 from evictd.operations.name_lookup import (

@@ -7,8 +7,8 @@ import anyio
 
 from evictd.app.hold_file import matches_target
 from evictd.client import Cache
-from evictd.core.holds import CommandVerb, is_covered
-from evictd.core.identity import matches_workload
+from evictd.core.protocol.holds import CommandVerb, is_covered
+from evictd.core.workloads.identity import matches_workload
 from evictd.operations.operator_commands import AddressedCommand, list_own_commands
 from evictd.views.holds import get_file_holds, list_file_holds, list_holds_in_force
 from evictd.views.node_health import explain_unresponsive

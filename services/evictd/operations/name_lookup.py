@@ -6,10 +6,10 @@ from typing import TypeVar
 
 from evictd.client import Cache, CacheEntry
 from evictd.core.errors import NotFoundError
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import identify_stopped
-from evictd.core.outages import list_reported
 from evictd.core.protocol.targets import is_terminal
+from evictd.core.workloads.identity import identify_stopped
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.outages import list_reported
 from evictd.views.evictions import target_of
 from evictd.views.spelling_suggestions import suggest
 from evictd_schemas import Eviction, EvictionRequest, Pod, PodReference, Stopped, topics

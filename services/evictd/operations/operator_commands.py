@@ -14,10 +14,10 @@ from evictd.core.errors import NotFoundError
 from evictd.core.events.envelope import read_data
 from evictd.core.events.restores import Restored
 from evictd.core.events.workers import MessageRejected, WishAnswered
-from evictd.core.formatting import qualified_name
-from evictd.core.holds import CommandVerb
-from evictd.core.identity import is_pattern
 from evictd.core.protocol.constants import CLI_PARTICIPANT
+from evictd.core.protocol.holds import CommandVerb
+from evictd.core.workloads.identity import is_pattern
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.commands.operator_commands import FINAL_COMMAND_STATES, CommandState
 from evictd.operations.name_lookup import (
     find_one,

@@ -11,10 +11,10 @@ import anyio
 from evictd.client import Cache
 from evictd.controller.request_sync import natural_sort_key
 from evictd.core.errors import HostError, InputError, NotFoundError
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import list_exact_names
-from evictd.core.pods import is_active
-from evictd.core.restore_outlook import suggest_restore
+from evictd.core.text.restore_outlook import suggest_restore
+from evictd.core.workloads.identity import list_exact_names
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active
 from evictd.operations.name_lookup import find_workload, list_services, pod_names, resolve_name
 from evictd.views.actions import explain_missing_restart_support
 from evictd.views.eviction_plan import list_node_workloads

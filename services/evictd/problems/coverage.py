@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterator
 
-from evictd.core.drains import format_names
+from evictd.core.protocol.drains import format_names
 from evictd.core.time import add_seconds
 from evictd.evictor.state.concerns import ConcernKind
 from evictd.problems.model import Code, Problem

@@ -2,10 +2,7 @@
 
 from collections.abc import Iterator
 
-from evictd.core.causes import describe_leak
-from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import ConditionStatus
-from evictd.core.reclaim_descriptions import INSPECT_ADVICE
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import (
     DISK_RESOURCES,
@@ -16,6 +13,9 @@ from evictd.core.signals.names import (
     resource_of,
 )
 from evictd.core.signals.quantities import format_rounded
+from evictd.core.text.causes import describe_leak
+from evictd.core.text.reclaim_descriptions import INSPECT_ADVICE
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.state.concerns import ConcernKind
 from evictd.evictor.state.forecasts import Obstacle
 from evictd.problems.model import Code, Problem, Severity

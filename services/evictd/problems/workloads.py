@@ -8,18 +8,18 @@ from collections.abc import Iterator
 from enum import StrEnum
 
 from evictd.core import structs
-from evictd.core.causes import format_period
-from evictd.core.drains import describe_drain, format_names, format_restore_command
 from evictd.core.events.restarts import FAILURE_PHRASES
-from evictd.core.formatting import qualified_name, quote_for_shell
-from evictd.core.holds import format_hold_expiry, is_covered
-from evictd.core.identity import identify_stopped
-from evictd.core.outages import OutageCause
-from evictd.core.reclaim_descriptions import INSPECT_ADVICE
-from evictd.core.restore_outlook import suggest_restore
-from evictd.core.restore_waits import is_left_by_operator
+from evictd.core.protocol.drains import describe_drain, format_names, format_restore_command
+from evictd.core.protocol.holds import format_hold_expiry, is_covered
 from evictd.core.signals.names import PID_AVAILABLE
-from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
+from evictd.core.text.formatting import format_period, quote_for_shell
+from evictd.core.text.reclaim_descriptions import INSPECT_ADVICE
+from evictd.core.text.restore_outlook import suggest_restore
+from evictd.core.workloads.identity import identify_stopped
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.outages import OutageCause
+from evictd.core.workloads.policy import RestorePolicy, is_auto_restorable
+from evictd.core.workloads.restore_waits import is_left_by_operator
 from evictd.evictor.restore.orders import STILL_STOPPED_SECONDS
 from evictd.evictor.state.concerns import ConcernKind
 from evictd.evictor.state.restores import BlockerKind

@@ -7,7 +7,7 @@ import anyio
 import structlog
 
 from evictd.core.errors import HostError, PeerError
-from evictd.core.formatting import qualified_name
+from evictd.core.workloads.names import qualified_name
 from evictd.responder.api import Work
 from evictd.responder.command_hook import (
     NO_CONTAINER,

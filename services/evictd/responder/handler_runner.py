@@ -16,10 +16,10 @@ import structlog
 from anyio.abc import TaskGroup, TaskStatus
 
 from evictd.core.effects import Assigned, Tick
-from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import EXPECTED_MAX
 from evictd.core.protocol.responders import FAILURE_PREFIX
-from evictd.core.redaction import redact
+from evictd.core.text.redaction import redact
+from evictd.core.workloads.names import qualified_name
 from evictd.infra.bus import Bus, Delivery, RetainedSnapshot
 from evictd.infra.bus.workload_topics import ExternalTopics
 from evictd.infra.clock import Clock

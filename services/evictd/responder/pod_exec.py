@@ -9,8 +9,8 @@ import anyio
 import structlog
 
 from evictd.core.errors import HostError
-from evictd.core.formatting import qualified_name
 from evictd.core.time import add_seconds
+from evictd.core.workloads.names import qualified_name
 from evictd.infra.concurrency import in_thread
 from evictd.responder.api import Work
 from evictd.responder.command_hook import (

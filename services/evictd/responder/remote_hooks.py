@@ -25,7 +25,7 @@ from anyio.abc import TaskGroup
 
 from evictd.core.errors import InputError, PeerError
 from evictd.core.protocol.constants import HEARTBEAT_SECONDS, MESSAGE_LENGTH_MAX, ResponderState
-from evictd.core.topic_templates import TopicPair, render_topic, template_filter
+from evictd.core.protocol.topic_templates import TopicPair, render_topic, template_filter
 from evictd.core.validation.decoding import decode
 from evictd.infra.bus.workload_topics import EXTERNAL_PAYLOAD_BYTES_MAX, TopicSubscription
 from evictd.responder.api import TIMEOUT_SECONDS, Work

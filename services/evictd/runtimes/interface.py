@@ -14,8 +14,8 @@ import anyio
 from msgspec import Struct
 
 from evictd.core.effects import StartOutcome, StopOutcome, StopResult
-from evictd.core.outages import ExitStatus
-from evictd.core.restore_waits import Surroundings
+from evictd.core.workloads.outages import ExitStatus
+from evictd.core.workloads.restore_waits import Surroundings
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.runtimes.settings import ReclaimOptions
 from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome, Stopped

@@ -3,8 +3,8 @@
 from collections.abc import Collection, Iterable, Mapping
 from difflib import get_close_matches
 
-from evictd.core.formatting import sanitize_text
-from evictd.core.label_values import BOOLEANS, NEAR_PREFIX, unquote
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.workloads.label_values import BOOLEANS, NEAR_PREFIX, unquote
 
 SIMILARITY = 0.75
 """From this `difflib` ratio on, a name counts as a misspelling. `project` is excluded by name."""

@@ -9,7 +9,7 @@ from functools import lru_cache
 from pathlib import Path
 
 from evictd.core.errors import HostError
-from evictd.core.formatting import sanitize_text
+from evictd.core.text.formatting import sanitize_text
 from evictd.infra.procfs import ProcessStat, ProcessStatus, parse_cgroups, parse_process_stat
 from evictd.runtimes.interface import instance_uid
 from evictd.runtimes.pidfds import signal_pidfd

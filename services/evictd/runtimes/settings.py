@@ -22,18 +22,18 @@ from evictd.config.workload_entries import (
     protects_container,
 )
 from evictd.core import structs
-from evictd.core.identity import (
+from evictd.core.disk.keep_entries import keeps_container
+from evictd.core.protocol.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
+from evictd.core.protocol.responders import REGISTERED_PRIORITY
+from evictd.core.validation.messages import declared_responder_problems
+from evictd.core.workloads.identity import (
     find_shortened_name,
     is_deployment_name,
     is_pattern,
     list_names,
     matches_name,
 )
-from evictd.core.keep_entries import keeps_container
-from evictd.core.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
-from evictd.core.protocol.responders import REGISTERED_PRIORITY
-from evictd.core.validation.messages import declared_responder_problems
-from evictd.core.workload_policy import EvictionAction, parse_priority, qualify_names
+from evictd.core.workloads.policy import EvictionAction, parse_priority, qualify_names
 from evictd_schemas import DeclaredResponder, Pod, Resources
 from evictd_schemas.configuration import Configuration, Requests, Workload
 from evictd_schemas.reclaim import UnusedImages as UnusedImagesSection

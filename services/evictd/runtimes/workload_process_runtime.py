@@ -14,8 +14,8 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.effects import StopOutcome, StopResult
-from evictd.core.pods import pod_reference
-from evictd.core.workload_processes import (
+from evictd.core.workloads.pods import pod_reference
+from evictd.core.workloads.processes import (
     POSTGRESQL_PROGRAMS,
     REDIS_PREFIXES,
     WORKLOAD_PROCESS_RUNTIME,

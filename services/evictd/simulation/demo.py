@@ -14,10 +14,10 @@ from anyio.abc import TaskGroup
 from evictd.core.compiled_config import KUBELET, Candidates, Mode, Rules
 from evictd.core.events.definition import event_title
 from evictd.core.events.envelope import read_data
-from evictd.core.plain_words import name_participant
 from evictd.core.protocol.constants import ResponderState
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.thresholds import Amount, Threshold
+from evictd.core.text.plain_words import name_participant
 from evictd.infra.bus import Bus, Delivery, RetainedSnapshot, Router, attached
 from evictd.infra.clock import Clock, SystemClock
 from evictd.simulation.node import (

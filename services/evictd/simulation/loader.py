@@ -44,7 +44,7 @@ from evictd.config.parser import (
 from evictd.config.profiles import seconds_of
 from evictd.config.validation.quantities import describe_invalid_duration, suggest_quantity
 from evictd.core import structs
-from evictd.core.demo_node_detection import SIMULATED_MACHINE, NodeKind, node_kind
+from evictd.core.demo.detection import SIMULATED_MACHINE, NodeKind, node_kind
 from evictd.core.errors import EvictdError, InputError
 from evictd.core.signals.names import STALL_SIGNALS
 from evictd.core.signals.quantities import (

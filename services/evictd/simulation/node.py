@@ -21,7 +21,7 @@ import msgspec
 from evictd.app.extensions import NodeExtensions
 from evictd.controller.service import Controller
 from evictd.core.compiled_config import Rules
-from evictd.core.demo_node_detection import SIMULATED_MACHINE
+from evictd.core.demo.detection import SIMULATED_MACHINE
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now

@@ -6,8 +6,8 @@ from uuid import UUID, uuid5
 import msgspec
 
 from evictd.core import structs
-from evictd.core.formatting import qualified_name
-from evictd.core.workload_policy import qualify_names
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.policy import qualify_names
 from evictd.runtimes.settings import SettingsFor, apply_settings, find_settings
 from evictd.simulation.scenario import PodEntry, PodForm
 from evictd_schemas import Pod, PodReference

@@ -17,12 +17,12 @@ from evictd.config import rules_of
 from evictd.core import structs
 from evictd.core.bounded import drop_oldest
 from evictd.core.compiled_config import Rules
-from evictd.core.demo_node_detection import NodeKind, node_kind
+from evictd.core.demo.detection import NodeKind, node_kind
 from evictd.core.effects import BusEffect, Publish, Tick, without_revision
-from evictd.core.formatting import qualified_name
 from evictd.core.observations import merge_observation, observation_problems, sequence_of
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.time import Now
+from evictd.core.workloads.names import qualified_name
 from evictd.evaluator.state import (
     EvaluatorInput,
     EvaluatorState,

@@ -10,8 +10,8 @@ from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.events.envelope import read_data
 from evictd.core.observations import conditions_with_status
-from evictd.core.orders import OrderKind
 from evictd.core.protocol.constants import ConditionStatus, Intent, RequestType
+from evictd.core.protocol.orders import OrderKind
 from evictd.core.signals.names import SIGNALS
 from evictd.core.signals.quantities import Format, format_canonical, format_reading
 from evictd.evictor.eligibility import Verdict

@@ -15,25 +15,25 @@ from uuid import NAMESPACE_OID, uuid5
 from msgspec import Struct
 
 from evictd.config import ConfigProblem, ConfigurationError
-from evictd.core import starvation
 from evictd.core.admission import is_admitted
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
 from evictd.core.observations import observation_problems
-from evictd.core.orders import OrderKind, OrderState
-from evictd.core.pods import (
-    DEFAULT_GRACE_SECONDS,
-    restore_memory_bytes,
-    restore_process_count,
-)
 from evictd.core.protocol.constants import (
     ConditionReason,
     ConditionStatus,
     Intent,
     RequestConditionType,
 )
+from evictd.core.protocol.orders import OrderKind, OrderState
 from evictd.core.signals.names import PSI_STARVED, ConditionType, Resource, resource_of
 from evictd.core.time import Now
-from evictd.core.workload_policy import is_restarted
+from evictd.core.usage import starvation
+from evictd.core.workloads.pods import (
+    DEFAULT_GRACE_SECONDS,
+    restore_memory_bytes,
+    restore_process_count,
+)
+from evictd.core.workloads.policy import is_restarted
 from evictd.evictor.disk.reclaim import RECLAIM_ORDER_NAME
 from evictd.evictor.inputs import (
     CommandUpdate,

@@ -7,15 +7,15 @@ from datetime import datetime
 from msgspec import Struct
 
 from evictd.client import Cache
-from evictd.core.causes import format_period
 from evictd.core.compiled_config import Rules
-from evictd.core.formatting import qualified_name
-from evictd.core.holds import CommandVerb, find_hold, format_hold_expiry
-from evictd.core.identity import identify_stopped, service_key
-from evictd.core.pods import KUBERNETES_RUNTIME, is_active
-from evictd.core.restore_outlook import UNSTARTABLE_RUNTIMES
-from evictd.core.workload_kinds import Kind
-from evictd.core.workload_policy import EvictionAction, RestorePolicy, is_auto_restorable
+from evictd.core.protocol.holds import CommandVerb, find_hold, format_hold_expiry
+from evictd.core.text.formatting import format_period
+from evictd.core.text.restore_outlook import UNSTARTABLE_RUNTIMES
+from evictd.core.workloads.identity import identify_stopped, service_key
+from evictd.core.workloads.kinds import Kind
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import KUBERNETES_RUNTIME, is_active
+from evictd.core.workloads.policy import EvictionAction, RestorePolicy, is_auto_restorable
 from evictd.infra.broker.acl import GATEWAY
 from evictd.views.actions import explain_passive_mode, explain_refusal
 from evictd.views.eviction_plan import build_plan, list_node_workloads

@@ -9,10 +9,10 @@ from msgspec import Struct
 from evictd.client import Cache
 from evictd.controller.request_sync import check_request_target, check_request_terms
 from evictd.core.compiled_config import Mode
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import is_active
 from evictd.core.protocol.constants import EVICTD, RESTART_FEATURE, Intent
-from evictd.core.workload_policy import is_freed_by_stop
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active
+from evictd.core.workloads.policy import is_freed_by_stop
 from evictd.evictor.mode import find_configured_mode
 from evictd.infra.broker.acl import GATEWAY
 from evictd.views.forecasts import list_current_forecasts

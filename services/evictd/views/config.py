@@ -36,7 +36,7 @@ from evictd.config.validation.settings import locate_problem, setting_path
 from evictd.config.validation.thresholds import PLAUSIBLE_COUNT_MAX, PLAUSIBLE_COUNT_MIN
 from evictd.core import structs
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
-from evictd.core.demo_node_detection import NodeKind
+from evictd.core.demo.detection import NodeKind
 from evictd.core.signals.data_disks import mount_point_of
 from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, feature_of, is_count_signal
 from evictd.core.signals.quantities import format_reading, format_threshold_value

@@ -6,11 +6,12 @@ from datetime import datetime
 from evictd.client import Cache, CacheEntry
 from evictd.core.events.definition import event_title
 from evictd.core.events.envelope import read_data
-from evictd.core.formatting import qualified_name, sanitize_text
-from evictd.core.plain_words import describe_reason
 from evictd.core.protocol.responders import active_responder
 from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.plain_words import describe_reason
 from evictd.core.time import format_time
+from evictd.core.workloads.names import qualified_name
 from evictd.views.disk_usage import format_disk_usage, format_write_rates
 from evictd.views.evictions import (
     NO_STATUS,

@@ -10,7 +10,7 @@ from functools import cached_property
 
 from msgspec import Struct
 
-from evictd.core.disk_items import compute_rate
+from evictd.core.disk.items import compute_rate
 from evictd.core.signals.data_disks import file_system_of
 from evictd.core.signals.names import DISK_RESOURCES, Resource, find_signal, resource_of
 from evictd.views.disk_inventory import list_unenforced_low_signals

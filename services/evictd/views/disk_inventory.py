@@ -9,8 +9,7 @@ from msgspec import Struct
 
 from evictd.client import Cache
 from evictd.core import structs
-from evictd.core.disk_items import ItemKind, ItemState, compute_rate
-from evictd.core.formatting import sanitize_text
+from evictd.core.disk.items import ItemKind, ItemState, compute_rate
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.data_disks import (
     describe_file_system,
@@ -29,6 +28,7 @@ from evictd.core.signals.names import (
     resource_of,
 )
 from evictd.core.signals.quantities import format_rounded, format_with_unit
+from evictd.core.text.formatting import sanitize_text
 from evictd.views.formatting import (
     EMPTY_CELL,
     Item,

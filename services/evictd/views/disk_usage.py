@@ -10,11 +10,16 @@ from typing import Any
 
 import msgspec
 
-from evictd.core.formatting import sanitize_text
-from evictd.core.orders import DANGLING_IMAGES, UNUSED_IMAGES
-from evictd.core.reclaim_descriptions import advise_on_logs, format_kept, format_reclaimed, unit_of
+from evictd.core.protocol.orders import DANGLING_IMAGES, UNUSED_IMAGES
 from evictd.core.signals.names import DISK_RESOURCES, NODEFS_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded, format_with_unit
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.reclaim_descriptions import (
+    advise_on_logs,
+    format_kept,
+    format_reclaimed,
+    unit_of,
+)
 from evictd.evictor.attribution.disk.growth import growth_of
 from evictd.evictor.disk.descriptions import describe_growth, format_rate, format_writes
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot

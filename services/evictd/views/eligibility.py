@@ -2,14 +2,14 @@
 
 from collections.abc import Iterator
 
-from evictd.core.auto_coverage import describe_auto_coverage
 from evictd.core.compiled_config import Rules
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import OWN_COMPONENTS, is_active
-from evictd.core.restart_level import describe_ignored_level, has_restart_level
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.workload_processes import Scope, find_scope
+from evictd.core.workloads.auto_coverage import describe_auto_coverage
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import OWN_COMPONENTS, is_active
+from evictd.core.workloads.processes import Scope, find_scope
+from evictd.core.workloads.restart_level import describe_ignored_level, has_restart_level
 from evictd.evictor.eligibility import Verdict, VerdictCode, is_evictable
 from evictd.views.ranking import explain_only_as_cause
 from evictd_schemas import Decision, Observation, Pod, RankedPod

@@ -8,9 +8,9 @@ from evictd.client import Cache
 from evictd.controller.heartbeat_deadlines import RECONNECT_TIMEOUT_SECONDS
 from evictd.controller.responder_chain_preview import ChainPreview, PlannedResponder, preview_chain
 from evictd.core.compiled_config import Budget
-from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import EVICTD
-from evictd.core.workload_policy import EvictionAction
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.policy import EvictionAction
 from evictd.responder.builtin.policy.disruption_budgets import (
     NodeWorkloads,
     check_budgets,

@@ -7,7 +7,6 @@ from typing import Any
 import msgspec
 
 from evictd.client import Cache, CacheEntry
-from evictd.core.plain_words import describe_failure, describe_reason
 from evictd.core.protocol.conditions import failure_reason, find_condition, is_condition_true
 from evictd.core.protocol.constants import (
     ConditionReason,
@@ -17,7 +16,8 @@ from evictd.core.protocol.constants import (
 )
 from evictd.core.protocol.outcomes import is_restarting
 from evictd.core.protocol.responders import active_responder_status
-from evictd.core.workload_processes import find_process_workload
+from evictd.core.text.plain_words import describe_failure, describe_reason
+from evictd.core.workloads.processes import find_process_workload
 from evictd.views.formatting import (
     EMPTY_CELL,
     Item,

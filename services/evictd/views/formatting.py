@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 import msgspec.yaml
 
-from evictd.core.formatting import sanitize_text
 from evictd.core.signals.quantities import format_reading
+from evictd.core.text.formatting import sanitize_text
 from evictd.views.table_layout import lay_out, wrap_line
 from evictd_schemas import Number
 

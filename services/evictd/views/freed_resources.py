@@ -6,9 +6,11 @@ Used by `evictd status`, `evictd rank` and `evictd explain`.
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 
-from evictd.core.causes import Rule, describe_cause, describe_shortfall
-from evictd.core.formatting import qualified_name, sanitize_text
-from evictd.core.workload_processes import describe_process_growth
+from evictd.core.protocol.victim_rules import Rule
+from evictd.core.text.causes import describe_cause, describe_shortfall
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.processes import describe_process_growth
 from evictd.evictor.usage.verification import describe_relief
 from evictd.views.formatting import format_age
 from evictd_schemas import Relief, Shortfall

@@ -22,11 +22,11 @@ from evictd.core.errors import HostError, NotFoundError
 from evictd.core.events.definition import event_title
 from evictd.core.events.envelope import read_data
 from evictd.core.events.evictions import EvictionResult, ProcessEvicted, ResponderEvent
-from evictd.core.plain_words import describe_reason, name_participant, name_participants
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
 from evictd.core.protocol.outcomes import is_restarting, summarize_warnings
-from evictd.core.workload_policy import RestorePolicy
-from evictd.core.workload_processes import SERVICE_ANNOTATION, find_process_workload, is_process
+from evictd.core.text.plain_words import describe_reason, name_participant, name_participants
+from evictd.core.workloads.policy import RestorePolicy
+from evictd.core.workloads.processes import SERVICE_ANNOTATION, find_process_workload, is_process
 from evictd.infra.files import find_quarantined
 from evictd.infra.journal.store import read_events as read_journal_events
 from evictd.infra.journal.store import read_history, read_states

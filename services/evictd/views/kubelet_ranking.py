@@ -4,8 +4,9 @@ from collections.abc import Iterator
 
 from evictd.core import structs
 from evictd.core.compiled_config import Mode
-from evictd.core.formatting import qualified_name, sanitize_text
 from evictd.core.signals.filesystems import with_containerfs
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.reporting.decision import Action
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, explain_ranking
 from evictd.evictor.step import decide

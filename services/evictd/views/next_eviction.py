@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
-from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import resource_of
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.state.forecasts import Boundary
 from evictd.views.disk_incident import DiskIncident, is_disk_signal
 from evictd.views.eligibility import NO

@@ -13,7 +13,7 @@ import anyio
 
 from evictd.client import Cache
 from evictd.core import structs
-from evictd.core.demo_node_detection import SIMULATED_MACHINE
+from evictd.core.demo.detection import SIMULATED_MACHINE
 from evictd.core.observations import GAP_INTERVALS
 from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
 from evictd_schemas import Pressure, WorkerStatus, topics

@@ -7,11 +7,11 @@ from typing import Any
 import msgspec
 
 from evictd.client import Cache, CacheEntry
-from evictd.core.formatting import format_limit
 from evictd.core.observations import active_conditions, all_conditions_unknown
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.names import SIGNALS as KNOWN_SIGNALS
 from evictd.core.signals.names import condition_of
+from evictd.core.text.formatting import format_limit
 from evictd.views.evictions import build_message_document, end_time
 from evictd.views.formatting import (
     EMPTY_CELL,

@@ -7,9 +7,9 @@ from datetime import datetime
 from msgspec import Struct
 
 from evictd.app.pressure_log import Activity
-from evictd.core.advice import Offender, advise
 from evictd.core.events.definition import find_definition
-from evictd.core.formatting import sanitize_text
+from evictd.core.text.advice import Offender, advise
+from evictd.core.text.formatting import sanitize_text
 from evictd.views.formatting import format_timestamp
 
 

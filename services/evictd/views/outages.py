@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from evictd.client import Cache
 from evictd.core.events.restarts import FAILURE_PHRASES
-from evictd.core.formatting import qualified_name
+from evictd.core.workloads.names import qualified_name
 from evictd.infra.state_file import FILE_BYTES_MAX, read_limited
 from evictd.problems import Code, Problem
 from evictd.responder.builtin.policy import outages

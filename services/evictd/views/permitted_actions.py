@@ -3,19 +3,20 @@
 import textwrap
 from collections.abc import Iterator
 
-from evictd.core.auto_coverage import AutoCoverage, find_auto_coverage
 from evictd.core.compiled_config import Candidates, LastResort, Rules
-from evictd.core.formatting import qualified_name, sanitize_text
-from evictd.core.orders import (
+from evictd.core.protocol.orders import (
     BUILD_CACHE,
     DANGLING_IMAGES,
     DEAD_CONTAINERS,
     TRUNCATE_LOGS,
     UNUSED_IMAGES,
 )
-from evictd.core.pods import OWN_COMPONENTS
-from evictd.core.restart_level import has_restart_level
 from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.workloads.auto_coverage import AutoCoverage, find_auto_coverage
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import OWN_COMPONENTS
+from evictd.core.workloads.restart_level import has_restart_level
 from evictd.evictor.eligibility import VerdictCode
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.views.process_settings import list_covered

@@ -12,8 +12,8 @@ from evictd.core.events.definition import ReportRole, event_title
 from evictd.core.events.evictions import Evicted, EvictionLoop, EvictionRequested, ProcessEvicted
 from evictd.core.events.pressure import WouldEvict
 from evictd.core.events.restores import Restored
-from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ConditionStatus
+from evictd.core.text.formatting import sanitize_text
 from evictd.views.eviction_counts import EvictionCounts, describe_counts
 from evictd.views.formatting import (
     fit_to_terminal,

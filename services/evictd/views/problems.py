@@ -6,10 +6,10 @@ from datetime import datetime
 import msgspec
 
 from evictd.client import Cache
-from evictd.core.demo_node_detection import NodeKind, node_kind
+from evictd.core.demo.detection import NodeKind, node_kind
 from evictd.core.observations import all_conditions_unknown
-from evictd.core.outages import OutageCause
 from evictd.core.protocol.constants import CENTRAL_NODE, ONLINE_STATUSES
+from evictd.core.workloads.outages import OutageCause
 from evictd.problems import NodeState, find_problems
 from evictd.views.disk_inventory import list_unenforced_low_signals
 from evictd.views.forecasts import describe_forecasts

@@ -6,17 +6,22 @@ from typing import Any
 
 import msgspec
 
-from evictd.core.auto_coverage import COVERED_AUTOMATICALLY, AutoCoverage, find_auto_coverage
-from evictd.core.causes import describe_cause, format_amount
 from evictd.core.compiled_config import LastResort, Rules
-from evictd.core.formatting import qualified_name, sanitize_text
-from evictd.core.identity import format_workload_key, name_entry
-from evictd.core.pods import OWN_COMPONENTS
-from evictd.core.restart_level import describe_ignored_level
 from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
-from evictd.core.workload_kinds import BUILD_ENTRY, is_build
-from evictd.core.workload_processes import Scope, find_scope
+from evictd.core.text.causes import describe_cause, format_amount
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.workloads.auto_coverage import (
+    COVERED_AUTOMATICALLY,
+    AutoCoverage,
+    find_auto_coverage,
+)
+from evictd.core.workloads.identity import format_workload_key, name_entry
+from evictd.core.workloads.kinds import BUILD_ENTRY, is_build
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import OWN_COMPONENTS
+from evictd.core.workloads.processes import Scope, find_scope
+from evictd.core.workloads.restart_level import describe_ignored_level
 from evictd.evictor.commands.operator_commands import describe_hold
 from evictd.evictor.eligibility import (
     ELIGIBLE_VERDICTS,

@@ -5,8 +5,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 
 from evictd.client import Cache, CacheEntry
-from evictd.core.formatting import qualified_name
-from evictd.core.plain_words import describe_interruption
 from evictd.core.protocol.constants import (
     DEFAULT_PRIORITY,
     DEFAULT_RESPONDER,
@@ -20,6 +18,8 @@ from evictd.core.protocol.responders import (
     responder_status,
     sort_chain,
 )
+from evictd.core.text.plain_words import describe_interruption
+from evictd.core.workloads.names import qualified_name
 from evictd.views.evictions import build_message_document
 from evictd.views.formatting import (
     EMPTY_CELL,

@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from evictd.client import Cache
-from evictd.core.causes import format_period
-from evictd.core.holds import find_hold
-from evictd.core.identity import identify_stopped
+from evictd.core.protocol.holds import find_hold
+from evictd.core.text.formatting import format_period
+from evictd.core.workloads.identity import identify_stopped
 from evictd.views.holds import explain_how_to_end, list_file_holds, list_holds
 from evictd_schemas import topics
 

@@ -14,9 +14,9 @@ from evictd.config.validation.ineffective import warn_about_absent_disks
 from evictd.config.validation.patterns import coverage_warnings, protection_warnings
 from evictd.config.validation.reclaim import warn_about_disabled_steps
 from evictd.core import structs
-from evictd.core.formatting import sanitize_text
 from evictd.core.protocol.constants import ONLINE_STATUSES
-from evictd.core.redaction import redact
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.redaction import redact
 from evictd.infra.reload_requests import describe_file_error
 from evictd_schemas import ConfigurationStatus, Observation, Pod, WorkerStatus, topics
 from evictd_schemas.configuration import Configuration

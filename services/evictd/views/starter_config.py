@@ -14,10 +14,10 @@ from evictd.config.compile import supports_last_resort
 from evictd.config.errors import KeyPath
 from evictd.config.file_editing import add_entries, append_settings, replace_settings
 from evictd.core import structs
-from evictd.core.demo_node_detection import DEMO_PATTERN
-from evictd.core.formatting import sanitize_text
-from evictd.core.identity import format_workload_key
-from evictd.core.log_advice import ROTATION_LINE
+from evictd.core.demo.detection import DEMO_PATTERN
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.log_advice import ROTATION_LINE
+from evictd.core.workloads.identity import format_workload_key
 from evictd.views.formatting import format_yaml
 from evictd.views.suggested_entries import SuggestedEntry, format_keys
 

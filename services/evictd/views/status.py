@@ -11,11 +11,10 @@ from msgspec import Struct
 
 from evictd.client import Cache
 from evictd.core.compiled_config import Rules
-from evictd.core.demo_node_detection import NodeKind, node_kind
-from evictd.core.drains import describe_drain, format_restore_command
-from evictd.core.formatting import qualified_name
+from evictd.core.demo.detection import NodeKind, node_kind
 from evictd.core.observations import all_conditions_unknown
 from evictd.core.protocol.constants import ConditionStatus, PresenceStatus
+from evictd.core.protocol.drains import describe_drain, format_restore_command
 from evictd.core.protocol.responders import active_responder
 from evictd.core.signals.data_disks import signals_of
 from evictd.core.signals.names import (
@@ -25,6 +24,7 @@ from evictd.core.signals.names import (
     SWAP_AVAILABLE,
 )
 from evictd.core.time import Now
+from evictd.core.workloads.names import qualified_name
 from evictd.evaluator.reading_plausibility import effective_readings
 from evictd.evictor.disk.selection import stops_only_writer
 from evictd.evictor.eligibility import Verdict

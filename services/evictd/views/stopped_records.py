@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 
 from evictd.app.credentials import state_directory_of
-from evictd.core.identity import identify_stopped
+from evictd.core.workloads.identity import identify_stopped
 from evictd.infra.journal.integrity import SQLITE_ERRORS, connect_read_only, scan
 from evictd.views.history import find_journal, is_readable
 from evictd_schemas import Pod, Stopped, topics

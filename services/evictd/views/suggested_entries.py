@@ -15,18 +15,18 @@ from evictd.config.workload_entries import (
     is_auxiliary,
     is_protection,
 )
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import group_by_service, matches_name, name_entry, service_key
-from evictd.core.image_roles import (
+from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.signals.quantities import format_rounded
+from evictd.core.workloads.identity import group_by_service, matches_name, name_entry, service_key
+from evictd.core.workloads.image_roles import (
     find_reload_command,
     guess_reload_command,
     guess_role,
     is_postgresql,
 )
-from evictd.core.pods import OWN_COMPONENTS, is_active, is_critical
-from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.signals.quantities import format_rounded
-from evictd.core.workload_kinds import is_build
+from evictd.core.workloads.kinds import is_build
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import OWN_COMPONENTS, is_active, is_critical
 from evictd.views.workloads import memory_used
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration

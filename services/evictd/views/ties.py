@@ -5,8 +5,9 @@ from collections.abc import Iterator, Sequence
 from evictd.config.errors import Note
 from evictd.config.workload_entries import find_entry, is_protection
 from evictd.core.compiled_config import Rules
-from evictd.core.formatting import qualified_name, sanitize_text
-from evictd.core.workload_policy import qualify_names
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.policy import qualify_names
 from evictd.evictor.selection.ties import find_ties
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration

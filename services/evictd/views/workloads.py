@@ -9,11 +9,11 @@ import msgspec
 from evictd.app import hold_file
 from evictd.client import Cache, CacheEntry
 from evictd.core.errors import HostError
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import MEMORY, is_active
-from evictd.core.restart_level import describe_stop_signal
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import MEMORY, is_active
+from evictd.core.workloads.policy import RestorePolicy, is_auto_restorable
+from evictd.core.workloads.restart_level import describe_stop_signal
 from evictd.evictor.commands.operator_commands import describe_hold
 from evictd.evictor.eligibility import VerdictCode
 from evictd.views.disk_usage import WRITES_COLUMN, format_disk_usage, format_write_rates

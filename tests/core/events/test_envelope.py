@@ -6,7 +6,6 @@ import msgspec
 import pytest
 
 from evictd.core import structs
-from evictd.core.advice import Excess, Offender, advise
 from evictd.core.events.cleanups import ReclaimFinished
 from evictd.core.events.definition import DEFINITIONS, UnknownEvent
 from evictd.core.events.envelope import emit, encode_data, read_data
@@ -15,7 +14,8 @@ from evictd.core.events.kernel import SystemOOM
 from evictd.core.events.pressure import WouldEvict
 from evictd.core.events.warnings import StuckAtLimit
 from evictd.core.events.workers import ProtectionDegraded
-from evictd.core.restore_outlook import Outlook
+from evictd.core.text.advice import Excess, Offender, advise
+from evictd.core.text.restore_outlook import Outlook
 from evictd_schemas import Event, PodReference
 from evictd_schemas.topics import Role
 

@@ -4,8 +4,8 @@ import pytest
 from tests.evictor.default_host import HARD, DefaultHost, flat, leak
 from tests.evictor.pool_host import PoolHost
 
-from evictd.core.cause_growth import find_annotated_growth
-from evictd.core.workload_processes import Scope, find_scope
+from evictd.core.protocol.cause_growth import find_annotated_growth
+from evictd.core.workloads.processes import Scope, find_scope
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.inputs import CommandUpdate
 from evictd_schemas import OperatorCommand

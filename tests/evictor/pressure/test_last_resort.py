@@ -6,7 +6,7 @@ import pytest
 from msgspec import structs
 from tests.evictor.default_host import HARD, HOUR, DefaultHost, bump, flat, leak, ramp, started
 
-from evictd.core.host_processes import explain_exemption
+from evictd.core.workloads.host_processes import explain_exemption
 from evictd.evictor.inputs import CommandUpdate
 from evictd.evictor.mode import find_configured_mode
 from evictd_schemas import OperatorCommand, TrackedProcess

@@ -6,8 +6,8 @@ import pytest
 from tests.evictor.default_host import DAY, HOUR, MIB, DefaultHost, flat, leak, ramp, started
 from tests.evictor.pool_host import PoolHost
 
-from evictd.core.advice import advise, find_annotated_offender
-from evictd.core.usage_history import Series, UsageHistory
+from evictd.core.text.advice import advise, find_annotated_offender
+from evictd.core.usage.history import Series, UsageHistory
 from evictd.evictor.attribution.growth import Timeline
 
 

@@ -6,8 +6,8 @@ from tests.evictor.default_host import DAY, HARD, HOUR, DefaultHost, flat, leak,
 from tests.evictor.pool_host import PoolHost
 
 from evictd.core.compiled_config import Mode
-from evictd.core.plain_words import describe_evicted
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd.core.text.plain_words import describe_evicted
 from evictd.evictor.inputs import CommandUpdate, EvictionUpdate, PressureUpdate, RegistrationUpdate
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.warnings.forecast.descriptions import describe_forecast

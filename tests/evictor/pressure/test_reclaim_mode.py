@@ -3,7 +3,7 @@
 import pytest
 from tests.evictor.disk_host import DiskHost, Writer
 
-from evictd.core.orders import OPT_IN_RECLAIM_STEPS
+from evictd.core.protocol.orders import OPT_IN_RECLAIM_STEPS
 
 
 def run_low_disk(reclaim, mode="act"):

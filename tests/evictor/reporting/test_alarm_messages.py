@@ -5,7 +5,7 @@ from tests.evictor.disk_host import DiskHost, Writer
 from tests.evictor.harness import NODE, EvictorHarness
 
 from evictd.config import load_text, rules_of
-from evictd.core.plain_words import describe_evicted, describe_reason
+from evictd.core.text.plain_words import describe_evicted, describe_reason
 from evictd_schemas import Layout, SignalReading
 
 

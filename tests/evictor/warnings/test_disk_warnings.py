@@ -5,7 +5,7 @@ from tests.evictor.default_host import DAY, HOUR, MIB, MINUTE
 from tests.evictor.disk_host import TRUNCATION, DiskHost, Writer
 from tests.evictor.harness import START
 
-from evictd.core.log_advice import AFTER_TRUNCATION, ROTATION_ADVICE, TRUNCATION_EFFECTS
+from evictd.core.text.log_advice import AFTER_TRUNCATION, ROTATION_ADVICE, TRUNCATION_EFFECTS
 
 GIB = 1_024
 PER_HOUR, PER_DAY = 1 / HOUR, 1 / DAY

@@ -3,14 +3,14 @@
 from datetime import timedelta
 
 from evictd.core import structs
-from evictd.core.advice import Excess, Offender
-from evictd.core.cause_growth import CauseGrowth
 from evictd.core.events.envelope import encode_data
 from evictd.core.events.evictions import Evicted
 from evictd.core.events.kernel import SystemOOM
 from evictd.core.events.restores import Restored
+from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.protocol.constants import CLI_PARTICIPANT, NODE_PRESSURE
-from evictd.core.restore_outlook import Outlook
+from evictd.core.text.advice import Excess, Offender
+from evictd.core.text.restore_outlook import Outlook
 from evictd.simulation.clock import START
 from evictd_schemas import Event, PodReference
 from lab.incidents.notifications import deliver_events

@@ -21,12 +21,12 @@ from tests.gateway.notifications.events import (
     summarize,
 )
 
-from evictd.core.advice import advise
 from evictd.core.events.evictions import EvictionLoop
 from evictd.core.events.pressure import WouldEvict
 from evictd.core.events.restores import Forgotten
 from evictd.core.events.warnings import DiskFull, LeakSuspected
-from evictd.core.restore_outlook import Outlook
+from evictd.core.text.advice import advise
+from evictd.core.text.restore_outlook import Outlook
 from evictd_schemas import Pod
 from evictd_schemas.integrations import Notifications
 from lab.incidents.notifications import FixedSituation

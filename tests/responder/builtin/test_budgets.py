@@ -18,7 +18,7 @@ from tests.responder.builtin.fake_node import (
 
 from evictd.core.compiled_config import Budget, Mode, Portion, Rules
 from evictd.core.effects import StopOutcome, StopResult
-from evictd.core.workload_kinds import SWARM_TASK_LABEL, Kind
+from evictd.core.workloads.kinds import SWARM_TASK_LABEL, Kind
 from evictd.responder.builtin.policy.replacements import REPLACEMENT_SECONDS
 from evictd.runtimes import Change, Listing
 from evictd.testing.fake_runtime import FakeRuntime

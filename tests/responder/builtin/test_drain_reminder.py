@@ -7,7 +7,7 @@ import pytest
 from msgspec import structs
 from tests.responder.builtin.fake_node import NODE, START, WEB, FakeNode, eviction
 
-from evictd.core.drains import DRAIN_ANNOTATION
+from evictd.core.protocol.drains import DRAIN_ANNOTATION
 from evictd_schemas import Observation, Reason, topics
 
 pytestmark = pytest.mark.looptime

@@ -9,7 +9,7 @@ from typing import TypeVar
 
 import pytest
 
-from evictd.core.holds import FILE_HOLD_SECONDS_MAX, find_hold, parse_hold_file
+from evictd.core.protocol.holds import FILE_HOLD_SECONDS_MAX, find_hold, parse_hold_file
 from evictd.core.time import add_seconds
 from evictd.infra import files
 from evictd.infra.clock import SystemClock

@@ -10,7 +10,7 @@ from tests.responder.builtin.fake_node import NODE, START, WEB, FakeNode, evicti
 from tests.responder.builtin.test_restore import RECORD, evict_web, observation, order, run_order
 
 from evictd.core.compiled_config import Mode
-from evictd.core.holds import parse_hold_file
+from evictd.core.protocol.holds import parse_hold_file
 from evictd.responder.builtin.hold_file import HoldFile
 from evictd_schemas import Eviction, OperatorCommand, Order, OrderStatus, PodReference, topics
 

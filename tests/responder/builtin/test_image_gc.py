@@ -12,8 +12,8 @@ from tests.responder.builtin.fake_node import NODE, START, FakeNode
 from tests.responder.builtin.test_disk_reclaim import Disk, ReclaimingRuntime
 
 from evictd.core.compiled_config import Mode
-from evictd.core.holds import parse_hold_file
-from evictd.core.image_gc import ImageGCPolicy
+from evictd.core.disk.image_gc import ImageGCPolicy
+from evictd.core.protocol.holds import parse_hold_file
 from evictd.responder.builtin.disk_reclaim import FreeSpace
 from evictd.responder.builtin.hold_file import HoldFile
 from evictd.runtimes import ShouldContinue

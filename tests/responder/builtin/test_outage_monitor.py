@@ -11,7 +11,7 @@ from evictd.collector.oom_kills.reports import KillReporter
 from evictd.core import structs
 from evictd.core.events.envelope import read_data
 from evictd.core.events.restarts import RestartFailed, RestartFailure
-from evictd.core.outages import ExitKind, ExitStatus
+from evictd.core.workloads.outages import ExitKind, ExitStatus
 from evictd.infra.clock import LoopClock
 from evictd.responder.builtin.service import DefaultResponder
 from evictd_schemas import Event, Observation, OomKill, Order, Pod, PodReference, topics

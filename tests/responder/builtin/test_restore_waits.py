@@ -9,7 +9,7 @@ from tests.responder.builtin.test_restore import observation, order, run_order
 
 from evictd.core import structs
 from evictd.core.errors import PeerError
-from evictd.core.restore_waits import Release, Surroundings
+from evictd.core.workloads.restore_waits import Release, Surroundings
 from evictd.testing.fake_runtime import FakeRuntime
 from evictd_schemas import topics
 

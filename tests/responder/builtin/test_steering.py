@@ -11,8 +11,8 @@ import msgspec
 import pytest
 
 from evictd.core.compiled_config import LastResort, Mode, Rules
-from evictd.core.host_processes import process_pod
-from evictd.core.pods import pod_reference
+from evictd.core.workloads.host_processes import process_pod
+from evictd.core.workloads.pods import pod_reference
 from evictd.infra.clock import LoopClock, SystemClock
 from evictd.infra.concurrency import inline
 from evictd.infra.state_file import StateFile

@@ -19,7 +19,7 @@ from evictd.core.signals import quantities, threshold_settings
 from evictd.core.time import Now
 from evictd.core.validation.decoding import Decoded
 from evictd.core.validation.hand_published_samples import complete
-from evictd.core.validation_problem import Problem
+from evictd.core.validation.problem import Problem
 from evictd.evictor.message_validation import validate_message as validate_for_evictor
 from evictd.infra.bus import Delivery
 from evictd.infra.bus.retained_loss_detection import read_revision

@@ -11,7 +11,7 @@ from typing import Any
 from tests.lab.podman.service import podman_service
 from tests.rigs.images.registry import Registry, build_layer
 
-from evictd.core.image_gc import usage_percent
+from evictd.core.disk.image_gc import usage_percent
 from lab.docker_engine import DockerEngine, make_engine
 from lab.node import Node
 

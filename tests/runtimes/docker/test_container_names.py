@@ -8,9 +8,9 @@ from tests.runtimes.docker.test_replica_names import add_service
 from tests.runtimes.docker.test_swarm_and_builders import configure, list_pods
 
 from evictd.config.validation.patterns import match_warnings
+from evictd.core.disk.keep_entries import keeps_container
 from evictd.core.effects import StopResult
-from evictd.core.identity import identify_stopped
-from evictd.core.keep_entries import keeps_container
+from evictd.core.workloads.identity import identify_stopped
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.docker.reclaim import log_truncation
 from evictd.runtimes.settings import build_settings_lookup

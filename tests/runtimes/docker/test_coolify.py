@@ -11,8 +11,8 @@ from evictd.config import load_text
 from evictd.config.validation.patterns import match_warnings
 from evictd.config.workload_entries import find_entry
 from evictd.core import structs
-from evictd.core.holds import is_covered
-from evictd.core.identity import is_started_again, refers_to
+from evictd.core.protocol.holds import is_covered
+from evictd.core.workloads.identity import is_started_again, refers_to
 from evictd.operations.name_lookup import resolve_container
 from evictd.views.suggested_entries import suggest_entries
 from evictd_schemas import Observation, OperatorCommand, PodReference, Stopped

@@ -7,8 +7,8 @@ from tests.evictor.default_host import DAY, flat, leak, ramp
 from tests.runtimes.docker.test_coolify import DeployedHost
 from tests.runtimes.docker.test_swarm_and_builders import configure, list_pods
 
-from evictd.core.holds import is_covered
-from evictd.core.identity import is_started_again
+from evictd.core.protocol.holds import is_covered
+from evictd.core.workloads.identity import is_started_again
 from evictd.views.suggested_entries import suggest_entries
 from evictd_schemas import OperatorCommand, Stopped
 

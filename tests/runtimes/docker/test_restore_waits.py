@@ -10,8 +10,8 @@ from tests.runtimes.docker import test_kamal as kamal
 from tests.runtimes.docker.engine_double import EngineDouble
 from tests.runtimes.docker.test_swarm_and_builders import list_pods
 
-from evictd.core.restore_outlook import describe_outlook
-from evictd.core.restore_waits import find_wait
+from evictd.core.text.restore_outlook import describe_outlook
+from evictd.core.workloads.restore_waits import find_wait
 from evictd.runtimes.docker import DockerRuntime, Engine, surroundings
 from evictd_schemas import Reason, Stopped
 

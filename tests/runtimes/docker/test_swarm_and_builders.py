@@ -5,7 +5,7 @@ import pytest
 from evictd.config import load_text
 from evictd.config.workload_entries import find_entry
 from evictd.core.effects import StopResult
-from evictd.core.formatting import qualified_name
+from evictd.core.workloads.names import qualified_name
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.settings import build_settings_lookup
 

@@ -5,8 +5,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from evictd.core.kubernetes_pods import PodObject, convert_pod
-from evictd.core.pods import effective_request, is_critical, local_volumes
+from evictd.core.workloads.kubernetes_pods import PodObject, convert_pod
+from evictd.core.workloads.pods import effective_request, is_critical, local_volumes
 from evictd.runtimes.kubernetes.pods import ConfiguredPod, configure_pod
 from evictd.runtimes.settings import WorkloadSettings
 from evictd_schemas import DeclaredResponder

@@ -7,7 +7,7 @@ import pytest
 from tests.runtimes.systemd.systemd_double import SystemdDouble, make_runtime, select_units
 
 from evictd.core.effects import StopResult
-from evictd.core.host_processes import BROKERS
+from evictd.core.workloads.host_processes import BROKERS
 from evictd.runtimes.systemd import protected_units
 
 

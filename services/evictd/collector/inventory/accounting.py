@@ -9,12 +9,12 @@ from evictd.collector.inventory import growth
 from evictd.collector.inventory.remedies import add_remedy
 from evictd.collector.sources.disk import FileSystem, build_signals
 from evictd.core import structs
-from evictd.core.disk_items import ItemKind, ItemState, compute_rate
+from evictd.core.disk.items import ItemKind, ItemState, compute_rate
 from evictd.core.signals.data_disks import describe_file_system, mount_point_of
 from evictd.core.signals.disk_levels import is_low
 from evictd.core.signals.names import NODEFS_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.usage_history import UsageHistories
+from evictd.core.usage.history import UsageHistories
 from evictd_schemas import DiskInventory, DiskItem, FileSystemInventory, Moment
 
 LISTED_BYTES_MIN = 1 << 20

@@ -21,10 +21,10 @@ from evictd.collector.sources.disk import DiskUsage
 from evictd.collector.sources.host_paths import Location
 from evictd.collector.tree_sizes import PENDING, UNREADABLE, TreeSize, TreeSizes
 from evictd.core import structs
-from evictd.core.disk_items import ItemKind, ItemState
-from evictd.core.formatting import qualified_name
+from evictd.core.disk.items import ItemKind, ItemState
 from evictd.core.signals.data_disks import describe_file_system
 from evictd.core.signals.filesystems import CONTAINERFS, IMAGEFS
+from evictd.core.workloads.names import qualified_name
 from evictd.runtimes.storage import (
     EngineStorage,
     EngineUsage,

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from datetime import datetime
 
 from evictd.core import structs
-from evictd.core.usage_history import (
+from evictd.core.usage.history import (
     DAY_SECONDS,
     Series,
     UsageHistories,

@@ -6,10 +6,10 @@ from evictd.collector.inventory.accounting import Consumer, Survey
 from evictd.collector.inventory.remedies import add_remedy
 from evictd.collector.observation import Readings
 from evictd.collector.sources.disk import FileSystem
-from evictd.core.disk_items import ItemKind, ItemState
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import local_volumes
+from evictd.core.disk.items import ItemKind, ItemState
 from evictd.core.signals.filesystems import CONTAINERFS, IMAGEFS, NODEFS
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import local_volumes
 from evictd_schemas import DiskItem, FileSystemStatistics, Layout, Moment, Pod, VolumeStatistics
 
 PROBLEM = "the kubelet reports only running pods, so images are part of the rest"

@@ -3,16 +3,16 @@
 from enum import StrEnum
 
 from evictd.core import structs
-from evictd.core.disk_items import ItemKind, ItemState
-from evictd.core.formatting import quote_for_shell
-from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
-from evictd.core.orders import (
+from evictd.core.disk.items import ItemKind, ItemState
+from evictd.core.protocol.orders import (
     BUILD_CACHE,
     DANGLING_IMAGES,
     DEAD_CONTAINERS,
     TRUNCATE_LOGS,
     UNUSED_IMAGES,
 )
+from evictd.core.text.formatting import quote_for_shell
+from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.runtimes.storage import CleanupPolicy, EngineStorage, Retention
 from evictd_schemas import DiskItem
 

@@ -19,9 +19,9 @@ from evictd.collector.inventory.accounting import Accountant
 from evictd.collector.inventory.consumers import Surveyor
 from evictd.collector.sources.disk import FileSystem
 from evictd.collector.tree_sizes import RepeatTimer, TreeSizes
-from evictd.core import usage_history
 from evictd.core.errors import EvictdError, HostError
-from evictd.core.usage_history import UsageHistories
+from evictd.core.usage import history as usage_history
+from evictd.core.usage.history import UsageHistories
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.snapshot_file import SnapshotFile

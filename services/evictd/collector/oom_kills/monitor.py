@@ -22,13 +22,13 @@ from evictd.collector.sampler import Sample
 from evictd.collector.sources.kernel_files import is_nested_host
 from evictd.collector.sources.memory import is_meminfo_virtualized
 from evictd.collector.sources.workloads import MeasuredWorkload
-from evictd.core.advice import compute_ceiling, measure_spare
 from evictd.core.effects import Emit
 from evictd.core.errors import EvictdError, HostError
-from evictd.core.host_processes import is_host_process, process_pod
-from evictd.core.identity import service_key
-from evictd.core.pods import MEMORY, pod_reference
 from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.text.advice import compute_ceiling, measure_spare
+from evictd.core.workloads.host_processes import is_host_process, process_pod
+from evictd.core.workloads.identity import service_key
+from evictd.core.workloads.pods import MEMORY, pod_reference
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes import Runtime, Workload

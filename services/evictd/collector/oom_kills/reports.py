@@ -6,20 +6,21 @@ from datetime import datetime, timedelta
 
 from evictd.collector.oom_kills.limits import Limit
 from evictd.core import structs
-from evictd.core.advice import Excess, advise, build_offender, suggest_setting
 from evictd.core.bounded import store_recent
-from evictd.core.causes import format_amount, format_period
 from evictd.core.effects import Emit
 from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import emit
 from evictd.core.events.kernel import OOMKillLoop, SystemOOM
-from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import is_host_process
-from evictd.core.identity import is_unnamed_job, service_key
-from evictd.core.image_roles import needs_protection
-from evictd.core.pods import OWN_COMPONENTS, is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.workload_kinds import is_replaced
+from evictd.core.text.advice import Excess, advise, build_offender, suggest_setting
+from evictd.core.text.causes import format_amount
+from evictd.core.text.formatting import format_period
+from evictd.core.workloads.host_processes import is_host_process
+from evictd.core.workloads.identity import is_unnamed_job, service_key
+from evictd.core.workloads.image_roles import needs_protection
+from evictd.core.workloads.kinds import is_replaced
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import OWN_COMPONENTS, is_critical
 from evictd_schemas import OomKill, Pod
 from evictd_schemas.topics import Role
 

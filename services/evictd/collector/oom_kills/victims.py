@@ -10,9 +10,9 @@ from dataclasses import dataclass
 
 from evictd.collector.oom_kills.limits import HostMemory, Limit, find_limit
 from evictd.collector.sources.workloads import MeasuredWorkload
-from evictd.core.pods import MEMORY, pod_reference, reclaimable_bytes
 from evictd.core.time import Now
-from evictd.core.workload_kinds import is_build
+from evictd.core.workloads.kinds import is_build
+from evictd.core.workloads.pods import MEMORY, pod_reference, reclaimable_bytes
 from evictd_schemas import OomKill, Pod
 
 SETTLE_SECONDS = 2.0

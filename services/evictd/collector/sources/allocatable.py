@@ -6,8 +6,8 @@ from pathlib import Path
 
 from evictd.collector.sources import kernel_files, memory
 from evictd.core.errors import HostError
-from evictd.core.pods import is_critical
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE
+from evictd.core.workloads.pods import is_critical
 from evictd.runtimes import Workload
 from evictd.runtimes.cgroup.mounts import Hierarchies
 from evictd_schemas import SignalReading

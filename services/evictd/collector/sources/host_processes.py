@@ -14,8 +14,8 @@ from evictd.collector.sources import kernel_files
 from evictd.collector.sources.workloads import list_pids
 from evictd.core import structs
 from evictd.core.errors import HostError
-from evictd.core.formatting import sanitize_text
 from evictd.core.observations import TRACKED_PROCESSES_MAX
+from evictd.core.text.formatting import sanitize_text
 from evictd.core.time import Now
 from evictd.infra.kernel_values import read_boot_id
 from evictd.infra.procfs import ProcessStatus

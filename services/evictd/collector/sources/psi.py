@@ -10,7 +10,7 @@ from pathlib import Path
 
 from evictd.collector.sources import kernel_files, memory
 from evictd.core.errors import HostError
-from evictd.core.host_features import suggest_psi_remedy
+from evictd.core.text.host_features import suggest_psi_remedy
 from evictd.infra.files import split_lines
 from evictd.runtimes.cgroup.mounts import Hierarchies, try_read_text
 from evictd_schemas import SignalReading

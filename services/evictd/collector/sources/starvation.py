@@ -13,7 +13,7 @@ import re
 from msgspec import Struct
 
 from evictd.collector.sources import psi
-from evictd.core.starvation import (
+from evictd.core.usage.starvation import (
     CACHE_LOST_FRACTION,
     MEMORY_STALL_PERCENT_MIN,
     REFAULT_BYTES_PER_SECOND_MIN,

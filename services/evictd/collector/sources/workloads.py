@@ -17,10 +17,10 @@ from evictd.collector.sources.starvation import StarvationMeter, count_refaults
 from evictd.collector.sources.swap_limit import read_swap_limit
 from evictd.core import structs
 from evictd.core.errors import HostError
-from evictd.core.formatting import qualified_name
 from evictd.core.observations import AMOUNT_MAX
-from evictd.core.pods import MEMORY
-from evictd.core.starvation import SQUEEZED_FRACTION, is_at_own_limit
+from evictd.core.usage.starvation import SQUEEZED_FRACTION, is_at_own_limit
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import MEMORY
 from evictd.infra.files import parse_number, parse_pid
 from evictd.infra.procfs import ProcessStatus
 from evictd.runtimes import Workload, WorkloadPaths

@@ -11,7 +11,7 @@ from statistics import median_low
 
 from msgspec import Struct
 
-from evictd.core.baseline import WINDOW_SECONDS, YOUNG_PERIODS
+from evictd.core.usage.baseline import WINDOW_SECONDS, YOUNG_PERIODS
 
 SCANS_MAX = 8
 

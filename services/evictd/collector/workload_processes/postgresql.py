@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from evictd.collector.workload_processes.growth import Scan
 from evictd.collector.workload_processes.procfs import ProcessFiles
-from evictd.core.workload_processes import POSTGRESQL_PROGRAMS
+from evictd.core.workloads.processes import POSTGRESQL_PROGRAMS
 from evictd.runtimes.processes import PROCESS_ERRORS
 
 CLIENT_ADDRESS = re.compile(r" (\[local\]|\S+\(\d+\))( |\0|$)")

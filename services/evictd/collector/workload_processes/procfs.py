@@ -15,8 +15,8 @@ from pathlib import Path
 from evictd.collector.sources.host_processes import measure_process
 from evictd.collector.workload_processes.growth import Member
 from evictd.core.errors import HostError
-from evictd.core.formatting import sanitize_text
-from evictd.core.workload_processes import unwrap_program
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.workloads.processes import unwrap_program
 from evictd.runtimes.processes import PROCESS_ERRORS, open_process
 
 FORKED_WITHOUT_EXEC = 0x40

@@ -11,7 +11,7 @@ from msgspec import Struct
 from evictd.collector.workload_processes.growth import Member, Scan
 from evictd.collector.workload_processes.postgresql import is_client_backend
 from evictd.collector.workload_processes.procfs import ProcessFiles
-from evictd.core.workload_processes import (
+from evictd.core.workloads.processes import (
     POSTGRESQL_PROGRAMS,
     REDIS_PREFIXES,
     SHELLS,

@@ -12,9 +12,9 @@ from evictd.collector.observation import Readings
 from evictd.collector.schedule import DROP_CAPACITY_FRACTION
 from evictd.collector.workload_processes.tracker import WorkloadSample, WorkloadTracker
 from evictd.core.compiled_config import Rules
-from evictd.core.pods import usage_of
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.workload_processes import ProcessOutcome, Scope, find_scope
+from evictd.core.workloads.pods import usage_of
+from evictd.core.workloads.processes import ProcessOutcome, Scope, find_scope
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes import Workload

@@ -5,7 +5,7 @@ from contextlib import suppress
 from evictd.collector.workload_processes.growth import Member, Scan
 from evictd.collector.workload_processes.procfs import ProcessFiles
 from evictd.collector.workload_processes.roles import Position
-from evictd.core.workload_processes import ProcessRole
+from evictd.core.workloads.processes import ProcessRole
 from evictd.runtimes.processes import PROCESS_ERRORS, TICKS_PER_SECOND
 from evictd_schemas.processes import ProcessSlot
 from evictd_schemas.relief import ProcessEviction

@@ -23,7 +23,7 @@ from evictd.collector.workload_processes.roles import Position, find_position
 from evictd.collector.workload_processes.slots import build_slot, find_long_lived, is_slot_filled
 from evictd.core import structs
 from evictd.core.errors import HostError
-from evictd.core.workload_processes import Scope
+from evictd.core.workloads.processes import Scope
 from evictd.runtimes import WorkloadPaths
 from evictd.runtimes.processes import PROCESS_ERRORS, process_uid
 from evictd_schemas.processes import WorkloadProcess

@@ -12,7 +12,7 @@ from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from evictd.config.errors import KeyPath, Note
-from evictd.core.redaction import redact_arguments
+from evictd.core.text.redaction import redact_arguments
 from evictd_schemas.configuration import Configuration
 
 CORRECTIONS_MAX = 4

@@ -6,7 +6,7 @@ import msgspec
 
 from evictd.config.errors import Note
 from evictd.config.workload_entries import is_protection, matches_entry
-from evictd.core.identity import (
+from evictd.core.workloads.identity import (
     NO_PROJECT,
     is_container_name,
     is_deployment_name,

@@ -23,8 +23,6 @@ from evictd.config.validation.thresholds import (
 )
 from evictd.config.workload_entries import is_auxiliary, is_protection, protects_container
 from evictd.core.compiled_config import LastResort
-from evictd.core.identity import is_pattern
-from evictd.core.releases import DEPLOYMENT_SUFFIX
 from evictd.core.signals.data_disks import mount_point_of
 from evictd.core.signals.names import (
     CONTAINERFS_AVAILABLE,
@@ -40,7 +38,9 @@ from evictd.core.signals.threshold_settings import (
     parse_threshold_value,
 )
 from evictd.core.signals.thresholds import Amount, Share, Value
-from evictd.core.workload_kinds import BUILD_NAMESPACE
+from evictd.core.workloads.identity import is_pattern
+from evictd.core.workloads.kinds import BUILD_NAMESPACE
+from evictd.core.workloads.releases import DEPLOYMENT_SUFFIX
 from evictd_schemas.configuration import Configuration, NodeSettings, Workload
 
 WILDCARD_SAMPLES = ("", "a", "a-longer.2")

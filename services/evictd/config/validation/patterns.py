@@ -20,8 +20,9 @@ from evictd.config.workload_entries import (
     matches_entry,
     protects_container,
 )
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import (
+from evictd.core.disk.keep_entries import can_match, keeps_container
+from evictd.core.protocol.orders import TRUNCATE_LOGS
+from evictd.core.workloads.identity import (
     group_by_service,
     is_container_name,
     is_deployment_name,
@@ -30,9 +31,8 @@ from evictd.core.identity import (
     name_entry,
     service_key,
 )
-from evictd.core.keep_entries import can_match, keeps_container
-from evictd.core.orders import TRUNCATE_LOGS
-from evictd.core.pods import is_active
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active
 from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Configuration
 

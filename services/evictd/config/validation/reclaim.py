@@ -12,7 +12,7 @@ from evictd.config.validation.quantities import (
     suggest_duration,
     suggest_quantity,
 )
-from evictd.core.orders import HOST_RECLAIM_STEPS
+from evictd.core.protocol.orders import HOST_RECLAIM_STEPS
 from evictd.core.signals.quantities import fractional_bytes_problem
 from evictd_schemas.configuration import Configuration
 

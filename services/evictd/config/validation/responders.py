@@ -6,8 +6,8 @@ from urllib.parse import urlsplit
 from evictd.config.errors import Note, validate_entry_names
 from evictd.config.validation.commands import command_problems
 from evictd.core.protocol.constants import PresenceStatus
-from evictd.core.redaction import ambiguous_login_problem
-from evictd.core.topic_templates import TopicPair, can_overlap, template_problem
+from evictd.core.protocol.topic_templates import TopicPair, can_overlap, template_problem
+from evictd.core.text.redaction import ambiguous_login_problem
 from evictd.core.validation.messages import registration_problems
 from evictd_schemas import LabelSelector, Registration
 from evictd_schemas.configuration import Configuration, ConfiguredResponder

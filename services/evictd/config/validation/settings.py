@@ -47,8 +47,7 @@ from evictd.config.validation.integrations import (
 )
 from evictd.config.validation.quantities import describe_invalid_duration
 from evictd.config.validation.thresholds import describe_suspicious_threshold
-from evictd.core.hosts import ALL_INTERFACES
-from evictd.core.redaction import ambiguous_login_problem, redact_url
+from evictd.core.network.hosts import ALL_INTERFACES
 from evictd.core.signals.names import (
     is_byte_signal,
 )
@@ -58,6 +57,7 @@ from evictd.core.signals.quantities import (
     NANOSECONDS_MAX,
     fractional_bytes_problem,
 )
+from evictd.core.text.redaction import ambiguous_login_problem, redact_url
 from evictd.core.validation.messages import DEADLINE_SECONDS_MAX
 from evictd.infra.bus.address import PORT_MAX
 from evictd.infra.files import try_parse_number

@@ -9,10 +9,10 @@ from evictd.config.errors import Note
 from evictd.config.profiles import bytes_of
 from evictd.config.validation.commands import command_problems
 from evictd.config.validation.reclaim import size_problem
-from evictd.core.restart_level import RestartLevelError, parse_restart_level
 from evictd.core.signals.quantities import MEBIBYTE
 from evictd.core.validation.messages import declared_responder_problems
-from evictd.core.workload_policy import PRIORITIES, EvictionAction, parse_priority
+from evictd.core.workloads.policy import PRIORITIES, EvictionAction, parse_priority
+from evictd.core.workloads.restart_level import RestartLevelError, parse_restart_level
 from evictd_schemas.configuration import Configuration, Workload
 from evictd_schemas.topics import segment_problem
 

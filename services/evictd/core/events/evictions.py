@@ -2,12 +2,12 @@
 
 from typing import ClassVar
 
-from evictd.core.advice import Offender
-from evictd.core.cause_growth import CauseGrowth
 from evictd.core.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
+from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionReason
-from evictd.core.restore_outlook import Outlook
-from evictd.core.workload_processes import ProcessOutcome
+from evictd.core.text.advice import Offender
+from evictd.core.text.restore_outlook import Outlook
+from evictd.core.workloads.processes import ProcessOutcome
 from evictd_schemas import PodReference
 from evictd_schemas.common import Timestamp
 from evictd_schemas.eviction import Forced

@@ -2,10 +2,10 @@
 
 from msgspec import Struct
 
-from evictd.core.advice import Offender
-from evictd.core.cause_growth import CauseGrowth
 from evictd.core.events.definition import EventData, IfSet, Level, SignalEvent
-from evictd.core.formatting import qualified_name
+from evictd.core.protocol.cause_growth import CauseGrowth
+from evictd.core.text.advice import Offender
+from evictd.core.workloads.names import qualified_name
 from evictd_schemas import Number, PodReference
 from evictd_schemas.common import Timestamp
 from evictd_schemas.observation import HostProcess

@@ -1,8 +1,8 @@
 """The evictor's warnings about workloads and disks. A warning stops nothing."""
 
-from evictd.core.advice import Offender
-from evictd.core.cause_growth import CauseGrowth
 from evictd.core.events.definition import IfSet, Level, SignalEvent
+from evictd.core.protocol.cause_growth import CauseGrowth
+from evictd.core.text.advice import Offender
 from evictd_schemas import Number, PodReference
 from evictd_schemas.common import Timestamp
 

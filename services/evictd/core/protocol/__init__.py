@@ -1,10 +1,17 @@
-"""The rules of the Kubernetes EvictionRequest API that several workers share.
+"""The rules of the messages that several workers share.
+
+The Kubernetes EvictionRequest API:
 
 - `constants`: enum values, well-known names and evictd's differences from upstream.
 - `conditions`: the Failed and TargetEvicted conditions, and the requester list.
 - `metadata`: an Eviction's name, topics, labels and owner references.
 - `responders`: the responder chain and its state machine.
 - `targets`: whether and when a target pod terminated.
+- `outcomes`: how an Eviction ended.
 
-Nothing here performs I/O or reads a clock.
+evictd's additions:
+
+- `orders`, `holds` and `drains`: what the evictor and the operator ask for besides one eviction.
+- `following`, `cause_growth` and `victim_rules`: what a request and a Decision say about the choice.
+- `topic_templates`: the topics on which a workload is asked to prepare.
 """

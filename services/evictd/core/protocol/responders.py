@@ -16,7 +16,6 @@ from typing import TypeAlias
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.formatting import sanitize_text
 from evictd.core.protocol import targets
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
@@ -27,8 +26,9 @@ from evictd.core.protocol.constants import (
     PresenceStatus,
     ResponderState,
 )
+from evictd.core.text.formatting import sanitize_text
 from evictd.core.time import add_seconds
-from evictd.core.workload_processes import is_workload_process
+from evictd.core.workloads.processes import is_workload_process
 from evictd_schemas import (
     DeclaredResponder,
     EvictionStatus,

@@ -5,8 +5,8 @@ from datetime import datetime
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.pods import is_active
 from evictd.core.protocol.constants import DEFAULT_PRIORITY, DEFAULT_RESPONDER, Policy
+from evictd.core.workloads.pods import is_active
 from evictd_schemas import DeclaredResponder, Pod, Target
 
 

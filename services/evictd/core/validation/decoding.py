@@ -16,7 +16,6 @@ from uuid import NAMESPACE_URL, uuid5
 import msgspec
 from msgspec import inspect
 
-from evictd.core.kubernetes_pods import KubernetesModel, PodObject
 from evictd.core.signals import quantities
 from evictd.core.signals.quantities import fractional_bytes_problem
 from evictd.core.type_info import type_info
@@ -27,9 +26,10 @@ from evictd.core.validation.json_syntax import explain_other_format
 from evictd.core.validation.kubernetes_fields import is_kubernetes_field, without_unused_fields
 from evictd.core.validation.misspelled_fields import suggest_field
 from evictd.core.validation.misspelled_safety_fields import explain_near_miss, explain_other_target
+from evictd.core.validation.problem import Problem
 from evictd.core.validation.protection_hints import CLASS_FIELD, LABEL_MARKER, apply_hints
 from evictd.core.validation.unknown_fields import suggest_remedy
-from evictd.core.validation_problem import Problem
+from evictd.core.workloads.kubernetes_pods import KubernetesModel, PodObject
 from evictd_schemas import Decision, Observation, OperatorCommand, Pod, Pressure
 from evictd_schemas.common import Timestamp
 

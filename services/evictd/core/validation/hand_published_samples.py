@@ -16,7 +16,7 @@ from evictd.core.observations import sequence_of
 from evictd.core.signals.names import SIGNALS, find_signal
 from evictd.core.time import add_seconds
 from evictd.core.validation.decoding import Decoded
-from evictd.core.validation_problem import Problem
+from evictd.core.validation.problem import Problem
 from evictd_schemas import Observation, Pod
 
 CLOCK_DIFFERENCE_MAX = timedelta(minutes=90)

@@ -8,7 +8,7 @@ from typing import Any
 
 from msgspec import inspect
 
-from evictd.core.kubernetes_pods import (
+from evictd.core.workloads.kubernetes_pods import (
     ContainerSpec,
     PodMetadata,
     PodSpec,

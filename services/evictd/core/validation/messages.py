@@ -31,7 +31,7 @@ from evictd.core.validation.fields import (
     too_long,
     too_many,
 )
-from evictd.core.validation_problem import Problem
+from evictd.core.validation.problem import Problem
 from evictd_schemas import (
     API_VERSION,
     DeclaredResponder,

@@ -7,7 +7,7 @@ Unknown fields are ignored so that messages can grow. A safety field is the exce
 import re
 from collections.abc import Iterable, Mapping
 
-from evictd.core.validation_problem import Problem
+from evictd.core.validation.problem import Problem
 from evictd_schemas import (
     Eviction,
     EvictionRequest,

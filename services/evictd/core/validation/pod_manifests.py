@@ -9,8 +9,8 @@ from typing import Any
 import msgspec
 
 from evictd.core import structs
-from evictd.core.kubernetes_pods import PodObject, convert_pod
-from evictd.core.pods import PRIORITY_SYSTEM_CRITICAL
+from evictd.core.workloads.kubernetes_pods import PodObject, convert_pod
+from evictd.core.workloads.pods import PRIORITY_SYSTEM_CRITICAL
 
 SECTIONS = ("metadata", "spec", "status")
 IDENTITY_FIELDS = ("namespace", "name", "uid")

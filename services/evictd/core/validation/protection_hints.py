@@ -8,11 +8,11 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from evictd.core.label_values import BOOLEANS, NEAR_PREFIX, unquote
-from evictd.core.pods import PRIORITY_SYSTEM_CRITICAL
 from evictd.core.validation.misspelled_safety_fields import normalize_key
 from evictd.core.validation.pod_manifests import find_sections
-from evictd.core.workload_policy import PRIORITIES, parse_priority
+from evictd.core.workloads.label_values import BOOLEANS, NEAR_PREFIX, unquote
+from evictd.core.workloads.pods import PRIORITY_SYSTEM_CRITICAL
+from evictd.core.workloads.policy import PRIORITIES, parse_priority
 
 CLASS_FIELD = "priorityClassName"
 PROTECT_LABEL = "evictd.protect"

@@ -6,9 +6,9 @@ from itertools import islice
 
 from msgspec import inspect
 
-from evictd.core.kubernetes_pods import ContainerSpec, PodSpec, PodStatus
 from evictd.core.validation.misspelled_fields import KEY_LENGTH_MAX
 from evictd.core.validation.misspelled_safety_fields import explain_near_miss, normalize_key
+from evictd.core.workloads.kubernetes_pods import ContainerSpec, PodSpec, PodStatus
 from evictd_schemas import EvictionRequest, EvictionRequestSpec, Observation, Pod, Report
 from evictd_schemas.common import PodTarget, Target
 from evictd_schemas.observation import MemoryStatistics, PodStatistics

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator, Mapping
 
 from msgspec import Struct
 
-from evictd.core.hosts import is_loopback_host
+from evictd.core.network.hosts import is_loopback_host
 from evictd.doctor.checks.broker_features import check_features
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.doctor.probes.broker_connection import BrokerProbe

@@ -6,7 +6,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from evictd.core.certificate_expiry import describe_expiry
+from evictd.core.network.certificate_expiry import describe_expiry
 from evictd.doctor.checks.findings import Finding, note, problem
 
 

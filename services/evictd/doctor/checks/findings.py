@@ -4,7 +4,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from evictd.core.redaction import redact
+from evictd.core.text.redaction import redact
 
 
 class Severity(StrEnum):

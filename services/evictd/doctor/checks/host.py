@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 
 from msgspec import Struct
 
-from evictd.core.host_features import MEMORY_CGROUP_PARAMETERS, suggest_psi_remedy
+from evictd.core.text.host_features import MEMORY_CGROUP_PARAMETERS, suggest_psi_remedy
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 
 EARLIEST_PLAUSIBLE_YEAR = 2024

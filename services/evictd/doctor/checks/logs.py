@@ -4,8 +4,8 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 
-from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
-from evictd.core.reclaim_descriptions import list_names
+from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
+from evictd.core.text.reclaim_descriptions import list_names
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.infra.capabilities import CAP_SYS_PTRACE
 

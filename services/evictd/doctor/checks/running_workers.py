@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from msgspec import Struct
 
 from evictd.core.compiled_config import Mode
-from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.workloads.names import qualified_name
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.problems import Code, Problem
 from evictd.problems.coverage import COVER_SERVICES, describe_unlisted

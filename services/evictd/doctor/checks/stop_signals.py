@@ -5,7 +5,7 @@ from signal import Signals
 
 from msgspec import Struct
 
-from evictd.core.reclaim_descriptions import list_names
+from evictd.core.text.reclaim_descriptions import list_names
 from evictd.doctor.checks.findings import Finding, note
 
 CHECK = "stop signal"

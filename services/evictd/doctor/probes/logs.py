@@ -11,7 +11,7 @@ import anyio
 from evictd.app.host_discovery import engine_address
 from evictd.core import structs
 from evictd.core.errors import EvictdError, HostError
-from evictd.core.formatting import qualified_name
+from evictd.core.workloads.names import qualified_name
 from evictd.doctor.checks.logs import LogFacts
 from evictd.infra.concurrency import in_thread
 from evictd.infra.mounts import parse_mountinfo

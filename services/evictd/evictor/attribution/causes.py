@@ -11,9 +11,9 @@ from operator import attrgetter
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.identity import service_key
-from evictd.core.pods import pod_reference
-from evictd.core.usage_history import OUTSIDE
+from evictd.core.usage.history import OUTSIDE
+from evictd.core.workloads.identity import service_key
+from evictd.core.workloads.pods import pod_reference
 from evictd.evictor.attribution.growth import Growth
 from evictd_schemas import Pod
 from evictd_schemas.relief import Cause

@@ -17,8 +17,8 @@ from typing import Self
 
 from msgspec import Struct
 
-from evictd.core.baseline import BASELINE_DAYS, WINDOW_SECONDS, YOUNG_PERIODS
-from evictd.core.usage_history import DAY_SECONDS, SPACING_SECONDS_MIN, HeldLevel, UsageHistory
+from evictd.core.usage.baseline import BASELINE_DAYS, WINDOW_SECONDS, YOUNG_PERIODS
+from evictd.core.usage.history import DAY_SECONDS, SPACING_SECONDS_MIN, HeldLevel, UsageHistory
 from evictd.evictor.attribution.trend import SPACINGS_SECONDS
 
 SETTLED_FRACTION = 0.25

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from evictd.core import pods
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import (
     ALLOCATABLE_MEMORY_AVAILABLE,
@@ -16,6 +15,7 @@ from evictd.core.signals.names import (
     Resource,
     resource_of,
 )
+from evictd.core.workloads import pods
 from evictd.evictor.inputs import effective_amount
 from evictd_schemas import Moment, Observation, Pod
 

@@ -4,11 +4,8 @@ from array import array
 from collections.abc import Collection, Mapping
 
 from evictd.core import structs
-from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import process_pods
-from evictd.core.identity import find_former_name, find_predecessor
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
-from evictd.core.usage_history import (
+from evictd.core.usage.history import (
     HOST_PROCESSES,
     OUTSIDE,
     SPACING_SECONDS_MIN,
@@ -21,6 +18,9 @@ from evictd.core.usage_history import (
     find_next_time,
     merge,
 )
+from evictd.core.workloads.host_processes import process_pods
+from evictd.core.workloads.identity import find_former_name, find_predecessor
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.attribution.causes import NOTABLE_FRACTION, RESERVE_FRACTION_MAX, is_released
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import SIMILAR_FRACTION, UsageSample

@@ -12,7 +12,7 @@ from itertools import pairwise
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.usage_history import UsageHistory
+from evictd.core.usage.history import UsageHistory
 
 SPACINGS_SECONDS = (4.0, 30.0, 300.0)
 """Short intervals detect a fast leak, and long ones a slow leak in noise."""

@@ -18,7 +18,7 @@ import msgspec
 import structlog
 
 from evictd.core.bounded import keep_newest
-from evictd.core.holds import is_hold_active
+from evictd.core.protocol.holds import is_hold_active
 from evictd.core.validation.authorship import is_hand_written
 from evictd.evictor.commands.hold_store import HoldStore, build_topic
 from evictd.evictor.state import ENTRIES_MAX

@@ -12,10 +12,10 @@ from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Publish
-from evictd.core.formatting import qualified_name
-from evictd.core.holds import CommandVerb, format_hold_expiry, is_covered
-from evictd.core.identity import identify_stopped
+from evictd.core.protocol.holds import CommandVerb, format_hold_expiry, is_covered
 from evictd.core.time import Now, in_utc
+from evictd.core.workloads.identity import identify_stopped
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.reporting import events
 from evictd.evictor.reporting.decision import ROWS_MAX
 from evictd.evictor.restore.context import RestoreOverrides

@@ -5,13 +5,13 @@ from collections.abc import Sequence
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.causes import format_period
 from evictd.core.events.pressure import GrowingWorkload, NothingLeftToEvict
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import format_workload_key, name_entry
-from evictd.core.image_roles import needs_protection
-from evictd.core.pods import is_critical
 from evictd.core.signals.quantities import format_with_unit
+from evictd.core.text.formatting import format_period
+from evictd.core.workloads.identity import format_workload_key, name_entry
+from evictd.core.workloads.image_roles import needs_protection
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_critical
 from evictd.evictor.attribution.disk import growth as disk_growth
 from evictd.evictor.attribution.disk.forecast import (
     DiskForecast,

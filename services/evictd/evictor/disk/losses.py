@@ -4,10 +4,10 @@ from collections.abc import Iterator
 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
-from evictd.core.formatting import qualified_name
-from evictd.core.keep_entries import keeps_container
-from evictd.core.orders import TRUNCATE_LOGS
+from evictd.core.disk.keep_entries import keeps_container
+from evictd.core.protocol.orders import TRUNCATE_LOGS
 from evictd.core.signals.names import Resource, resource_of
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.attribution.disk.growth import GrowthWindow, compute_losses
 from evictd.evictor.attribution.disk.peaks import FITTING_SHARE
 from evictd.evictor.state import EvictorState

@@ -9,7 +9,7 @@ from uuid import NAMESPACE_URL, uuid5
 from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Publish, Retract
-from evictd.core.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, OrderKind, OrderState
+from evictd.core.protocol.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, OrderKind, OrderState
 from evictd.core.signals import quantities
 from evictd.core.signals.filesystems import (
     CONTAINERFS,

@@ -11,17 +11,18 @@ from functools import cache, partial
 from itertools import chain, filterfalse
 
 from evictd.core import structs
-from evictd.core.advice import offender_annotations
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import BusEffect, WakeAt
-from evictd.core.formatting import describe_breach, qualified_name
 from evictd.core.observations import active_conditions
-from evictd.core.plain_words import threshold_annotations
-from evictd.core.pods import pod_reference, priority
-from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
-from evictd.core.workload_processes import list_targets
+from evictd.core.text.advice import offender_annotations
+from evictd.core.text.formatting import describe_breach
+from evictd.core.text.plain_words import threshold_annotations
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import pod_reference, priority
+from evictd.core.workloads.processes import list_targets
+from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd.evictor.disk import reclaim
 from evictd.evictor.disk import selection as disk_selection
 from evictd.evictor.eligibility import Verdict, is_evictable

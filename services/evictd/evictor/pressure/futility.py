@@ -7,12 +7,12 @@ the victim of a full host, has no beneficiary, and is always repeated.
 """
 
 from evictd.core import structs
-from evictd.core.causes import Rule
 from evictd.core.compiled_config import Mode
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import pod_reference
-from evictd.core.starvation import CACHE_LOST_FRACTION, measure_starvation, starvation_limit
+from evictd.core.protocol.victim_rules import Rule
 from evictd.core.time import add_seconds
+from evictd.core.usage.starvation import CACHE_LOST_FRACTION, measure_starvation, starvation_limit
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import pod_reference
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.reporting import events
 from evictd.evictor.restore.plans import KILL_SECONDS

@@ -1,10 +1,10 @@
 """Describe the cause of pressure, so that reports and notifications can advise on it."""
 
 from evictd.core import structs
-from evictd.core.advice import Offender, build_disk_offender
-from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import PID_AVAILABLE, Resource, resource_of
-from evictd.core.workload_processes import is_growing_in_number, pair_with_workloads
+from evictd.core.text.advice import Offender, build_disk_offender
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.processes import is_growing_in_number, pair_with_workloads
 from evictd.evictor.disk.selection import victim_growth
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.selection.policies.common import Selection

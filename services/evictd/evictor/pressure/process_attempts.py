@@ -4,11 +4,11 @@ from math import ceil
 
 from evictd.core import structs
 from evictd.core.compiled_config import Mode
-from evictd.core.identity import service_key
-from evictd.core.pods import pod_reference
 from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION
 from evictd.core.time import elapsed_seconds, has_rebooted
-from evictd.core.workload_processes import EXIT_SECONDS, ProcessOutcome, may_kill
+from evictd.core.workloads.identity import service_key
+from evictd.core.workloads.pods import pod_reference
+from evictd.core.workloads.processes import EXIT_SECONDS, ProcessOutcome, may_kill
 from evictd.evictor.attribution.samples import UsageSample, gauge_of
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.selection.policies.cause.processes import RELIEF_SECONDS

@@ -5,13 +5,13 @@ the service may be broken, so its workload is evicted and restored whatever the 
 """
 
 from evictd.core import structs
-from evictd.core.causes import FALLBACK_ANNOTATION, NOTE_ANNOTATION
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect
-from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd.core.text.causes import FALLBACK_ANNOTATION, NOTE_ANNOTATION
 from evictd.core.time import Now
-from evictd.core.workload_processes import ProcessOutcome, describe_process
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.processes import ProcessOutcome, describe_process
 from evictd.evictor.inputs import EvictionUpdate, PassContext, build_context, is_hard_threshold
 from evictd.evictor.pressure import eviction_pass
 from evictd.evictor.pressure.process_attempts import advance_attempt, store_attempt

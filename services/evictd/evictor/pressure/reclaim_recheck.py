@@ -8,7 +8,7 @@ meantime.
 from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Emit, WakeAt
-from evictd.core.orders import OrderState
+from evictd.core.protocol.orders import OrderState
 from evictd.core.time import Now
 from evictd.evictor import mode as mode_fallback
 from evictd.evictor.attribution.disk import growth as disk_growth

@@ -3,9 +3,10 @@
 from collections.abc import Iterator
 
 from evictd.core import structs
-from evictd.core.causes import Rule, describe_cause
-from evictd.core.drains import format_names
-from evictd.core.formatting import qualified_name
+from evictd.core.protocol.drains import format_names
+from evictd.core.protocol.victim_rules import Rule
+from evictd.core.text.causes import describe_cause
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import PassContext, is_hard_threshold
 from evictd.evictor.selection.policies.common import NoVictim, Selection

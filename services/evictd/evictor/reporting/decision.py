@@ -6,10 +6,10 @@ from enum import StrEnum
 from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Publish
-from evictd.core.formatting import describe_breach, format_limit
 from evictd.core.observations import active_conditions, all_conditions_unknown
 from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
+from evictd.core.text.formatting import describe_breach, format_limit
 from evictd.core.time import Now, elapsed_seconds
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.mode import describe_mode_fallback

@@ -4,17 +4,6 @@ from collections.abc import Mapping, Sequence
 from typing import TypeVar
 
 from evictd.core import structs
-from evictd.core.addresses import AddressChanges, summarize_changes
-from evictd.core.advice import Offender
-from evictd.core.cause_growth import find_annotated_growth
-from evictd.core.causes import (
-    GROWTH_ANNOTATION,
-    NOTE_ANNOTATION,
-    Rule,
-    describe_cause,
-    describe_leak,
-    format_period,
-)
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Emit
 from evictd.core.events.cleanups import ReclaimFinished
@@ -31,20 +20,31 @@ from evictd.core.events.pressure import (
 from evictd.core.events.restores import Forgotten, Restored, StillStopped, StoppedEvent
 from evictd.core.events.warnings import LeakSuspected
 from evictd.core.events.workers import WishAnswered
-from evictd.core.formatting import describe_breach, qualified_name, threshold_kind
-from evictd.core.log_advice import AFTER_TRUNCATION
-from evictd.core.plain_words import describe_cause_first
-from evictd.core.pods import pod_reference
-from evictd.core.reclaim_descriptions import (
+from evictd.core.protocol.cause_growth import find_annotated_growth
+from evictd.core.protocol.victim_rules import Rule
+from evictd.core.signals.names import DISK_RESOURCES, PID_AVAILABLE, PSI_STARVED, resource_of
+from evictd.core.text.advice import Offender
+from evictd.core.text.causes import (
+    GROWTH_ANNOTATION,
+    NOTE_ANNOTATION,
+    describe_cause,
+    describe_leak,
+)
+from evictd.core.text.formatting import describe_breach, format_period, threshold_kind
+from evictd.core.text.log_advice import AFTER_TRUNCATION
+from evictd.core.text.plain_words import describe_cause_first
+from evictd.core.text.reclaim_descriptions import (
     INSPECT_ADVICE,
     describe_dry_run,
     describe_freed,
     has_truncated,
 )
-from evictd.core.restore_outlook import suggest_restore
-from evictd.core.restore_waits import WaitCode
-from evictd.core.signals.names import DISK_RESOURCES, PID_AVAILABLE, PSI_STARVED, resource_of
+from evictd.core.text.restore_outlook import suggest_restore
 from evictd.core.time import Now
+from evictd.core.workloads.addresses import AddressChanges, summarize_changes
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import pod_reference
+from evictd.core.workloads.restore_waits import WaitCode
 from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import PressureUpdate, is_hard_threshold
 from evictd.evictor.mode import describe_mode

@@ -1,14 +1,13 @@
 """Write a workload's restore plan into its request, for the responder and the controller."""
 
 from evictd.core.compiled_config import Rules
-from evictd.core.formatting import qualified_name
-from evictd.core.holds import format_hold_expiry
-from evictd.core.restart_level import RESTART_SIGNAL
-from evictd.core.restore_outlook import annotate_disk_plan, annotate_plan
+from evictd.core.protocol.holds import format_hold_expiry
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
+from evictd.core.text.restore_outlook import annotate_disk_plan, annotate_plan
 from evictd.core.time import Now
-from evictd.core.workload_policy import (
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.policy import (
     ACTION_ANNOTATION,
     RESTORE_ANNOTATION,
     EvictionAction,
@@ -16,6 +15,7 @@ from evictd.core.workload_policy import (
     is_freed_by_stop,
     is_restarted,
 )
+from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd.evictor.attribution.disk.locations import measure_locations
 from evictd.evictor.requests.loops import LOOP_EVICTIONS
 from evictd.evictor.state import EvictorState

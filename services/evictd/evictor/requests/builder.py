@@ -11,9 +11,6 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Publish
-from evictd.core.following import FOLLOWING_ANNOTATION, format_following, parse_following
-from evictd.core.formatting import format_kubelet_threshold
-from evictd.core.pods import MEMORY, container_request, memory_bytes, pod_reference
 from evictd.core.protocol.conditions import failure_reason, is_condition_true
 from evictd.core.protocol.constants import (
     LOCAL_STORAGE,
@@ -24,9 +21,12 @@ from evictd.core.protocol.constants import (
     RequestConditionType,
     RequestType,
 )
+from evictd.core.protocol.following import FOLLOWING_ANNOTATION, format_following, parse_following
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import format_bytes, format_exact
+from evictd.core.text.formatting import format_kubelet_threshold
 from evictd.core.time import Now
+from evictd.core.workloads.pods import MEMORY, container_request, memory_bytes, pod_reference
 from evictd.evictor.inputs import RetainedRequest
 from evictd.evictor.requests.grace import pressure_grace_seconds
 from evictd.evictor.requests.storage_limits import LimitViolation

@@ -6,9 +6,9 @@ the merged view with its last statistics. It would then outrank every running ca
 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
-from evictd.core.host_processes import process_uids
-from evictd.core.pods import is_active
 from evictd.core.time import Now
+from evictd.core.workloads.host_processes import process_uids
+from evictd.core.workloads.pods import is_active
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.state import ENTRIES_MAX, EvictorState
 from evictd_schemas import Observation

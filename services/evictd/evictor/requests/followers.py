@@ -6,12 +6,12 @@ group is useless.
 
 from collections.abc import Mapping
 
-from evictd.core.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION, cause_annotations
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import is_active
+from evictd.core.text.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION, cause_annotations
 from evictd.core.time import Now
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active
 from evictd.evictor.disk.descriptions import describe_disk_victim
 from evictd.evictor.disk.selection import victim_growth
 from evictd.evictor.eligibility import is_evictable

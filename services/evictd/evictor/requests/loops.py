@@ -3,8 +3,8 @@
 from evictd.core.backoff import back_off_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit
-from evictd.core.formatting import qualified_name
 from evictd.core.time import Now
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.reporting.events import eviction_loop, process_loop
 from evictd.evictor.state.evictions import PROCESS_OWNER_PREFIX
 from evictd.evictor.state.records import EVICTION_WINDOW_SECONDS, WorkloadEvictions, record_key

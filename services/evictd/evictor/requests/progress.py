@@ -11,11 +11,8 @@ from typing import TypeVar
 from evictd.core import structs
 from evictd.core.backoff import back_off_seconds
 from evictd.core.bounded import keep_newest
-from evictd.core.causes import CAUSE_ANNOTATION, cause_annotations
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
-from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import process_uids
 from evictd.core.protocol.conditions import is_condition_true, is_eviction_finished
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
@@ -25,10 +22,13 @@ from evictd.core.protocol.constants import (
     RequestType,
     RetryCause,
 )
-from evictd.core.restart_level import RESTART_SIGNAL
 from evictd.core.signals.names import DISK_RESOURCES, condition_of, resource_of
+from evictd.core.text.causes import CAUSE_ANNOTATION, cause_annotations
 from evictd.core.time import Now, elapsed_seconds, has_rebooted, observation_moment
-from evictd.core.workload_policy import allows_restart
+from evictd.core.workloads.host_processes import process_uids
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.policy import allows_restart
+from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd.evictor.disk.reclaim import follow_attempts
 from evictd.evictor.inputs import (
     EvictionUpdate,

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable, Iterator
 
 from msgspec import Struct
 
-from evictd.core.pods import STORAGE, storage_limit
 from evictd.core.signals.quantities import format_bytes
+from evictd.core.workloads.pods import STORAGE, storage_limit
 from evictd_schemas import ContainerStatistics, Layout, Pod
 
 EMPTY_DIR_LIMIT = "emptydirfs.limit"

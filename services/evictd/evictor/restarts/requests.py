@@ -11,26 +11,27 @@ from operator import attrgetter
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.cause_growth import CauseGrowth, annotate_growth
-from evictd.core.causes import GROWTH_ANNOTATION, format_amount, format_period
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
 from evictd.core.events.pressure import WouldEvict
 from evictd.core.events.warnings import RestartAboveIgnored
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import group_by_service, service_key
-from evictd.core.pods import MEMORY, is_active, pod_reference, usage_of
+from evictd.core.protocol.cause_growth import CauseGrowth, annotate_growth
 from evictd.core.protocol.constants import RESTART_ABOVE
-from evictd.core.restart_level import (
+from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.text.causes import GROWTH_ANNOTATION, format_amount
+from evictd.core.text.formatting import format_period
+from evictd.core.time import Now, add_seconds
+from evictd.core.workloads.identity import group_by_service, service_key
+from evictd.core.workloads.kinds import Kind
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import MEMORY, is_active, pod_reference, usage_of
+from evictd.core.workloads.policy import ACTION_ANNOTATION, RestorePolicy
+from evictd.core.workloads.restart_level import (
     RESTART_SIGNAL,
     MemoryUse,
     describe_ignored_level,
     measure_memory_use,
 )
-from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.time import Now, add_seconds
-from evictd.core.workload_kinds import Kind
-from evictd.core.workload_policy import ACTION_ANNOTATION, RestorePolicy
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.reporting import events
 from evictd.evictor.requests.annotations import restore_annotations

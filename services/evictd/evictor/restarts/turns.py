@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 
 from evictd.core import structs
-from evictd.core.identity import service_key
+from evictd.core.workloads.identity import service_key
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.restore.dependencies import READY_SECONDS, is_ready
 from evictd.evictor.state import EvictorState

@@ -9,13 +9,9 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 
 from evictd.core.backoff import BACK_OFF_SECONDS_MAX, back_off_seconds
-from evictd.core.causes import format_period
 from evictd.core.compiled_config import Mode, Rules
-from evictd.core.formatting import qualified_name
-from evictd.core.holds import format_hold_expiry
-from evictd.core.identity import is_provisional_successor
-from evictd.core.pods import usage_of
 from evictd.core.protocol.constants import ConditionStatus
+from evictd.core.protocol.holds import format_hold_expiry
 from evictd.core.signals.names import (
     DISK_RESOURCES,
     PSI_STARVED,
@@ -25,9 +21,13 @@ from evictd.core.signals.names import (
     resource_of,
 )
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.starvation import measure_starvation, starvation_limit
+from evictd.core.text.formatting import format_period
 from evictd.core.time import Now, boot_seconds_of, elapsed_seconds, observation_moment
-from evictd.core.workload_policy import RestorePolicy, is_auto_restorable
+from evictd.core.usage.starvation import measure_starvation, starvation_limit
+from evictd.core.workloads.identity import is_provisional_successor
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import usage_of
+from evictd.core.workloads.policy import RestorePolicy, is_auto_restorable
 from evictd.evictor.inputs import is_hard_threshold
 from evictd.evictor.restore.context import RestoreContext
 from evictd.evictor.restore.dependencies import READY_SECONDS, find_dependency_blockers

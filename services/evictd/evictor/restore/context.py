@@ -6,11 +6,11 @@ from functools import cached_property
 from msgspec import Struct
 
 from evictd.core.compiled_config import Rules
-from evictd.core.formatting import qualified_name
-from evictd.core.holds import find_hold
-from evictd.core.identity import find_former_name, identify_stopped
-from evictd.core.pods import is_active
+from evictd.core.protocol.holds import find_hold
 from evictd.core.time import Now
+from evictd.core.workloads.identity import find_former_name, identify_stopped
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.state.restores import RestoreState
 from evictd_schemas import OperatorCommand, Pod

@@ -6,7 +6,7 @@ Only a declared dependency that evictd has stopped keeps it waiting without a li
 from collections.abc import Iterator
 from datetime import datetime
 
-from evictd.core.identity import identify_stopped, service_key
+from evictd.core.workloads.identity import identify_stopped, service_key
 from evictd.evictor.restore.context import RestoreContext
 from evictd.evictor.state.restores import Blocker, BlockerKind, RestoreState
 from evictd_schemas import Pod, Stopped

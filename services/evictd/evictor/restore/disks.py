@@ -7,10 +7,10 @@ Otherwise an operator has to free it, and may still be moving the workload's fil
 from collections.abc import Iterator
 
 from evictd.core import structs
-from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.time import Now
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.restore.headroom import HEADROOM_MARGIN
 from evictd.evictor.state.restores import Blocker, BlockerKind, RestoreState
 from evictd_schemas import Number, Pressure

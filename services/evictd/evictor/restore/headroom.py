@@ -9,7 +9,6 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import NamedTuple
 
-from evictd.core import pods
 from evictd.core.bounded import keep_newest
 from evictd.core.signals.names import (
     ALLOCATABLE_MEMORY_AVAILABLE,
@@ -19,6 +18,7 @@ from evictd.core.signals.names import (
     Resource,
     resource_of,
 )
+from evictd.core.workloads import pods
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.state.restores import Baseline, Baselines
 from evictd_schemas import Number, Pod, Pressure, Stopped, ThresholdStatus

@@ -13,13 +13,13 @@ from typing import TypeAlias
 from uuid import NAMESPACE_URL, uuid5
 
 from evictd.core import structs
-from evictd.core.addresses import AddressChanges, compare_with_records
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, Retract
-from evictd.core.identity import index_by_name, is_started_again
-from evictd.core.orders import OrderKind, OrderState
-from evictd.core.restore_waits import is_left_by_operator
+from evictd.core.protocol.orders import OrderKind, OrderState
 from evictd.core.time import Now, past_boot_seconds
+from evictd.core.workloads.addresses import AddressChanges, compare_with_records
+from evictd.core.workloads.identity import index_by_name, is_started_again
+from evictd.core.workloads.restore_waits import is_left_by_operator
 from evictd.evictor.disk.reclaim import is_order_done
 from evictd.evictor.reporting import events
 from evictd.evictor.requests import loops

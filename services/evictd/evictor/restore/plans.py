@@ -7,11 +7,8 @@ import math
 from collections.abc import Iterator
 
 from evictd.core import structs
-from evictd.core.causes import Rule
 from evictd.core.compiled_config import Mode
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import pod_reference
-from evictd.core.restart_level import RESTART_SIGNAL
+from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import (
     MEMORY_AVAILABLE,
     PSI_STARVED,
@@ -20,7 +17,10 @@ from evictd.core.signals.names import (
     resource_of,
 )
 from evictd.core.time import Now, observation_moment
-from evictd.core.workload_policy import EvictionAction, is_auto_restorable
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import pod_reference
+from evictd.core.workloads.policy import EvictionAction, is_auto_restorable
+from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd.evictor.attribution.samples import gauge_of
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.restore import waits

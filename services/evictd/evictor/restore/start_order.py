@@ -6,7 +6,7 @@ once resolved. Starting in any but ascending order would send its requests to th
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from evictd.core.addresses import address_sort_key
+from evictd.core.workloads.addresses import address_sort_key
 from evictd.evictor.restore.conditions import explain_lack_of_room
 from evictd.evictor.restore.context import RestoreContext
 from evictd.evictor.restore.headroom import HEADROOM_SIGNALS

@@ -8,8 +8,8 @@ repetition, and is forgotten once the workload has run for `HEALTHY_SECONDS`.
 
 from msgspec import Struct
 
-from evictd.core.causes import format_period
-from evictd.core.workload_policy import is_job
+from evictd.core.text.formatting import format_period
+from evictd.core.workloads.policy import is_job
 from evictd_schemas import Pod
 
 HEALTHY_SECONDS = 600.0

@@ -3,13 +3,13 @@
 from collections.abc import Sequence
 
 from evictd.core import structs
-from evictd.core.auto_coverage import AutoCoverage, find_auto_coverage
 from evictd.core.compiled_config import Rules
-from evictd.core.holds import format_hold_expiry
-from evictd.core.pods import pod_reference
+from evictd.core.protocol.holds import format_hold_expiry
 from evictd.core.signals.names import DISK_RESOURCES, Resource, resource_of
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.time import Now
+from evictd.core.workloads.auto_coverage import AutoCoverage, find_auto_coverage
+from evictd.core.workloads.pods import pod_reference
 from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode, find_exemption
 from evictd.evictor.selection.ranking import RankingEntry
 from evictd.evictor.state import EvictorState

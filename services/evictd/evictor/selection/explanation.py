@@ -10,15 +10,15 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
-from evictd.core.formatting import qualified_name
-from evictd.core.image_roles import needs_protection
-from evictd.core.pods import MEMORY, STORAGE, priority
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.signals.thresholds import LESS_THAN
 from evictd.core.time import Now
-from evictd.core.workload_kinds import BUILD_ENTRY, is_build
+from evictd.core.workloads.image_roles import needs_protection
+from evictd.core.workloads.kinds import BUILD_ENTRY, is_build
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import MEMORY, STORAGE, priority
 from evictd.evictor.disk import reclaim
 from evictd.evictor.disk.selection import find_loss, stops_only_writer
 from evictd.evictor.eligibility import Verdict, is_evictable

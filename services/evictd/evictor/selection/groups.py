@@ -17,8 +17,8 @@ from itertools import chain
 from typing import TypeAlias
 
 from evictd.core import structs
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import service_key
+from evictd.core.workloads.identity import service_key
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode, eligible_uids
 from evictd_schemas import Pod, RankedPod
 

@@ -11,13 +11,14 @@ from itertools import pairwise
 
 from msgspec import Struct
 
-from evictd.core import pods, structs
+from evictd.core import structs
 from evictd.core.compiled_config import Profile, Rules
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import MEMORY, STORAGE, effective_request, priority
 from evictd.core.signals.filesystems import DiskPart, parts_measured
 from evictd.core.signals.names import DISK_RESOURCES, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded, format_with_unit
+from evictd.core.workloads import pods
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import MEMORY, STORAGE, effective_request, priority
 from evictd.evictor.attribution.disk.locations import measure_usage
 from evictd_schemas import Layout, Number, Pod
 

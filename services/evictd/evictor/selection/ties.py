@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from evictd.core.compiled_config import Rules
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import is_active
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.selection.groups import Relations, detach_inferred, list_alternatives
 from evictd_schemas import Pod

@@ -9,8 +9,8 @@ import math
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.responders import handles_pod
 from evictd.core.signals.names import SWAP_AVAILABLE
-from evictd.core.workload_policy import EvictionAction
-from evictd.core.workload_processes import RUNTIME_TIMEOUTS_SECONDS
+from evictd.core.workloads.policy import EvictionAction
+from evictd.core.workloads.processes import RUNTIME_TIMEOUTS_SECONDS
 from evictd.evictor.requests.grace import pressure_grace_seconds
 from evictd.evictor.selection.policies.common import Selection
 from evictd.evictor.state import EvictorState

@@ -12,9 +12,9 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.effects import BusEffect
-from evictd.core.formatting import qualified_name
-from evictd.core.holds import find_hold
+from evictd.core.protocol.holds import find_hold
 from evictd.core.time import Now
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.state.disk import DiskRecords
 from evictd.evictor.state.evictions import (
     EvictionRecords,

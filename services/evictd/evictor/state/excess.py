@@ -7,7 +7,7 @@ from typing import TypeAlias
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.restart_level import MemoryUse
+from evictd.core.workloads.restart_level import MemoryUse
 
 SUSTAINED_SECONDS = 30.0
 """How long a workload may stay above its level."""

@@ -8,11 +8,11 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.backoff import BACK_OFF_SECONDS_MAX
 from evictd.core.bounded import keep_newest
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import is_active
 from evictd.core.time import Now, add_seconds, boot_seconds_of
-from evictd.core.workload_kinds import is_replaced
-from evictd.core.workload_policy import EvictionAction
+from evictd.core.workloads.kinds import is_replaced
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active
+from evictd.core.workloads.policy import EvictionAction
 from evictd.evictor.state.restores import NAMES_MAX, RestoreState
 from evictd_schemas import Pod, PodReference, SkippedWorkload
 

@@ -14,9 +14,9 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
-from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import is_host_process
 from evictd.core.time import Now, past_boot_seconds
+from evictd.core.workloads.host_processes import is_host_process
+from evictd.core.workloads.names import qualified_name
 from evictd_schemas import Decision, PastEvictions, Pod, PodReference, StopHistory
 from evictd_schemas.decision import RestorePlan
 from evictd_schemas.relief import Beneficiary

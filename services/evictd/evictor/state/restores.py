@@ -14,11 +14,11 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
-from evictd.core.causes import format_period
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import find_former_name
 from evictd.core.signals.names import Resource
+from evictd.core.text.formatting import format_period
 from evictd.core.time import Now
+from evictd.core.workloads.identity import find_former_name
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.state.records import RecentStops, ReplicaRecord
 from evictd_schemas import Number, Order, Pod, PodReference, StopHistory, Stopped

@@ -4,7 +4,7 @@ import math
 
 from msgspec import Struct
 
-from evictd.core.usage_history import UsageHistories
+from evictd.core.usage.history import UsageHistories
 from evictd.evictor.attribution.causes import Consumer
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import UsageSample

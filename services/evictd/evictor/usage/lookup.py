@@ -3,13 +3,13 @@
 from collections.abc import Iterable, Sequence
 
 from evictd.core.compiled_config import Rules
-from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import is_host_process
-from evictd.core.pods import is_critical
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE
 from evictd.core.time import elapsed_seconds
-from evictd.core.usage_history import HOST_PROCESSES, OUTSIDE
-from evictd.core.workload_kinds import is_build
+from evictd.core.usage.history import HOST_PROCESSES, OUTSIDE
+from evictd.core.workloads.host_processes import is_host_process
+from evictd.core.workloads.kinds import is_build
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_critical
 from evictd.evictor.attribution.causes import (
     NOTABLE_FRACTION,
     Consumer,

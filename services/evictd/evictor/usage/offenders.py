@@ -2,11 +2,11 @@
 
 from math import inf
 
-from evictd.core.advice import Excess, Offender, build_offender, compute_ceiling, measure_spare
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import service_key
-from evictd.core.pods import usage_of
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
+from evictd.core.text.advice import Excess, Offender, build_offender, compute_ceiling, measure_spare
+from evictd.core.workloads.identity import service_key
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import usage_of
 from evictd.evictor.attribution.samples import SIMILAR_FRACTION
 from evictd.evictor.inputs import PassContext, effective_amount
 from evictd.evictor.state import EvictorState

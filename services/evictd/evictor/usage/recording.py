@@ -5,10 +5,10 @@ from collections.abc import Iterable, Iterator
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE, PSI_STARVED
-from evictd.core.starvation import measure_starvation, starvation_limit
 from evictd.core.time import elapsed_seconds
-from evictd.core.usage_history import HOST_PROCESSES, UsageHistory
-from evictd.core.workload_processes import ProcessOutcome
+from evictd.core.usage.history import HOST_PROCESSES, UsageHistory
+from evictd.core.usage.starvation import measure_starvation, starvation_limit
+from evictd.core.workloads.processes import ProcessOutcome
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import GAUGES, UsageSample, gauge_of, take_sample
 from evictd.evictor.attribution.shortage import measure_shortage

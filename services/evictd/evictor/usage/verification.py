@@ -8,11 +8,11 @@ it independent of what the other workloads do in the meantime.
 from enum import StrEnum
 
 from evictd.core import structs
-from evictd.core.causes import format_amount
-from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import STALL_SIGNALS
+from evictd.core.text.causes import format_amount
 from evictd.core.time import elapsed_seconds, has_rebooted
-from evictd.core.usage_history import OUTSIDE
+from evictd.core.usage.history import OUTSIDE
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import UsageSample, gauge_of
 from evictd.evictor.state import EvictorState

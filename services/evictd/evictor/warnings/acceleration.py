@@ -5,10 +5,10 @@ victim could get the cause killed, so the operator decides.
 """
 
 from evictd.core import structs
-from evictd.core.acceleration import CAVEAT, compare_rates, suggest_restores
 from evictd.core.effects import Emit
 from evictd.core.events.pressure import GrowthAccelerated
-from evictd.core.formatting import qualified_name
+from evictd.core.text.acceleration import CAVEAT, compare_rates, suggest_restores
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.attribution.growth import DRIFT_FRACTION
 from evictd.evictor.attribution.trend import INTERVALS, SPACINGS_SECONDS, measure_rate
 from evictd.evictor.inputs import PassContext

@@ -6,8 +6,8 @@ The list is rebuilt from each sample, and only the start of each concern is carr
 from collections.abc import Iterator
 
 from evictd.core import structs
-from evictd.core.causes import format_period
-from evictd.core.formatting import qualified_name
+from evictd.core.text.formatting import format_period
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.pressure.unrelieved import list_unrelieved
 from evictd.evictor.state import EvictorState

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator, Sequence
 
-from evictd.core.auto_coverage import AutoCoverage, find_auto_coverage
 from evictd.core.compiled_config import LastResort, Rules
-from evictd.core.drains import format_names
-from evictd.core.identity import (
+from evictd.core.protocol.drains import format_names
+from evictd.core.workloads.auto_coverage import AutoCoverage, find_auto_coverage
+from evictd.core.workloads.identity import (
     identify_stopped,
     is_container_name,
     is_deployment_name,
@@ -13,10 +13,10 @@ from evictd.core.identity import (
     matches_workload,
     name_entry,
 )
-from evictd.core.image_roles import is_data_store
-from evictd.core.pods import KUBERNETES_RUNTIME, has_built_in_protection, is_critical
-from evictd.core.restart_level import has_restart_level
-from evictd.core.workload_kinds import is_build
+from evictd.core.workloads.image_roles import is_data_store
+from evictd.core.workloads.kinds import is_build
+from evictd.core.workloads.pods import KUBERNETES_RUNTIME, has_built_in_protection, is_critical
+from evictd.core.workloads.restart_level import has_restart_level
 from evictd.evictor.eligibility import find_last_resort, is_evictable, is_stopped_as_cause
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.mode import has_opt_in_reclaim, has_opted_in

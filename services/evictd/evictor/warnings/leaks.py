@@ -9,20 +9,20 @@ from functools import cache
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.baseline import WINDOW_SECONDS
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
-from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import process_pods, process_uids
-from evictd.core.identity import group_by_service
-from evictd.core.pods import MEMORY, is_active, pod_reference
-from evictd.core.restart_level import has_restart_level
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import MEBIBYTE
 from evictd.core.time import Now, add_seconds
-from evictd.core.usage_history import DAY_SECONDS
-from evictd.core.workload_kinds import Kind, is_build
-from evictd.core.workload_policy import RestorePolicy
+from evictd.core.usage.baseline import WINDOW_SECONDS
+from evictd.core.usage.history import DAY_SECONDS
+from evictd.core.workloads.host_processes import process_pods, process_uids
+from evictd.core.workloads.identity import group_by_service
+from evictd.core.workloads.kinds import Kind, is_build
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import MEMORY, is_active, pod_reference
+from evictd.core.workloads.policy import RestorePolicy
+from evictd.core.workloads.restart_level import has_restart_level
 from evictd.evictor.attribution.causes import NOTABLE_FRACTION, reserve_of
 from evictd.evictor.attribution.growth import SETTLED_FRACTION, Growth, Measurement
 from evictd.evictor.attribution.samples import SIMILAR_FRACTION

@@ -8,15 +8,15 @@ from collections.abc import Iterable, Iterator
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.advice import suggest_setting
-from evictd.core.causes import format_amount
 from evictd.core.effects import Emit
 from evictd.core.events.warnings import StuckAtLimit
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import MEMORY, pod_reference
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
-from evictd.core.starvation import is_at_own_limit
+from evictd.core.text.advice import suggest_setting
+from evictd.core.text.causes import format_amount
 from evictd.core.time import Now
+from evictd.core.usage.starvation import is_at_own_limit
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import MEMORY, pod_reference
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.reporting.events import build_workload_event
 from evictd.evictor.state import EvictorState, Step

@@ -16,7 +16,7 @@ import structlog
 from aiomqtt import Client, MqttError, Will
 
 from evictd.client import Change
-from evictd.core.holds import CommandVerb
+from evictd.core.protocol.holds import CommandVerb
 from evictd.core.signals.quantities import parse_duration
 from evictd.gateway.commands import build_command
 from evictd.gateway.home_assistant import device

@@ -13,7 +13,7 @@ from urllib.parse import unquote
 
 import anyio
 
-from evictd.core.redaction import REDACTED
+from evictd.core.text.redaction import REDACTED
 from evictd.infra.apprise_installation import NOT_INSTALLED, is_installed
 
 TIMEOUT_SECONDS = 60.0

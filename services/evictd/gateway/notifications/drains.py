@@ -6,11 +6,11 @@ from datetime import datetime
 from itertools import islice
 
 from evictd.core.bounded import store_recent
-from evictd.core.drains import REASON_LENGTH_MAX, format_restore_command
 from evictd.core.events.envelope import read_data
 from evictd.core.events.evictions import Evicted, EvictionCanceled
 from evictd.core.events.restores import Restored, StillDrained
-from evictd.core.restore_outlook import Outlook
+from evictd.core.protocol.drains import REASON_LENGTH_MAX, format_restore_command
+from evictd.core.text.restore_outlook import Outlook
 from evictd.gateway.notifications.alarm_rules import DRAIN
 from evictd.gateway.notifications.notices import (
     NAME_LENGTH_MAX,

@@ -2,10 +2,10 @@
 
 from datetime import datetime
 
-from evictd.core.identity import index_by_name
-from evictd.core.pods import is_active
-from evictd.core.restore_waits import is_left_by_operator
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
+from evictd.core.workloads.identity import index_by_name
+from evictd.core.workloads.pods import is_active
+from evictd.core.workloads.restore_waits import is_left_by_operator
 from evictd.gateway.notifications.alarms import NodeAlarms
 from evictd.gateway.state import GatewayState
 from evictd.problems import Problem

@@ -6,8 +6,8 @@ from evictd.core.bounded import store_recent
 from evictd.core.events.definition import EventData
 from evictd.core.events.evictions import Evicted, EvictionLoop, ProcessEvicted
 from evictd.core.events.restores import Restored
-from evictd.core.restore_outlook import Outlook
-from evictd.core.usage_history import DAY_SECONDS
+from evictd.core.text.restore_outlook import Outlook
+from evictd.core.usage.history import DAY_SECONDS
 from evictd.gateway.notifications.wording.stops import has_left_files
 
 LOOP_NOTE = "For a day, further such evictions appear only in `evictd history`."

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from evictd.core.causes import format_period
+from evictd.core.text.formatting import format_period
 from evictd.gateway.notifications.notices import Notice, Role, Wording
 from evictd.gateway.notifications.situation import Situation, format_time
 from evictd.gateway.notifications.wording.problems import describe_alarm

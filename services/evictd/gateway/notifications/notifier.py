@@ -6,9 +6,9 @@ from pathlib import Path
 import anyio
 
 from evictd.client import Change
-from evictd.core.drains import record_drain
 from evictd.core.events.envelope import read_data
 from evictd.core.events.workers import ProtectionDegraded
+from evictd.core.protocol.drains import record_drain
 from evictd.gateway.notifications.delivery import Deliveries
 from evictd.gateway.notifications.drains import DrainSummaries
 from evictd.gateway.notifications.limitations import Limitations

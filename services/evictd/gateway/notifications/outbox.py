@@ -12,7 +12,7 @@ import structlog
 from msgspec import Struct
 
 from evictd.core.backoff import BackOff
-from evictd.core.redaction import redact
+from evictd.core.text.redaction import redact
 from evictd.gateway.notifications.attempts import FULL_PROBES, build_substitute, fill_message
 from evictd.gateway.notifications.messages import (
     Incident,

@@ -12,7 +12,7 @@ from evictd.core.events.pressure import NothingLeftToEvict, WouldEvict
 from evictd.core.events.restores import AddressChanged
 from evictd.core.events.warnings import DiskFilling
 from evictd.core.events.workers import ProtectionDegraded
-from evictd.core.orders import TRUNCATE_LOGS
+from evictd.core.protocol.orders import TRUNCATE_LOGS
 from evictd.gateway.notifications.notices import Notice
 
 KEYS_MAX = 10_000

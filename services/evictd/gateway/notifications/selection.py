@@ -3,9 +3,7 @@
 from collections.abc import Iterable
 
 from evictd.core import structs
-from evictd.core.advice import Excess, Offender, advise
 from evictd.core.bounded import store_recent
-from evictd.core.causes import format_period
 from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import read_data
 from evictd.core.events.evictions import (
@@ -24,11 +22,13 @@ from evictd.core.events.restores import (
     StillDrained,
 )
 from evictd.core.events.warnings import DiskFilling, LeakSuspected
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import is_unnamed_job
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.signals.quantities import parse_duration
-from evictd.core.usage_history import DAY_SECONDS
+from evictd.core.text.advice import Excess, Offender, advise
+from evictd.core.text.formatting import format_period
+from evictd.core.usage.history import DAY_SECONDS
+from evictd.core.workloads.identity import is_unnamed_job
+from evictd.core.workloads.names import qualified_name
 from evictd.gateway.notifications.alarm_rules import PROXY
 from evictd.gateway.notifications.drains import DRAIN_TOPIC, describe_reminder
 from evictd.gateway.notifications.loops import LOOP_NOTE, LoopFilter, shows_loop

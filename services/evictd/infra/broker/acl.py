@@ -11,10 +11,10 @@ from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from evictd.core import bridge_topics
-from evictd.core.demo_node_detection import TRY_IT_NODE
+from evictd.core.demo.detection import TRY_IT_NODE
+from evictd.core.network import bridge_topics
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, PRESSURE_REQUESTERS
-from evictd.core.topic_templates import TopicPair, template_filter
+from evictd.core.protocol.topic_templates import TopicPair, template_filter
 from evictd_schemas import topics
 from evictd_schemas.topics import ALL, EVENT, ROOT, TOPICS, WORKER, WORKERS, Role
 

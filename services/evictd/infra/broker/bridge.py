@@ -19,8 +19,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from evictd.core import bridge_topics
 from evictd.core.errors import InputError
+from evictd.core.network import bridge_topics
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, PRESSURE_REQUESTERS
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.tls import create_context, read_pem

@@ -23,7 +23,7 @@ from typing import Any
 import structlog
 
 from evictd.core.errors import HostError
-from evictd.core.hosts import LOOPBACK
+from evictd.core.network.hosts import LOOPBACK
 from evictd.infra import storage
 from evictd.infra.broker.acl import (
     USERS,

@@ -24,7 +24,7 @@ import structlog
 
 from evictd.core.backoff import BackOff
 from evictd.core.errors import EvictdError, HostError, InputError, PeerError
-from evictd.core.hosts import LOOPBACK
+from evictd.core.network.hosts import LOOPBACK
 from evictd.infra.broker import apparmor
 from evictd.infra.broker.account import find_account
 from evictd.infra.broker.acl import TopicResponder

@@ -4,8 +4,8 @@ from dataclasses import dataclass, field
 from urllib.parse import unquote, urlsplit
 
 from evictd.core.errors import InputError
-from evictd.core.hosts import is_loopback_host
-from evictd.core.redaction import ambiguous_login_problem, redact_url
+from evictd.core.network.hosts import is_loopback_host
+from evictd.core.text.redaction import ambiguous_login_problem, redact_url
 from evictd_schemas.connections import Tls
 
 PORTS = {"mqtt": 1883, "mqtts": 8883}

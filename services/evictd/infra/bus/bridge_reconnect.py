@@ -15,8 +15,8 @@ from typing import Any
 import anyio
 import structlog
 
-from evictd.core import bridge_topics
 from evictd.core.bounded import drop_oldest
+from evictd.core.network import bridge_topics
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.infra.bus.central_inputs import CentralInputs
 from evictd.infra.bus.presence import ProcessIdentity

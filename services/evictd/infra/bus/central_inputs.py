@@ -19,7 +19,7 @@ from collections.abc import Callable
 
 import structlog
 
-from evictd.core import bridge_topics
+from evictd.core.network import bridge_topics
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.infra.bus.retained_message_sync import Outbox
 from evictd.infra.bus.router import Delivery

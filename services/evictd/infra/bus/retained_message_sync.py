@@ -13,8 +13,8 @@ from typing import Any
 
 import structlog
 
-from evictd.core import bridge_topics
 from evictd.core.bounded import store_recent
+from evictd.core.network import bridge_topics
 from evictd.core.protocol.constants import CLI_PARTICIPANT
 from evictd.core.validation.authorship import OUTPUT_TOPICS
 from evictd.infra.bus.presence import Presence, StatusVerdict

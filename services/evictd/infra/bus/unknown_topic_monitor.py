@@ -19,9 +19,9 @@ import msgspec
 import structlog
 from aiomqtt import Client
 
-from evictd.core import bridge_topics
 from evictd.core.events.envelope import read_data
 from evictd.core.events.workers import MessageIgnored
+from evictd.core.network import bridge_topics
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.validation.authorship import (
     INPUT_TOPICS,

@@ -23,8 +23,8 @@ from evictd.core.validation.authorship import (
 )
 from evictd.core.validation.decoding import PROBLEMS_MAX, Decoded
 from evictd.core.validation.hand_published_samples import check_size, check_time
+from evictd.core.validation.problem import Problem
 from evictd.core.validation.topic_advice import explain_output_topic
-from evictd.core.validation_problem import Problem
 from evictd.infra.bus import Delivery
 from evictd.infra.bus.tombstones import Tombstones
 from evictd.infra.clock import Clock

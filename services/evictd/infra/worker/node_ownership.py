@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection, Sequence
 
 from evictd.core.compiled_config import Rules
-from evictd.core.demo_node_detection import NodeKind, node_kind
+from evictd.core.demo.detection import NodeKind, node_kind
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.infra.bus import Delivery, RetainedSnapshot
 from evictd.infra.bus.presence import read_status

@@ -22,7 +22,7 @@ from evictd.core.effects import (
     without_revision,
 )
 from evictd.core.events.envelope import prepare_definitions, read_data
-from evictd.core.formatting import sanitize_text
+from evictd.core.text.formatting import sanitize_text
 from evictd.core.validation.decoding import Decoded
 from evictd.infra.bus import Bus, Listener
 from evictd.infra.journal.interface import is_recorded

@@ -17,7 +17,7 @@ import anyio
 import structlog
 
 from evictd.core.compiled_config import Rules
-from evictd.core.demo_node_detection import NodeKind
+from evictd.core.demo.detection import NodeKind
 from evictd.core.errors import Bug, EvictdError, HostError
 from evictd.core.validation.topic_advice import explain_output_topic
 from evictd.infra.bus import Delivery, Listener, Router

@@ -18,14 +18,19 @@ import structlog
 from anyio.abc import TaskGroup
 
 from evictd.core import structs
-from evictd.core.addresses import Addresses, describe_changes, describe_reload_failure, format_key
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import EvictdError
 from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import emit
 from evictd.core.events.restores import AddressChanged, ProxyReloaded, ProxyReloadFailed
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import is_active
+from evictd.core.workloads.addresses import (
+    Addresses,
+    describe_changes,
+    describe_reload_failure,
+    format_key,
+)
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active
 from evictd.infra.state_file import StateFile
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher

@@ -16,10 +16,10 @@ from anyio.abc import TaskGroup
 
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, Stop, StopOutcome, StopResult
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import refers_to
-from evictd.core.orders import OrderKind
-from evictd.core.workload_kinds import BUILD_NAMESPACE
+from evictd.core.protocol.orders import OrderKind
+from evictd.core.workloads.identity import refers_to
+from evictd.core.workloads.kinds import BUILD_NAMESPACE
+from evictd.core.workloads.names import qualified_name
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher

@@ -12,13 +12,13 @@ import anyio
 
 from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import Mode
+from evictd.core.disk.image_gc import ImageGCPolicy, usage_percent
 from evictd.core.events.cleanups import ImageGCFinished
 from evictd.core.events.envelope import emit
-from evictd.core.image_gc import ImageGCPolicy, usage_percent
-from evictd.core.orders import BUILD_CACHE, DANGLING_IMAGES, UNUSED_IMAGES, OrderKind
-from evictd.core.reclaim_descriptions import describe_dry_run, describe_freed, describe_kept
+from evictd.core.protocol.orders import BUILD_CACHE, DANGLING_IMAGES, UNUSED_IMAGES, OrderKind
 from evictd.core.signals.data_disks import describe_file_system, mount_point_of, signals_of
 from evictd.core.signals.filesystems import find_image_disk
+from evictd.core.text.reclaim_descriptions import describe_dry_run, describe_freed, describe_kept
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.disk_reclaim import Disks, FreeSpace, ReclaimExecutor

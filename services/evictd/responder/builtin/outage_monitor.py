@@ -17,10 +17,10 @@ from evictd.core import structs
 from evictd.core.effects import StartOutcome, Tick
 from evictd.core.events.envelope import emit
 from evictd.core.events.restarts import FAILURE_PHRASES, RestartFailed, RestartFailure
-from evictd.core.formatting import qualified_name
-from evictd.core.outages import ExitStatus
-from evictd.core.pods import is_active
-from evictd.core.restore_waits import is_left_by_operator
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.outages import ExitStatus
+from evictd.core.workloads.pods import is_active
+from evictd.core.workloads.restore_waits import is_left_by_operator
 from evictd.infra.state_file import StateFile
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher

@@ -10,7 +10,7 @@ from typing import Any
 from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.effects import Publish
-from evictd.core.workload_processes import ProcessOutcome, Scope, find_scope, pair_with_workloads
+from evictd.core.workloads.processes import ProcessOutcome, Scope, find_scope, pair_with_workloads
 from evictd.infra.worker.context import WorkerContext
 from evictd.responder.builtin.policy.progress_reports import record_stopped
 from evictd.responder.builtin.policy.state import Phase, StopState

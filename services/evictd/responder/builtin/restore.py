@@ -12,9 +12,9 @@ from anyio.abc import TaskGroup
 
 from evictd.core import structs
 from evictd.core.effects import Emit, StartOutcome
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import identify_stopped, index_by_name
-from evictd.core.restore_waits import Surroundings, find_wait, is_superseded
+from evictd.core.workloads.identity import identify_stopped, index_by_name
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.restore_waits import Surroundings, find_wait, is_superseded
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.address_monitor import AddressMonitor

@@ -19,11 +19,11 @@ import structlog
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult, Tick
 from evictd.core.errors import EvictdError
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import refers_to
-from evictd.core.outages import ExitKind, ExitStatus
-from evictd.core.pods import pod_reference
-from evictd.core.restore_waits import Surroundings
+from evictd.core.workloads.identity import refers_to
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.outages import ExitKind, ExitStatus
+from evictd.core.workloads.pods import pod_reference
+from evictd.core.workloads.restore_waits import Surroundings
 from evictd.infra.instance_map import InstanceMap
 from evictd.infra.scheduling import SharedRead, Throttle
 from evictd.infra.worker.context import WorkerContext

@@ -15,13 +15,13 @@ from anyio.abc import TaskGroup
 
 from evictd.core import structs
 from evictd.core.effects import Assigned, OwnedMessage, Publish, Stop, Tick
-from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.time import Now
 from evictd.core.validation import fields
-from evictd.core.validation_problem import Problem
-from evictd.core.workload_processes import is_process
+from evictd.core.validation.problem import Problem
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.processes import is_process
 from evictd.infra.bus import Delivery, RetainedSnapshot
 from evictd.infra.ignored_message_events import Notices
 from evictd.infra.journal.interface import Row

@@ -14,17 +14,17 @@ from anyio.abc import TaskGroup
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.causes import describe_cause
 from evictd.core.compiled_config import LastResort, Mode, Rules
 from evictd.core.errors import HostError
 from evictd.core.events.envelope import emit
 from evictd.core.events.kernel import OOMScoreRaised, OOMScoreRestored
 from evictd.core.events.workers import ProtectionDegraded
-from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import is_host_process, process_pods
 from evictd.core.observations import merge_observation
-from evictd.core.pods import is_active, is_critical
 from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.text.causes import describe_cause
+from evictd.core.workloads.host_processes import is_host_process, process_pods
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active, is_critical
 from evictd.infra.kernel_values import read_boot_id
 from evictd.infra.state_file import StateFile
 from evictd.infra.worker.context import WorkerContext

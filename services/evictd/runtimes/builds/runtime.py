@@ -10,7 +10,7 @@ import anyio
 
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import HostError
-from evictd.core.workload_kinds import BUILD_NAMESPACE, BUILD_RUNTIME, Kind, apply_kind
+from evictd.core.workloads.kinds import BUILD_NAMESPACE, BUILD_RUNTIME, Kind, apply_kind
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.runtimes.builds.steps import (
     Step,

@@ -19,8 +19,8 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import HostError
-from evictd.core.restart_level import is_stop_forbidden
-from evictd.core.workload_policy import RestorePolicy
+from evictd.core.workloads.policy import RestorePolicy
+from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.limits import TokenBucket
 from evictd.infra.procfs import parse_cgroups

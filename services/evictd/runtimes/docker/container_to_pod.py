@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 
 from evictd.core import structs
-from evictd.core.workload_kinds import apply_kind
-from evictd.core.workload_policy import EvictionAction, RestorePolicy, is_job
+from evictd.core.workloads.kinds import apply_kind
+from evictd.core.workloads.policy import EvictionAction, RestorePolicy, is_job
 from evictd.runtimes.cgroup.mounts import normalize_limit
 from evictd.runtimes.docker import naming, protection
 from evictd.runtimes.docker.labels import COMMAND_ROLE, PROTECT, ROLE, LabelSettings, parse_labels

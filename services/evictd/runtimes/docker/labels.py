@@ -12,15 +12,19 @@ from msgspec import Struct
 
 from evictd.config import seconds_of
 from evictd.config.validation.workloads import DEPENDENCY_NAME
-from evictd.core.label_values import BOOLEANS, unquote
 from evictd.core.observations import PRIORITY_MAX
-from evictd.core.restart_level import RestartLevelError, normalize_level, parse_restart_level
-from evictd.core.workload_policy import (
+from evictd.core.workloads.label_values import BOOLEANS, unquote
+from evictd.core.workloads.policy import (
     PRIORITIES,
     EvictionAction,
     RestorePolicy,
     parse_priority,
     qualify_names,
+)
+from evictd.core.workloads.restart_level import (
+    RestartLevelError,
+    normalize_level,
+    parse_restart_level,
 )
 from evictd.runtimes.label_problems import find_misspelt_protection, suggest_name
 from evictd.runtimes.settings import parse_responders

@@ -12,10 +12,10 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.errors import PeerError
-from evictd.core.formatting import qualified_name
-from evictd.core.host_features import NO_MEMORY_ACCOUNTING
-from evictd.core.pods import pod_reference
-from evictd.core.restart_level import is_stop_forbidden
+from evictd.core.text.host_features import NO_MEMORY_ACCOUNTING
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import pod_reference
+from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.docker import container_to_pod, naming, protection

@@ -11,10 +11,10 @@ from typing import TypeAlias
 
 from msgspec import Struct
 
-from evictd.core.identity import NO_PROJECT
-from evictd.core.pods import COMPOSE_SERVICE_LABEL
-from evictd.core.releases import Platform, find_application, is_release_name
-from evictd.core.workload_kinds import BUILD_NAMESPACE, SWARM_SERVICE_LABEL, Kind
+from evictd.core.workloads.identity import NO_PROJECT
+from evictd.core.workloads.kinds import BUILD_NAMESPACE, SWARM_SERVICE_LABEL, Kind
+from evictd.core.workloads.pods import COMPOSE_SERVICE_LABEL
+from evictd.core.workloads.releases import Platform, find_application, is_release_name
 from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary
 
 PROJECT = "com.docker.compose.project"

@@ -6,8 +6,8 @@ from functools import partial
 import anyio
 
 from evictd.core.errors import EvictdError
-from evictd.core.formatting import sanitize_text
-from evictd.core.redaction import redact
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.redaction import redact
 from evictd.runtimes.docker.exec import ExecEngine
 from evictd.runtimes.docker.listing import ListedContainer
 from evictd.runtimes.docker.models import ContainerDetails

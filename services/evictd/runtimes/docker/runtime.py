@@ -18,10 +18,10 @@ from evictd.core import structs
 from evictd.core.backoff import BackOff
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError, PeerError
-from evictd.core.outages import ExitStatus
-from evictd.core.restart_level import is_stop_forbidden
-from evictd.core.restore_waits import Surroundings
-from evictd.core.workload_kinds import Kind
+from evictd.core.workloads.kinds import Kind
+from evictd.core.workloads.outages import ExitStatus
+from evictd.core.workloads.restart_level import is_stop_forbidden
+from evictd.core.workloads.restore_waits import Surroundings
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.scheduling import Throttle, limit_threads
 from evictd.runtimes.docker import container_to_pod, exits, naming

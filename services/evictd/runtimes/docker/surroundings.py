@@ -9,8 +9,8 @@ from collections.abc import Collection, Sequence
 from datetime import UTC, datetime, timedelta
 
 from evictd.core.bounded import keep_newest
-from evictd.core.releases import find_application
-from evictd.core.restore_waits import Release, Surroundings, get_eviction_time
+from evictd.core.workloads.releases import find_application
+from evictd.core.workloads.restore_waits import Release, Surroundings, get_eviction_time
 from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import ENGINE_GRACE_SECONDS, container_uid

@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError
-from evictd.core.outages import ExitStatus
+from evictd.core.workloads.outages import ExitStatus
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.procfs import parse_cgroups
 from evictd.runtimes.cgroup import mounts

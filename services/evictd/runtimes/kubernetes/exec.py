@@ -14,7 +14,7 @@ from httpx2.websockets import AsyncWebSocketSession, HTTPXWSException
 from msgspec import Struct
 
 from evictd.core.errors import HostError, PeerError
-from evictd.core.formatting import qualified_name
+from evictd.core.workloads.names import qualified_name
 from evictd.runtimes.kubernetes.client import Client, StatusDetails, api_path
 from evictd_schemas import PodReference
 

@@ -5,10 +5,10 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.formatting import qualified_name
-from evictd.core.kubernetes_pods import PodObject, convert_pod
-from evictd.core.label_values import NEAR_PREFIX
-from evictd.core.workload_policy import RestorePolicy
+from evictd.core.workloads.kubernetes_pods import PodObject, convert_pod
+from evictd.core.workloads.label_values import NEAR_PREFIX
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.policy import RestorePolicy
 from evictd.runtimes.interface import KILLED_EXIT_CODE
 from evictd.runtimes.label_problems import find_misspelt_protection, limit_problems
 from evictd.runtimes.settings import SettingsFor, apply_settings, parse_responders

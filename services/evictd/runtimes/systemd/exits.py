@@ -1,7 +1,7 @@
 """Tell a unit's failure from an operator's stop, and from the end of a job."""
 
 from evictd.core.errors import EvictdError
-from evictd.core.outages import ExitKind, ExitStatus
+from evictd.core.workloads.outages import ExitKind, ExitStatus
 from evictd.runtimes.systemd.systemctl_client import Manager
 from evictd.runtimes.systemd.units import Unit
 

@@ -21,10 +21,10 @@ from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError
-from evictd.core.outages import ExitStatus
-from evictd.core.pods import PROTECTED_ANNOTATION
-from evictd.core.restart_level import is_stop_forbidden
-from evictd.core.workload_policy import RestorePolicy
+from evictd.core.workloads.outages import ExitStatus
+from evictd.core.workloads.pods import PROTECTED_ANNOTATION
+from evictd.core.workloads.policy import RestorePolicy
+from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd.infra.concurrency import RunBlocking, cancel_and_wait, in_thread
 from evictd.infra.procfs import parse_cgroups
 from evictd.infra.scheduling import limit_threads

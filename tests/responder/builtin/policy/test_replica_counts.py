@@ -7,8 +7,8 @@ from uuid import uuid4
 import pytest
 from msgspec import structs
 
-from evictd.core.pods import COMPOSE_SERVICE_LABEL
-from evictd.core.workload_kinds import SWARM_TASK_LABEL
+from evictd.core.workloads.kinds import SWARM_TASK_LABEL
+from evictd.core.workloads.pods import COMPOSE_SERVICE_LABEL
 from evictd.responder.builtin.policy.disruption_budgets import stopped_pod
 from evictd.responder.builtin.policy.replica_counts import count_expected, count_healthy
 from evictd_schemas import Pod, Stopped

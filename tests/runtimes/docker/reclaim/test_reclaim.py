@@ -10,8 +10,8 @@ import anyio
 import pytest
 from tests.runtimes.docker.image_engine import ImageEngine
 
-from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
-from evictd.core.reclaim_descriptions import describe_kept
+from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
+from evictd.core.text.reclaim_descriptions import describe_kept
 from evictd.runtimes.docker import DockerRuntime, Engine, runtime
 from evictd.runtimes.docker.models import parse_timestamp
 from evictd.runtimes.docker.reclaim import log_truncation

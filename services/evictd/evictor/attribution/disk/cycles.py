@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 
-from evictd.core.usage_history import OUTSIDE, UsageHistory
+from evictd.core.usage.history import OUTSIDE, UsageHistory
 from evictd.evictor.attribution.disk.peaks import FITTING_SHARE, OVERSHOOT_SHARE
 
 CYCLES = 2

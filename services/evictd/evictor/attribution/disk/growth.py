@@ -12,13 +12,13 @@ from datetime import datetime
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.orders import TRUNCATE_LOGS
-from evictd.core.pods import pod_reference
+from evictd.core.protocol.orders import TRUNCATE_LOGS
 from evictd.core.signals.data_disks import file_system_of, signals_of
 from evictd.core.signals.filesystems import DiskPart, signals_on_same_disk
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import add_seconds, elapsed_seconds, has_rebooted
-from evictd.core.usage_history import UsageHistory
+from evictd.core.usage.history import UsageHistory
+from evictd.core.workloads.pods import pod_reference
 from evictd.evictor.attribution.disk.locations import (
     Location,
     list_distinct_signals,

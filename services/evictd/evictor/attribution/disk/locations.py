@@ -7,7 +7,6 @@ from itertools import chain
 
 from msgspec import Struct
 
-from evictd.core.pods import local_volumes
 from evictd.core.signals.data_disks import DISKS_MAX, file_system_of, signals_of
 from evictd.core.signals.filesystems import (
     NODEFS,
@@ -17,6 +16,7 @@ from evictd.core.signals.filesystems import (
     signals_on_same_disk,
 )
 from evictd.core.signals.names import Resource, resource_of
+from evictd.core.workloads.pods import local_volumes
 from evictd_schemas import (
     FileSystemStatistics,
     Layout,

@@ -11,7 +11,7 @@ from itertools import accumulate
 from msgspec import Struct
 
 from evictd.core.time import has_rebooted
-from evictd.core.usage_history import Series, UsageHistory, append, find_next_time
+from evictd.core.usage.history import Series, UsageHistory, append, find_next_time
 from evictd.evictor.attribution.disk.steadiness import find_steady_start
 from evictd_schemas import Moment
 

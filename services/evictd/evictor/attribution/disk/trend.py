@@ -10,7 +10,7 @@ from statistics import median
 
 from msgspec import Struct
 
-from evictd.core.usage_history import DAY_SECONDS, OUTSIDE, RETENTION_SECONDS, UsageHistory
+from evictd.core.usage.history import DAY_SECONDS, OUTSIDE, RETENTION_SECONDS, UsageHistory
 from evictd.evictor.attribution.disk.cycles import Cycle, find_remaining, list_cycles
 from evictd.evictor.attribution.disk.steadiness import PAUSE_SLICES, is_steady
 from evictd.evictor.attribution.disk.steps import Steps, measure_steps

@@ -7,12 +7,12 @@ from typing import Protocol
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.causes import describe_shortfall
 from evictd.core.events.pressure import NothingLeftToEvict
-from evictd.core.formatting import qualified_name
-from evictd.core.pods import is_critical
-from evictd.core.reclaim_descriptions import describe_kept, list_releasable
 from evictd.core.signals.filesystems import signals_on_same_disk
+from evictd.core.text.causes import describe_shortfall
+from evictd.core.text.reclaim_descriptions import describe_kept, list_releasable
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_critical
 from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import PassContext, is_hard_threshold
 from evictd.evictor.selection import groups

@@ -11,9 +11,10 @@ from itertools import takewhile
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.causes import Rule, format_amount
-from evictd.core.formatting import qualified_name
+from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import resource_of
+from evictd.core.text.causes import format_amount
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict
 from evictd.evictor.requests.loops import describe_back_off
 from evictd.evictor.selection.candidates import mark_victim, next_victim

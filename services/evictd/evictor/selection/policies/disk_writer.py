@@ -1,10 +1,11 @@
 """Stop the workloads that are filling a disk, whatever their rank, since a stop frees no space."""
 
 from evictd.core import structs
-from evictd.core.cause_growth import CauseGrowth, annotate_growth
-from evictd.core.causes import GROWTH_ANNOTATION, format_period
-from evictd.core.formatting import qualified_name
+from evictd.core.protocol.cause_growth import CauseGrowth, annotate_growth
 from evictd.core.signals.filesystems import signals_on_same_disk
+from evictd.core.text.causes import GROWTH_ANNOTATION
+from evictd.core.text.formatting import format_period
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.attribution.disk.cycles import find_remaining, list_cycles
 from evictd.evictor.attribution.disk.forecast import DiskForecast
 from evictd.evictor.disk import descriptions

@@ -4,12 +4,12 @@ from collections.abc import Collection, Iterator
 
 from msgspec import Struct
 
-from evictd.core.causes import format_period
-from evictd.core.formatting import qualified_name
-from evictd.core.holds import find_hold
+from evictd.core.protocol.holds import find_hold
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import DISK_RESOURCES, PID_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_with_unit
+from evictd.core.text.formatting import format_period
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.attribution.disk.forecast import HORIZON_SECONDS
 from evictd.evictor.state.forecasts import Boundary, Obstacle, Outcome
 from evictd_schemas import GrowthForecast, OperatorCommand, Pod

@@ -5,12 +5,12 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from evictd.core import structs
-from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import PROCESS_NAMESPACE
-from evictd.core.identity import service_key
-from evictd.core.pods import pod_reference
 from evictd.core.time import add_seconds
-from evictd.core.usage_history import DAY_SECONDS
+from evictd.core.usage.history import DAY_SECONDS
+from evictd.core.workloads.host_processes import PROCESS_NAMESPACE
+from evictd.core.workloads.identity import service_key
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import pod_reference
 from evictd.evictor.attribution.disk import forecast as stop_rule
 from evictd.evictor.attribution.disk.growth import (
     EXPLAINED_SHARE,

@@ -9,21 +9,21 @@ from collections.abc import Iterator
 from enum import IntEnum
 
 from evictd.core import structs
-from evictd.core.advice import build_disk_offender
-from evictd.core.cause_growth import CauseGrowth
 from evictd.core.effects import Emit
 from evictd.core.events.warnings import DiskFilling, DiskFull
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import service_key
-from evictd.core.image_roles import needs_protection
-from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
-from evictd.core.pods import KUBERNETES_RUNTIME
-from evictd.core.reclaim_descriptions import INSPECT_ADVICE
+from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
+from evictd.core.text.advice import build_disk_offender
+from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
+from evictd.core.text.reclaim_descriptions import INSPECT_ADVICE
 from evictd.core.time import Now
-from evictd.core.usage_history import DAY_SECONDS
+from evictd.core.usage.history import DAY_SECONDS
+from evictd.core.workloads.identity import service_key
+from evictd.core.workloads.image_roles import needs_protection
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import KUBERNETES_RUNTIME
 from evictd.evictor.attribution.disk.forecast import HORIZON_SECONDS
 from evictd.evictor.attribution.disk.growth import EXPLAINED_SHARE
 from evictd.evictor.attribution.disk.trend import DiskTrend

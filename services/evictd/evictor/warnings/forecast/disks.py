@@ -10,7 +10,7 @@ from evictd.core.signals.disk_levels import find_low_level
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import elapsed_seconds
-from evictd.core.usage_history import UsageHistory
+from evictd.core.usage.history import UsageHistory
 from evictd.evictor.attribution.disk import forecast as stop_rule
 from evictd.evictor.attribution.disk.growth import INTERVAL_SECONDS_MIN, WINDOW_SECONDS
 from evictd.evictor.attribution.disk.locations import measure_usage, read_file_systems

@@ -5,12 +5,12 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 
-from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import is_own_process
-from evictd.core.pods import MEMORY
-from evictd.core.restart_level import measure_memory_use
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.usage_history import UsageHistory
+from evictd.core.usage.history import UsageHistory
+from evictd.core.workloads.host_processes import is_own_process
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import MEMORY
+from evictd.core.workloads.restart_level import measure_memory_use
 from evictd.evictor.attribution import trend as trends
 from evictd.evictor.attribution.trend import Trend
 from evictd.evictor.inputs import PassContext

@@ -4,15 +4,15 @@ import math
 from collections.abc import Mapping, Sequence
 
 from evictd.core import structs
-from evictd.core.auto_coverage import AutoCoverage, find_auto_coverage
 from evictd.core.compiled_config import Mode
-from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import is_host_process
-from evictd.core.pods import MEMORY, is_critical, pod_reference
-from evictd.core.restore_outlook import NOTABLE_WAIT_SECONDS
 from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.text.restore_outlook import NOTABLE_WAIT_SECONDS
 from evictd.core.time import add_seconds
-from evictd.core.workload_policy import (
+from evictd.core.workloads.auto_coverage import AutoCoverage, find_auto_coverage
+from evictd.core.workloads.host_processes import is_host_process
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import MEMORY, is_critical, pod_reference
+from evictd.core.workloads.policy import (
     EvictionAction,
     RestorePolicy,
     is_freed_by_stop,

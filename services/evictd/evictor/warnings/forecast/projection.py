@@ -7,10 +7,10 @@ may no longer cover it then, and a hold may have expired.
 from collections.abc import Mapping
 
 from evictd.core import structs
-from evictd.core.pods import usage_of
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.time import Now, add_seconds, observation_moment
-from evictd.core.workload_processes import pair_with_workloads
+from evictd.core.workloads.pods import usage_of
+from evictd.core.workloads.processes import pair_with_workloads
 from evictd.evictor.inputs import PassContext, build_context
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.usage import SteeringState

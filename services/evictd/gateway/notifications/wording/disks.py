@@ -1,15 +1,15 @@
 """Word the events about disks that fill, and about the data that evictd deletes from them."""
 
-from evictd.core.causes import format_period
 from evictd.core.events.cleanups import CleanupEvent
 from evictd.core.events.definition import EventData
 from evictd.core.events.warnings import DiskFilling
-from evictd.core.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
-from evictd.core.orders import TRUNCATE_LOGS
-from evictd.core.reclaim_descriptions import describe_taken, list_names, unit_of
+from evictd.core.protocol.orders import TRUNCATE_LOGS
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import NODEFS_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_with_unit
+from evictd.core.text.formatting import format_period
+from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
+from evictd.core.text.reclaim_descriptions import describe_taken, list_names, unit_of
 from evictd.evictor.state.forecasts import Boundary
 from evictd.gateway.notifications.notices import TEXT_LENGTH_MAX, Role, Wording
 from evictd.gateway.notifications.wording.sentences import (

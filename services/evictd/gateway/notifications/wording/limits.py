@@ -1,12 +1,13 @@
 """Word the events about a workload that approaches or reaches a limit, its own or the host's."""
 
-from evictd.core.advice import suggest_setting
-from evictd.core.cause_growth import CauseGrowth
-from evictd.core.causes import format_amount, format_period
 from evictd.core.events.definition import EventData
 from evictd.core.events.kernel import OOMKillLoop, SystemOOM
 from evictd.core.events.warnings import LeakSuspected, RestartAboveIgnored
+from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
+from evictd.core.text.advice import suggest_setting
+from evictd.core.text.causes import format_amount
+from evictd.core.text.formatting import format_period
 from evictd.gateway.notifications.notices import Role, Wording
 from evictd.gateway.notifications.wording.sentences import (
     RUNNING_AGAIN,

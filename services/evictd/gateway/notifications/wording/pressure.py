@@ -1,7 +1,5 @@
 """Word the events about pressure that evictd does not relieve, and about its own faults."""
 
-from evictd.core.acceleration import CAVEAT, compare_rates, suggest_restores
-from evictd.core.causes import format_period
 from evictd.core.events.definition import EventData
 from evictd.core.events.evictions import EvictionFailed, EvictionRequested
 from evictd.core.events.pressure import (
@@ -10,11 +8,13 @@ from evictd.core.events.pressure import (
     WouldEvict,
 )
 from evictd.core.events.workers import ProtectionDegraded
-from evictd.core.formatting import qualified_name
 from evictd.core.signals.names import (
     PID_AVAILABLE,
     resource_of,
 )
+from evictd.core.text.acceleration import CAVEAT, compare_rates, suggest_restores
+from evictd.core.text.formatting import format_period
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.state.records import EXPIRY_SECONDS, Fate
 from evictd.gateway.notifications.notices import Wording
 from evictd.gateway.notifications.wording.sentences import (

@@ -1,6 +1,5 @@
 """Word the events about a stopped workload's return, and the address that it returns with."""
 
-from evictd.core.causes import format_period
 from evictd.core.events.definition import EventData
 from evictd.core.events.restores import (
     AddressChanged,
@@ -9,6 +8,7 @@ from evictd.core.events.restores import (
     ProxyReloadFailed,
     Restored,
 )
+from evictd.core.text.formatting import format_period
 from evictd.gateway.notifications.notices import Role, Wording
 from evictd.gateway.notifications.wording.sentences import (
     Subject,

@@ -4,15 +4,16 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
 
-from evictd.core.auto_coverage import COVERED_AUTOMATICALLY
-from evictd.core.cause_growth import CauseGrowth
-from evictd.core.causes import OUTSIDE_NAME, format_amount, format_period
-from evictd.core.drains import NAMES_MAX
 from evictd.core.events.definition import EventData
-from evictd.core.plain_words import SHORTAGES
+from evictd.core.protocol.cause_growth import CauseGrowth
+from evictd.core.protocol.drains import NAMES_MAX
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import MEMORY_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded, format_with_unit
+from evictd.core.text.causes import OUTSIDE_NAME, format_amount
+from evictd.core.text.formatting import format_period
+from evictd.core.text.plain_words import SHORTAGES
+from evictd.core.workloads.auto_coverage import COVERED_AUTOMATICALLY
 from evictd.views import outages
 
 RUNNING_AGAIN = "It is running again."

@@ -1,8 +1,6 @@
 """Word the events about stopped workloads and ended processes."""
 
 from evictd.core import structs
-from evictd.core.causes import format_period
-from evictd.core.drains import NAMES_MAX
 from evictd.core.events.definition import EventData
 from evictd.core.events.evictions import (
     Evicted,
@@ -10,10 +8,12 @@ from evictd.core.events.evictions import (
     ProcessEvicted,
     ProcessEvictionFailed,
 )
-from evictd.core.plain_words import name_participant
 from evictd.core.protocol.constants import LOCAL_STORAGE, PRESSURE_REQUESTERS
-from evictd.core.restore_outlook import Outlook
+from evictd.core.protocol.drains import NAMES_MAX
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
+from evictd.core.text.formatting import format_period
+from evictd.core.text.plain_words import name_participant
+from evictd.core.text.restore_outlook import Outlook
 from evictd.gateway.notifications.notices import NAME_LENGTH_MAX, Role, Wording
 from evictd.gateway.notifications.wording.sentences import (
     RUNNING_AGAIN,

@@ -11,17 +11,17 @@ from datetime import datetime
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.addresses import (
+from evictd.core.bounded import keep_newest, store_recent
+from evictd.core.workloads.addresses import (
     AddressChanges,
     Addresses,
     find_changes,
     format_key,
     index_addresses,
 )
-from evictd.core.bounded import keep_newest, store_recent
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import find_former_name, index_by_name, is_unnamed_job
-from evictd.core.pods import OWN_COMPONENTS, pod_reference
+from evictd.core.workloads.identity import find_former_name, index_by_name, is_unnamed_job
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import OWN_COMPONENTS, pod_reference
 from evictd.responder.builtin.policy.stale_proxies import Suspects, keeps_addresses, suspect
 from evictd_schemas import AddressChange, Pod, PodReference
 

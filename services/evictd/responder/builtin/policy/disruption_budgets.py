@@ -10,10 +10,10 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.compiled_config import Budget, Rules
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import identify_stopped
-from evictd.core.pods import FINAL_PHASES, is_active
 from evictd.core.protocol.constants import NODE_PRESSURE, Intent
+from evictd.core.workloads.identity import identify_stopped
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import FINAL_PHASES, is_active
 from evictd.responder.builtin.policy.replica_counts import count_expected, count_healthy
 from evictd_schemas import Eviction, Pod, Stopped
 

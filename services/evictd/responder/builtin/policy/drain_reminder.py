@@ -3,10 +3,10 @@
 from collections.abc import Iterator, Mapping
 
 from evictd.core import structs
-from evictd.core.drains import describe_drain, format_restore_command
 from evictd.core.effects import Emit, Publish
 from evictd.core.events.envelope import emit
 from evictd.core.events.restores import StillDrained
+from evictd.core.protocol.drains import describe_drain, format_restore_command
 from evictd_schemas import Observation, Stopped, topics
 
 REMINDER_DELAY_SECONDS = 30.0

@@ -5,10 +5,10 @@ A hard eviction never waits for a webhook, because a host under pressure cannot 
 
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
-from evictd.core.formatting import qualified_name
 from evictd.core.protocol.constants import RequestType
 from evictd.core.time import Now
-from evictd.core.workload_policy import EvictionAction, is_restarted
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.policy import EvictionAction, is_restarted
 from evictd.responder.builtin.policy import progress_reports
 from evictd.responder.builtin.policy.state import StopState
 from evictd_schemas import Eviction, Pod

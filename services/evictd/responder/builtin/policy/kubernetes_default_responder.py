@@ -12,7 +12,6 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.backoff import doubled_seconds
-from evictd.core.pods import is_active
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     HEARTBEAT_SECONDS,
@@ -20,6 +19,7 @@ from evictd.core.protocol.constants import (
     ParticipantRole,
     ResponderState,
 )
+from evictd.core.workloads.pods import is_active
 from evictd_schemas import Eviction, Pod, ResponderStatus, topics
 
 PAUSE_BASE_SECONDS = 5.0

@@ -9,8 +9,8 @@ from typing import TypeAlias
 from evictd.core import structs
 from evictd.core.backoff import BACK_OFF_SECONDS_MAX, back_off_seconds
 from evictd.core.effects import StartResult, Stop, Tick, WakeAt
-from evictd.core.pods import pod_reference
 from evictd.core.time import Now
+from evictd.core.workloads.pods import pod_reference
 from evictd.responder.builtin.policy import progress_reports
 from evictd.responder.builtin.policy.state import (
     Phase,

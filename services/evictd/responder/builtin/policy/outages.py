@@ -11,12 +11,12 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import NO_PROJECT, identify_stopped, is_unnamed_job, service_key
-from evictd.core.outages import ExitStatus, OutageCause
-from evictd.core.pods import pod_reference
 from evictd.core.time import Now
-from evictd.core.workload_policy import RestorePolicy
+from evictd.core.workloads.identity import NO_PROJECT, identify_stopped, is_unnamed_job, service_key
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.outages import ExitStatus, OutageCause
+from evictd.core.workloads.pods import pod_reference
+from evictd.core.workloads.policy import RestorePolicy
 from evictd.responder.builtin.policy.watches import (
     Progress,
     Sample,

@@ -9,22 +9,23 @@ from datetime import datetime, timedelta
 from evictd.core import structs
 from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import Rules
-from evictd.core.drains import record_drain
 from evictd.core.effects import Publish, Retract, StartOutcome, StopOutcome, StopResult
-from evictd.core.formatting import qualified_name, sanitize_text
-from evictd.core.pods import restore_memory_bytes, restore_process_count
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     HEARTBEAT_SECONDS,
     MESSAGE_LENGTH_MAX,
     RetryCause,
 )
+from evictd.core.protocol.drains import record_drain
 from evictd.core.protocol.metadata import report_topic
-from evictd.core.restore_waits import FOREGROUND_RUN
+from evictd.core.text.formatting import sanitize_text
 from evictd.core.time import Now, add_seconds, truncate_to_second
-from evictd.core.workload_kinds import is_replaced
-from evictd.core.workload_policy import RestorePolicy, allows_restore
-from evictd.core.workload_processes import is_process
+from evictd.core.workloads.kinds import is_replaced
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import restore_memory_bytes, restore_process_count
+from evictd.core.workloads.policy import RestorePolicy, allows_restore
+from evictd.core.workloads.processes import is_process
+from evictd.core.workloads.restore_waits import FOREGROUND_RUN
 from evictd.responder.builtin.policy.kubernetes_default_responder import (
     PAUSE_BASE_SECONDS,
     PAUSE_MAX_SECONDS,

@@ -7,7 +7,7 @@ replaces it. Its journaled state is kept instead, even after its Eviction has be
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.time import Now, add_seconds, truncate_to_second
-from evictd.core.workload_kinds import Kind
+from evictd.core.workloads.kinds import Kind
 from evictd.responder.builtin.policy.progress_reports import began_boot_seconds
 from evictd.responder.builtin.policy.state import Phase, StopState
 from evictd_schemas import Pod

@@ -6,9 +6,9 @@ keeps the total stable while scaling renames a workload or its replacement start
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import group_by_service, service_key
-from evictd.core.workload_kinds import SWARM_TASK_LABEL
+from evictd.core.workloads.identity import group_by_service, service_key
+from evictd.core.workloads.kinds import SWARM_TASK_LABEL
+from evictd.core.workloads.names import qualified_name
 from evictd_schemas import Pod
 
 

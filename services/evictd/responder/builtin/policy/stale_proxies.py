@@ -13,10 +13,10 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import index_by_name
-from evictd.core.image_roles import RELOAD_COMMANDS, guess_reload_command
-from evictd.core.pods import pod_reference
+from evictd.core.workloads.identity import index_by_name
+from evictd.core.workloads.image_roles import RELOAD_COMMANDS, guess_reload_command
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import pod_reference
 from evictd_schemas import Pod, PodReference
 from evictd_schemas.outages import StaleProxy
 

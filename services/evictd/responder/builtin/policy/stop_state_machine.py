@@ -22,15 +22,15 @@ from evictd.core.effects import (
     Tick,
     WakeAt,
 )
-from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import is_host_process
-from evictd.core.pods import is_critical, is_never_evicted
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS, RESTART_ABOVE, RetryCause
-from evictd.core.restart_level import is_stop_forbidden
-from evictd.core.restore_outlook import explain_unrestartable
+from evictd.core.text.restore_outlook import explain_unrestartable
 from evictd.core.time import Now, truncate_to_second
-from evictd.core.workload_policy import has_restart_policy
-from evictd.core.workload_processes import is_process, is_workload_process
+from evictd.core.workloads.host_processes import is_host_process
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_critical, is_never_evicted
+from evictd.core.workloads.policy import has_restart_policy
+from evictd.core.workloads.processes import is_process, is_workload_process
+from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd.responder.builtin.policy import (
     disruption_budgets,
     eviction_actions,

@@ -6,8 +6,8 @@ stops a workload.
 """
 
 from evictd.core import structs
-from evictd.core.pods import DEFAULT_GRACE_SECONDS
 from evictd.core.time import Now
+from evictd.core.workloads.pods import DEFAULT_GRACE_SECONDS
 from evictd.responder.builtin.policy.progress_reports import began_boot_seconds
 from evictd.responder.builtin.policy.state import LookupResult, Phase, StopState
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase
 
-from evictd.core.keep_entries import list_meant_images, matches_id
+from evictd.core.disk.keep_entries import list_meant_images, matches_id
 from evictd.runtimes.docker.models import Image, ImageSummary
 
 DOCKER_HUB = "docker.io/"

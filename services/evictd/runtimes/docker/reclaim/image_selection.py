@@ -10,7 +10,7 @@ from math import inf
 
 from msgspec import Struct
 
-from evictd.core.orders import DANGLING_IMAGES, UNUSED_IMAGES
+from evictd.core.protocol.orders import DANGLING_IMAGES, UNUSED_IMAGES
 from evictd.runtimes.docker.reclaim.image_names import (
     iter_ancestors,
     keeps_image,

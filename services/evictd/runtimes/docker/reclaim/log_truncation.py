@@ -14,8 +14,8 @@ from functools import partial
 from pathlib import Path, PurePosixPath
 
 from evictd.core.errors import HostError, PeerError
-from evictd.core.formatting import qualified_name
-from evictd.core.reclaim_descriptions import LOGS_SECTION, MAX_SIZE_OPTION, list_names
+from evictd.core.text.reclaim_descriptions import LOGS_SECTION, MAX_SIZE_OPTION, list_names
+from evictd.core.workloads.names import qualified_name
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import identify_listed

@@ -14,9 +14,9 @@ from pathlib import Path
 import anyio
 from anyio.lowlevel import checkpoint_if_cancelled
 
+from evictd.core.disk.keep_entries import explain_suspension
 from evictd.core.errors import EvictdError
-from evictd.core.keep_entries import explain_suspension
-from evictd.core.orders import (
+from evictd.core.protocol.orders import (
     BUILD_CACHE,
     DANGLING_IMAGES,
     DEAD_CONTAINERS,

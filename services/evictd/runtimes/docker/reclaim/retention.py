@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 
 from evictd.core import structs
-from evictd.core.keep_entries import explain_suspension
-from evictd.core.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
+from evictd.core.disk.keep_entries import explain_suspension
+from evictd.core.protocol.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
 from evictd.runtimes.docker.container_to_pod import identify_listed
 from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary
 from evictd.runtimes.docker.naming import WorkloadName

@@ -4,10 +4,10 @@ from collections.abc import Collection, Sequence
 from datetime import datetime
 from functools import cached_property
 
-from evictd.core.causes import Rule
-from evictd.core.formatting import qualified_name
+from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS
 from evictd.core.time import elapsed_seconds, observation_moment
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.attribution.causes import Consumer, reserve_of
 from evictd.evictor.attribution.samples import UsageSample, expected_relief, gauge_of, take_sample
 from evictd.evictor.inputs import PassContext, is_hard_threshold

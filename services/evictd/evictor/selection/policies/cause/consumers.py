@@ -2,14 +2,15 @@
 
 from collections.abc import Collection, Sequence
 
-from evictd.core.causes import format_amount
 from evictd.core.compiled_config import Rules
-from evictd.core.formatting import qualified_name, sanitize_text
-from evictd.core.host_processes import is_host_process
-from evictd.core.image_roles import needs_protection
-from evictd.core.pods import is_critical
 from evictd.core.signals.names import PID_AVAILABLE
-from evictd.core.workload_kinds import BUILD_ENTRY, is_build
+from evictd.core.text.causes import format_amount
+from evictd.core.text.formatting import sanitize_text
+from evictd.core.workloads.host_processes import is_host_process
+from evictd.core.workloads.image_roles import needs_protection
+from evictd.core.workloads.kinds import BUILD_ENTRY, is_build
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_critical
 from evictd.evictor.attribution.samples import UsageSample
 from evictd.evictor.eligibility import is_stopped_as_cause
 from evictd_schemas import HostProcess, Pod

@@ -4,7 +4,7 @@ from collections.abc import Collection
 
 from evictd.core import structs
 from evictd.core.compiled_config import LastResort
-from evictd.core.host_processes import is_host_process
+from evictd.core.workloads.host_processes import is_host_process
 from evictd.evictor.eligibility import find_last_resort, is_stopped_as_cause
 from evictd.evictor.inputs import PassContext, is_hard_threshold
 from evictd.evictor.selection.policies.common import Subject

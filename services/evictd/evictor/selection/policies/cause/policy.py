@@ -7,20 +7,24 @@ from collections.abc import Mapping
 from functools import partial
 
 from evictd.core import structs
-from evictd.core.auto_coverage import COVERED_AUTOMATICALLY, AutoCoverage, find_auto_coverage
-from evictd.core.cause_growth import annotate_growth, summarize_cause
-from evictd.core.causes import (
+from evictd.core.protocol.cause_growth import annotate_growth, summarize_cause
+from evictd.core.protocol.victim_rules import Rule
+from evictd.core.signals.names import PSI_STARVED
+from evictd.core.text.causes import (
     CAUSE_ANNOTATION,
     GROWTH_ANNOTATION,
     NOTE_ANNOTATION,
     SECONDS_ANNOTATION,
-    Rule,
     describe_cause,
 )
-from evictd.core.formatting import qualified_name
-from evictd.core.signals.names import PSI_STARVED
 from evictd.core.time import elapsed_seconds
-from evictd.core.workload_policy import RestorePolicy
+from evictd.core.workloads.auto_coverage import (
+    COVERED_AUTOMATICALLY,
+    AutoCoverage,
+    find_auto_coverage,
+)
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.policy import RestorePolicy
 from evictd.evictor.attribution.samples import expected_relief
 from evictd.evictor.inputs import is_hard_threshold
 from evictd.evictor.selection import groups

@@ -3,20 +3,24 @@
 from collections.abc import Sequence
 
 from evictd.core import structs
-from evictd.core.auto_coverage import COVERED_AUTOMATICALLY, AutoCoverage, find_auto_coverage
-from evictd.core.cause_growth import annotate_growth, summarize_cause
-from evictd.core.causes import (
+from evictd.core.protocol.cause_growth import annotate_growth, summarize_cause
+from evictd.core.protocol.responders import handles_pod
+from evictd.core.protocol.victim_rules import Rule
+from evictd.core.signals.names import Resource, resource_of
+from evictd.core.text.causes import (
     CAUSE_ANNOTATION,
     GROWTH_ANNOTATION,
     NOTE_ANNOTATION,
     SECONDS_ANNOTATION,
-    Rule,
 )
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import service_key
-from evictd.core.protocol.responders import handles_pod
-from evictd.core.signals.names import Resource, resource_of
-from evictd.core.workload_processes import (
+from evictd.core.workloads.auto_coverage import (
+    COVERED_AUTOMATICALLY,
+    AutoCoverage,
+    find_auto_coverage,
+)
+from evictd.core.workloads.identity import service_key
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.processes import (
     PROGRAM_ANNOTATION,
     SERVICE_ANNOTATION,
     WORKLOAD_ANNOTATION,

@@ -29,11 +29,11 @@ from typing import Self, TypeAlias
 
 from msgspec import Struct
 
-from evictd.core.causes import Rule
-from evictd.core.formatting import qualified_name
-from evictd.core.host_processes import is_host_process
-from evictd.core.pods import priority
+from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import STALL_SIGNALS
+from evictd.core.workloads.host_processes import is_host_process
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import priority
 from evictd.evictor.attribution.causes import NOTABLE_FRACTION, Consumer, Exemption, publish_cause
 from evictd.evictor.attribution.growth import HORIZON_SECONDS
 from evictd.evictor.inputs import is_hard_threshold

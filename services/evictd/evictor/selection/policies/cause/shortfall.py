@@ -7,9 +7,9 @@ message is released, and encodes some cases as extreme values, which stay inside
 from typing import assert_never
 
 from evictd.core import structs
-from evictd.core.causes import Rule
-from evictd.core.pods import pod_reference
+from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import PSI_STARVED
+from evictd.core.workloads.pods import pod_reference
 from evictd.evictor.selection.policies.cause import consumers, restraints, wording
 from evictd.evictor.selection.policies.cause.rules import (
     Case,

@@ -3,9 +3,9 @@
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import group_by_service
-from evictd.core.pods import priority
+from evictd.core.workloads.identity import group_by_service
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import priority
 from evictd.evictor.attribution.causes import Consumer, build_cause, is_single_step
 from evictd.evictor.attribution.growth import Timeline
 from evictd.evictor.attribution.samples import gauge_of

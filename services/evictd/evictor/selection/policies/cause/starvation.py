@@ -7,12 +7,12 @@ evicted in place of a cause.
 
 from collections.abc import Iterable, Sequence
 
-from evictd.core.formatting import qualified_name
-from evictd.core.identity import service_key
-from evictd.core.pods import is_critical, priority
 from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_STARVED
-from evictd.core.starvation import measure_starvation, starvation_limit
 from evictd.core.time import elapsed_seconds
+from evictd.core.usage.starvation import measure_starvation, starvation_limit
+from evictd.core.workloads.identity import service_key
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_critical, priority
 from evictd.evictor.attribution.causes import Consumer
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.selection.groups import detach_inferred, find_relations

@@ -3,9 +3,9 @@
 from datetime import datetime
 from typing import assert_never
 
-from evictd.core.causes import describe_cause, format_amount
-from evictd.core.formatting import qualified_name
+from evictd.core.text.causes import describe_cause, format_amount
 from evictd.core.time import format_time
+from evictd.core.workloads.names import qualified_name
 from evictd.evictor.selection.policies.cause import restraints
 from evictd.evictor.selection.policies.cause.breach import Breach
 from evictd.evictor.selection.policies.cause.rules import (

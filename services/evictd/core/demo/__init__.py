@@ -1,0 +1,1 @@
+"""Demo nodes, whose observations are published by hand."""

@@ -1,0 +1,1 @@
+"""What is on a disk, when images are collected, and what a reclaim keeps."""

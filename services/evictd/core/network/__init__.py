@@ -1,0 +1,1 @@
+"""Host addresses, certificates and the topics of a bridge."""

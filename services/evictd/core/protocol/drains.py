@@ -1,0 +1,41 @@
+"""Mark the requests of a drain, and describe the workloads that it has left stopped."""
+
+import shlex
+from collections.abc import Iterable, Mapping
+
+from evictd.core.text.formatting import sanitize_text
+from evictd_schemas import Reason, Stopped
+from evictd_schemas.orders import DrainRecord
+
+DRAIN_ANNOTATION = "drain_boot_id"
+"""In a request's reason: it is part of a drain, which began in the boot with this ID."""
+REASON_LENGTH_MAX = 200
+NAMES_MAX = 10
+
+
+def record_drain(reason: Reason | None) -> DrainRecord | None:
+    """Return the drain that an eviction with this reason belongs to, if any."""
+    if reason is None or (boot_id := reason.annotations.get(DRAIN_ANNOTATION)) is None:
+        return None
+    text = sanitize_text(reason.message[:REASON_LENGTH_MAX])
+    return DrainRecord(reason=text, boot_id=boot_id[:REASON_LENGTH_MAX])
+
+
+def format_names(names: Iterable[str]) -> str:
+    """List the first few names in order, and count the rest."""
+    unique = sorted(set(names))
+    rest = len(unique) - NAMES_MAX
+    return ", ".join(unique[:NAMES_MAX]) + (f" and {rest} more" if rest > 0 else "")
+
+
+def format_restore_command(node: str) -> str:
+    return f"evictd restore --all --node {shlex.quote(node)}"
+
+
+def describe_drain(records: Mapping[str, Stopped]) -> str:
+    """Name the drained workloads among the stopped ones, and the reason; empty without any."""
+    drains = {name: record.drain for name, record in records.items() if record.drain}
+    if not drains:
+        return ""
+    reasons = format_names(f'"{drain.reason}"' for drain in drains.values())
+    return f"{format_names(drains)} {'is' if len(drains) == 1 else 'are'} stopped for {reasons}"

@@ -1,0 +1,134 @@
+"""Say when an evicted workload runs again, or what the operator must do about it.
+
+The evictor writes its plan into the request's annotations, from which the controller completes the
+`Evicted` event.
+"""
+
+import shlex
+from enum import StrEnum
+
+from evictd.core.text.formatting import format_period
+from evictd.core.workloads.host_processes import PROCESS_RUNTIME
+from evictd.core.workloads.kinds import Kind
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import KUBERNETES_RUNTIME
+from evictd.core.workloads.policy import (
+    RESTORE_ANNOTATION,
+    EvictionAction,
+    RestorePolicy,
+    allows_restore,
+    has_restart_policy,
+)
+from evictd.core.workloads.restore_waits import FOREGROUND_RUN
+from evictd_schemas import Pod, Reason
+from evictd_schemas.decision import RestorePlan
+
+BACK_OFF_ANNOTATION = "back_off"
+"""In a request's reason: why the cause backs off. Absent if it does not, or only briefly."""
+NOTABLE_WAIT_SECONDS = 10.0
+"""A shorter wait is over before an operator could act, and is not reported as a back-off."""
+FREES_SPACE_ANNOTATION = "frees_space"
+"""In a request's reason: present if the stop closes deleted files, and so frees disk space."""
+UNSTARTABLE_RUNTIMES = ("cgroup", PROCESS_RUNTIME)
+
+
+class Outlook(StrEnum):
+    """The values of `restore` in an `Evicted` event."""
+
+    AUTOMATIC = "auto"
+    BACK_OFF = "backOff"
+    MANUAL = "manual"
+    """The workload stays stopped until an operator acts."""
+    EXTERNAL = "external"
+    """Its next instance is up to an orchestrator or to whatever stopped it."""
+
+
+def annotate_plan(plan: RestorePlan) -> dict[str, str]:
+    """Return the annotations that put a plan into words."""
+    period = format_period(plan.wait_seconds)
+    if plan.yielded_to is not None:
+        return {RESTORE_ANNOTATION: "once there is room for it"}
+    if not plan.is_cause:
+        return {RESTORE_ANNOTATION: f"once there has been room for it for {period}"}
+    if plan.pod != plan.leader:
+        return {RESTORE_ANNOTATION: f"together with {qualified_name(plan.leader)}"}
+    if plan.wait_seconds >= NOTABLE_WAIT_SECONDS:
+        return {RESTORE_ANNOTATION: f"in {period}", BACK_OFF_ANNOTATION: plan.why}
+    if plan.starved is not None:
+        return {RESTORE_ANNOTATION: f"as soon as {qualified_name(plan.starved)} has recovered"}
+    return {RESTORE_ANNOTATION: f"in {period}" if plan.wait_seconds >= 1 else "as soon as it fits"}
+
+
+def annotate_disk_plan(plan: RestorePlan, files: str, *, frees_space: bool) -> dict[str, str]:
+    """Like `annotate_plan`, for a stop under disk pressure.
+
+    `files` describes what the workload stores. The stop `frees_space` if it closes deleted files.
+    """
+    if plan.pod != plan.leader:
+        return annotate_plan(plan)
+    name, period = shlex.quote(qualified_name(plan.pod)), format_period(plan.wait_seconds)
+    when = f"once there is room and free space has been steady for {period}"
+    if frees_space:
+        when = f"right away if the stop has freed enough, or else {when}"
+    return {
+        RESTORE_ANNOTATION: (
+            f"{when}. `evictd get disk` shows {files}, and `evictd hold 2h {name}` keeps it "
+            "stopped while you work on them"
+        )
+    } | ({FREES_SPACE_ANNOTATION: "true"} if frees_space else {})
+
+
+def describe_outlook(
+    pod: Pod, reason: Reason, *, is_stopped_by_evictd: bool, own_exit: str = ""
+) -> tuple[Outlook, str]:
+    """Return what becomes of a stopped workload, with a clause that says so; it may be empty.
+
+    `own_exit` comes from `describe_own_exit`, if the workload has ended by itself.
+    """
+    if pod.kind == Kind.SWARM_TASK:
+        return Outlook.EXTERNAL, "Swarm replaces the task"
+    if pod.runtime == KUBERNETES_RUNTIME:
+        return Outlook.EXTERNAL, ""
+    is_unstartable = pod.kind == Kind.BUILD or pod.runtime in UNSTARTABLE_RUNTIMES
+    if is_unstartable or own_exit or not is_stopped_by_evictd:
+        text = "" if is_unstartable else own_exit
+        return Outlook.EXTERNAL, text or "evictd does not start it again"
+    remedy = suggest_restore(qualified_name(pod))
+    if pod.restore == RestorePolicy.NEVER:  # as for a `--rm` container or a transient unit
+        return Outlook.MANUAL, f"it stays stopped; {remedy}, unless the stop has removed it"
+    if pod.is_foreground_run:
+        return Outlook.MANUAL, f"it stays stopped, because {FOREGROUND_RUN.message}; {remedy}"
+    if pod.restore != RestorePolicy.AUTO or not allows_restore(reason):
+        return Outlook.MANUAL, f"it stays stopped; {remedy}"
+    when = reason.annotations.get(RESTORE_ANNOTATION, "once the pressure has ended and it fits")
+    if why := reason.annotations.get(BACK_OFF_ANNOTATION):
+        return Outlook.BACK_OFF, f"it starts again {when}, because {why}"
+    return Outlook.AUTOMATIC, f"it starts again {when}"
+
+
+def describe_own_exit(pod: Pod, *, is_running_again: bool) -> str:
+    """Say what becomes of a workload that has ended before evictd could stop it, if known."""
+    if is_running_again:
+        return "it is already running again"
+    if pod.lacks_restart_policy:
+        return "it has no restart policy, so it stays stopped until you start it"
+    return "its restart policy starts it again" if has_restart_policy(pod) else ""
+
+
+def explain_unrestartable(pod: Pod) -> str | None:
+    """Return why evictd could not start a workload again after stopping it, or None if it can."""
+    if pod.runtime == KUBERNETES_RUNTIME:
+        return "an evicted pod is deleted; use `kubectl rollout restart`"
+    if pod.kind == Kind.SWARM_TASK:
+        return "only Swarm starts its tasks; use `docker service update --force`"
+    if pod.kind == Kind.BUILD or pod.runtime in UNSTARTABLE_RUNTIMES:
+        return "evictd cannot start a build, a cgroup or a process"
+    if pod.action == EvictionAction.WEBHOOK:
+        return "`action: webhook` leaves its stop to a webhook"
+    if pod.restore == RestorePolicy.NEVER:
+        return "it has `restore: never`, as do `--rm` and one-off containers and transient units"
+    return None
+
+
+def suggest_restore(name: str) -> str:
+    return f"to start it, run `evictd restore {shlex.quote(name)}`"

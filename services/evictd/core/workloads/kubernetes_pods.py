@@ -1,0 +1,215 @@
+"""Convert Kubernetes Pod objects to evictd's `Pod`. Only the fields that matter are decoded."""
+
+import re
+from datetime import datetime
+from typing import Any, TypeAlias
+from uuid import UUID
+
+import msgspec
+from msgspec import Struct
+
+from evictd.core.signals.quantities import AMOUNT_MAX, QuantityError, parse_quantity, round_away
+from evictd.core.workloads.pods import KUBERNETES_RUNTIME, MIRROR_ANNOTATION, SOURCE_ANNOTATION
+from evictd_schemas import Container, DeclaredResponder, Pod, PodResources, Resources, Volume
+
+STATIC_POD_UID = re.compile("[0-9a-f]{32}")
+
+_Quantities: TypeAlias = dict[str, str | int | float]
+
+
+class KubernetesModel(Struct, frozen=True, rename="camel"):
+    """A part of a Kubernetes object."""
+
+
+class _Owner(KubernetesModel, frozen=True):
+    kind: str = ""
+    controller: bool = False
+    name: str = ""
+
+
+class PodMetadata(KubernetesModel, frozen=True):
+    name: str
+    uid: str
+    namespace: str = "default"
+    labels: dict[str, str] = {}
+    annotations: dict[str, str] = {}
+    owner_references: tuple[_Owner, ...] = ()
+    deletion_timestamp: datetime | None = None
+    deletion_grace_period_seconds: int = 0
+
+
+class ResourceRequirements(KubernetesModel, frozen=True):
+    requests: _Quantities = {}
+    limits: _Quantities = {}
+
+
+class ContainerSpec(KubernetesModel, frozen=True):
+    name: str = ""
+    resources: ResourceRequirements = ResourceRequirements()
+    restart_policy: str | None = None
+
+
+class _EmptyDir(KubernetesModel, frozen=True):
+    medium: str = ""
+    size_limit: str | int | None = None
+
+
+class _SchedulingGroup(KubernetesModel, frozen=True):
+    pod_group_name: str = ""
+
+
+class PodSpec(KubernetesModel, frozen=True):
+    node_name: str = ""
+    priority: int | None = None
+    termination_grace_period_seconds: int | None = None
+    containers: tuple[ContainerSpec, ...] = ()
+    init_containers: tuple[ContainerSpec, ...] = ()
+    resources: ResourceRequirements | None = None
+    overhead: _Quantities = {}
+    volumes: tuple[dict[str, Any], ...] = ()
+    eviction_responders: tuple[DeclaredResponder, ...] = ()
+    scheduling_group: _SchedulingGroup | None = None
+
+
+class _Condition(KubernetesModel, frozen=True):
+    type: str = ""
+    status: str = ""
+
+
+class _Termination(KubernetesModel, frozen=True):
+    exit_code: int = 0
+
+
+class _ContainerState(KubernetesModel, frozen=True):
+    terminated: _Termination | None = None
+
+
+class _ContainerStatus(KubernetesModel, frozen=True):
+    name: str = ""
+    allocated_resources: _Quantities | None = None
+    resources: ResourceRequirements | None = None
+    state: _ContainerState = _ContainerState()
+
+
+class PodStatus(KubernetesModel, frozen=True):
+    phase: str = "Pending"
+    start_time: datetime | None = None
+    qos_class: str | None = None
+    conditions: tuple[_Condition, ...] = ()
+    container_statuses: tuple[_ContainerStatus, ...] = ()
+    init_container_statuses: tuple[_ContainerStatus, ...] = ()
+    allocated_resources: _Quantities = {}
+
+
+class PodObject(KubernetesModel, frozen=True):
+    """A pod as the API server and the kubelet serve it."""
+
+    metadata: PodMetadata
+    spec: PodSpec
+    status: PodStatus = PodStatus()
+
+
+class PodList(KubernetesModel, frozen=True):
+    items: tuple[PodObject, ...] | None
+
+
+def normalize_uid(uid: str) -> str:
+    """Format the hash by which the kubelet identifies a static pod as a UUID."""
+    return str(UUID(uid)) if STATIC_POD_UID.fullmatch(uid) else uid
+
+
+def convert_pod(source: PodObject) -> Pod:
+    """Return the pod as the kubelet sees it. Raises `ValueError` for an invalid quantity.
+
+    `runtime_id` is its UID in the Summary, which for a mirror pod is that of the static pod.
+    """
+    metadata, spec, status = source.metadata, source.spec, source.status
+    return Pod(
+        namespace=metadata.namespace,
+        name=metadata.name,
+        uid=normalize_uid(metadata.uid),
+        runtime=KUBERNETES_RUNTIME,
+        runtime_id=metadata.annotations.get(MIRROR_ANNOTATION, metadata.uid),
+        priority=spec.priority,
+        phase=status.phase,
+        ready=_Condition("Ready", "True") in status.conditions,
+        start_time=status.start_time,
+        deletion_time=metadata.deletion_timestamp,
+        termination_grace_period_seconds=spec.termination_grace_period_seconds,
+        qos_class=status.qos_class,
+        labels=metadata.labels,
+        # Other annotations can be large and can contain secrets, so they are not published.
+        annotations={
+            name: value
+            for name, value in metadata.annotations.items()
+            if name in (SOURCE_ANNOTATION, MIRROR_ANNOTATION)
+        },
+        scheduling_group=None
+        if spec.scheduling_group is None
+        else spec.scheduling_group.pod_group_name,
+        pod_resources=_convert_pod_resources(spec, status),
+        overhead=_parse_amounts(spec.overhead),
+        eviction_responders=spec.eviction_responders,
+        containers=tuple(_convert_container(item, status) for item in spec.containers),
+        init_containers=tuple(_convert_container(item, status) for item in spec.init_containers),
+        volumes=tuple(map(_convert_volume, spec.volumes)),
+        owner=next(
+            (f"{item.kind}/{item.name}" for item in metadata.owner_references if item.controller),
+            "",
+        ),
+    )
+
+
+def _convert_pod_resources(spec: PodSpec, status: PodStatus) -> PodResources | None:
+    """Return the pod-level resources, with the allocated requests while a resize is pending."""
+    if spec.resources is None:
+        return None
+    requests = _parse_amounts(spec.resources.requests)
+    if _Condition("PodResizePending", "True") in status.conditions:
+        overhead = _parse_amounts(spec.overhead)  # the status includes it
+        for name, amount in _parse_amounts(status.allocated_resources).items():
+            if name in requests:
+                requests[name] = max(0, amount - overhead.get(name, 0))
+    return PodResources(requests=requests, limits=_parse_amounts(spec.resources.limits))
+
+
+def _find_allocated_requests(container: ContainerSpec, status: PodStatus) -> _Quantities:
+    """Return the requests by which the kubelet ranks. A pending resize is only in the spec."""
+    for item in (*status.container_statuses, *status.init_container_statuses):
+        if item.name == container.name and item.allocated_resources is not None:
+            return item.allocated_resources
+        if item.name == container.name and item.resources is not None:
+            return item.resources.requests
+    return container.resources.requests
+
+
+def _convert_container(container: ContainerSpec, status: PodStatus) -> Container:
+    return Container(
+        name=container.name,
+        requests=_parse_amounts(_find_allocated_requests(container, status)),
+        limits=_parse_amounts(container.resources.limits),
+        restart_policy=container.restart_policy,
+    )
+
+
+def _convert_volume(volume: dict[str, Any]) -> Volume:
+    empty_dir = msgspec.convert(volume.get("emptyDir", {}), _EmptyDir)
+    limit = empty_dir.size_limit
+    return Volume(
+        name=str(volume.get("name", "")),
+        kind=next((key for key in volume if key != "name"), ""),
+        medium=empty_dir.medium,
+        size_limit=None if limit is None else int(_parse_amount("sizeLimit", limit)),
+    )
+
+
+def _parse_amounts(quantities: _Quantities) -> Resources:
+    return {name: _parse_amount(name, quantity) for name, quantity in quantities.items()}
+
+
+def _parse_amount(name: str, quantity: str | float) -> float:
+    try:
+        exact = min(parse_quantity(str(quantity)).exact, AMOUNT_MAX)
+    except QuantityError as error:
+        raise ValueError(f"{name}: {quantity!r} is not a quantity such as 512Mi") from error
+    return float(exact) if name == "cpu" else round_away(exact)

@@ -1,0 +1,114 @@
+"""Define a workload's priority, eviction action and restore policy.
+
+Labels and the configuration file share these parsers.
+"""
+
+from collections.abc import Iterable
+from enum import StrEnum
+
+from evictd.core.signals.names import Resource, resource_of
+from evictd.core.workloads.restart_level import RESTART_SIGNAL
+from evictd_schemas import Pod, Reason
+
+RESOURCES_FREED_BY_STOP = frozenset({Resource.MEMORY, Resource.PIDS})
+"""Resources that stopping a workload frees. A stop under disk pressure only halts growth, which
+would resume if the workload were restarted.
+"""
+
+ACTION_ANNOTATION = "action"
+"""The request annotation that overrides the workload's eviction action for one eviction."""
+RESTORE_ANNOTATION = "restore"
+"""In a request's reason: when the workload starts again, such as `as soon as it fits`."""
+
+PRIORITIES = {"low": -1000, "normal": 0, "high": 1000}
+"""Named priority levels. Workloads with a higher priority are evicted later."""
+
+
+def is_freed_by_stop(signal: str | None) -> bool:
+    """Whether stopping a workload frees what this signal measures."""
+    return signal == RESTART_SIGNAL or resource_of(signal or "") in RESOURCES_FREED_BY_STOP
+
+
+def is_auto_restorable(signal: str | None) -> bool:
+    """Whether a workload evicted for this signal may be restored automatically."""
+    return signal == RESTART_SIGNAL or resource_of(signal or "") is not None
+
+
+def allows_restore(reason: Reason | None) -> bool:
+    """Whether an eviction with this reason is followed by an automatic restore.
+
+    For a disk, that needs the evictor's plan. The kubelet profile and other requesters have none.
+    """
+    if reason is None or not is_auto_restorable(reason.signal):
+        return False
+    return is_freed_by_stop(reason.signal) or RESTORE_ANNOTATION in reason.annotations
+
+
+class RestorePolicy(StrEnum):
+    """Whether evictd restores a stopped workload automatically."""
+
+    AUTO = "auto"
+    NEVER = "never"
+    """The workload's settings disable automatic restore."""
+    MANUAL = "manual"
+    """Automatic restore is enabled, but no runtime can start the workload or a start would not
+    help.
+    """
+
+
+class EvictionAction(StrEnum):
+    """How the built-in responder evicts a workload."""
+
+    STOP = "stop"
+    """Stop the workload, and restore it once the node has enough headroom."""
+    RESTART = "restart"
+    """Stop the workload and start it again immediately, which frees leaked resources."""
+    WEBHOOK = "webhook"
+    """Leave the eviction to the configured webhooks. evictd stops it only in a hard eviction."""
+
+
+def allows_restart(reason: Reason | None) -> bool:
+    """Whether an eviction with this reason may restart the workload instead of stopping it.
+
+    A restart must free the starved resource, and the request must not demand a stop because the
+    workload has to wait.
+    """
+    if reason is None or reason.annotations.get(ACTION_ANNOTATION) == EvictionAction.STOP:
+        return False
+    return is_freed_by_stop(reason.signal)
+
+
+def is_restarted(pod: Pod, reason: Reason | None) -> bool:
+    """Whether the workload is started again right after an eviction with this reason.
+
+    `restartAbove` only stops a workload that evictd never starts, such as a Swarm task.
+    """
+    if reason is not None and reason.signal == RESTART_SIGNAL:
+        return pod.restore != RestorePolicy.NEVER and allows_restart(reason)
+    return pod.action == EvictionAction.RESTART and allows_restart(reason)
+
+
+def has_restart_policy(pod: Pod) -> bool:
+    """Whether its runtime is known to start it again after a crash."""
+    is_service = pod.runtime == "systemd" and pod.name.endswith(".service")
+    is_container = pod.runtime in ("docker", "podman") and pod.managed_by is None
+    return (is_service or is_container) and not pod.lacks_restart_policy
+
+
+def is_job(pod: Pod) -> bool:
+    """Whether neither its runtime nor its settings ask for the workload to be restarted."""
+    is_restarted_by_setting = pod.action == EvictionAction.RESTART or bool(pod.restart_above)
+    return pod.lacks_restart_policy and not is_restarted_by_setting
+
+
+def parse_priority(value: int | str) -> int:
+    """Parse an integer or a named priority level. Raise `ValueError` for anything else."""
+    if isinstance(value, str) and value.lower() in PRIORITIES:
+        return PRIORITIES[value.lower()]
+    return int(value)
+
+
+def qualify_names(namespace: str, names: Iterable[str]) -> tuple[str, ...]:
+    """Convert names to `namespace/name`, using `namespace` for those that have none."""
+    stripped = (name.strip() for name in names)
+    return tuple(name if "/" in name else f"{namespace}/{name}" for name in stripped if name)

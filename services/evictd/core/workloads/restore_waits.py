@@ -1,0 +1,85 @@
+"""Decide whether an automatic restore is still wanted, given what has happened since the eviction.
+
+A runtime describes the workload's `Surroundings`, and leaves out whatever it cannot establish. In
+doubt, the workload is therefore started.
+"""
+
+from datetime import datetime, timedelta
+from enum import StrEnum
+
+from msgspec import Struct
+
+from evictd.core.workloads.policy import RestorePolicy
+from evictd_schemas import Stopped
+from evictd_schemas.orders import RestoreWait
+
+DEPLOYMENT_TIME = timedelta(minutes=10)
+"""A release that is ready after this long has replaced its predecessor for good."""
+
+
+class WaitCode(StrEnum):
+    """The values of `RestoreWait.code`."""
+
+    OTHER_RELEASE = "OtherRelease"
+    PROJECT_STOPPED = "ProjectStopped"
+    FOREGROUND_RUN = "ForegroundRun"
+
+
+FOREGROUND_RUN = RestoreWait(
+    code=WaitCode.FOREGROUND_RUN,
+    message="it was run in the foreground, and another start would repeat its work",
+)
+PROJECT_STOPPED = RestoreWait(
+    code=WaitCode.PROJECT_STOPPED,
+    message="the rest of its project was stopped, and it waits until one of those services runs",
+)
+
+
+class Release(Struct, frozen=True, kw_only=True):
+    """Another release of the same service, by the name of its container."""
+
+    name: str
+    start_time: datetime
+    is_ready: bool
+
+
+class Surroundings(Struct, frozen=True, kw_only=True):
+    """What a runtime knows about the neighbors of a stopped workload."""
+
+    releases: tuple[Release, ...] = ()
+    """Those that run, or that evictd is restarting."""
+    project_stop_time: datetime | None = None
+    """When something other than evictd stopped the last running service of its project."""
+    is_removed: bool = False
+
+
+def find_wait(record: Stopped, surroundings: Surroundings) -> RestoreWait | None:
+    """Return why the workload must not be started now, or None if it is still wanted."""
+    if record.wait and record.wait.code == WaitCode.FOREGROUND_RUN:
+        return record.wait
+    if successors := _list_successors(record, surroundings):
+        message = f"another release, {successors[0].name}, runs in its place"
+        return RestoreWait(code=WaitCode.OTHER_RELEASE, message=message)
+    stop_time = surroundings.project_stop_time if record.restore == RestorePolicy.AUTO else None
+    return PROJECT_STOPPED if stop_time and stop_time >= get_eviction_time(record) else None
+
+
+def is_superseded(record: Stopped, surroundings: Surroundings, utc: datetime) -> bool:
+    """Whether a deployment is over. A later stop of the service must not revive old code."""
+    return any(
+        surroundings.is_removed or (item.is_ready and utc - item.start_time >= DEPLOYMENT_TIME)
+        for item in _list_successors(record, surroundings)
+    )
+
+
+def is_left_by_operator(record: Stopped) -> bool:
+    """Whether the workload waits because of an operator's deployment or stop: no problem."""
+    return record.wait is not None and record.wait.code != WaitCode.FOREGROUND_RUN
+
+
+def get_eviction_time(record: Stopped) -> datetime:
+    return record.stop_time or record.time
+
+
+def _list_successors(record: Stopped, surroundings: Surroundings) -> list[Release]:
+    return [item for item in surroundings.releases if item.start_time >= get_eviction_time(record)]

@@ -1,0 +1,86 @@
+"""Servers are recognized by their image, but the tools that are named after them are not."""
+
+import pytest
+
+from evictd.core.workloads.image_roles import Role, guess_role
+from evictd_schemas import Pod
+
+
+def guess(image, name="app"):
+    return guess_role(Pod(namespace="_", name=name, uid="", image=image))
+
+
+DIGEST = "sha256:" + "0" * 64
+
+
+@pytest.mark.parametrize(
+    ("image", "expected"),
+    [
+        ("redis", "redis, a data store"),
+        ("docker.io/library/postgres:16-alpine", "postgres, a data store"),
+        (f"registry.example.com:5000/mirror/mariadb:11@{DIGEST}", "mariadb, a data store"),
+        ("registry.example.com:5000/mongo", "mongo, a data store"),
+        ("bitnami/postgresql", "postgresql, a data store"),
+        ("quay.io/sclorg/postgresql-16-c9s", "postgresql, a data store"),
+        ("pgvector/pgvector:pg16", "pgvector, a data store"),
+        ("postgis/postgis:16-3.4", "postgis, a data store"),
+        ("mcr.microsoft.com/mssql/server:2022-latest", "mssql/server, a data store"),
+        ("cr.weaviate.io/semitechnologies/weaviate:1.27.0", "weaviate, a data store"),
+        ("ghcr.io/chroma-core/chroma", "chroma, a data store"),
+        ("milvusdb/milvus:v2.5.4", "milvus, a data store"),
+        ("gvenzl/oracle-free:23-slim", "oracle-free, a data store"),
+        (
+            "container-registry.oracle.com/database/express:21.3.0-xe",
+            "database/express, a data store",
+        ),
+        ("rabbitmq:3-management", "rabbitmq, a message broker"),
+        ("confluentinc/cp-kafka", "cp-kafka, a message broker"),
+        (f"eclipse-mosquitto@{DIGEST}", "eclipse-mosquitto, a message broker"),
+        ("jc21/nginx-proxy-manager:latest", "nginx-proxy-manager, a proxy"),
+        ("haproxytech/haproxy-alpine", "haproxy, a proxy"),
+    ],
+)
+def test_server_is_recognized(image: str, expected: str) -> None:
+    assert guess(image).reason == f"runs {expected}"
+
+
+@pytest.mark.parametrize(
+    "image",
+    [
+        "",
+        DIGEST,
+        "oliver006/redis_exporter",
+        "nginx/nginx-prometheus-exporter",
+        "mongo-express",
+        "oraclelinux:9",
+        "container-registry.oracle.com/database/ords",
+        "redis/redisinsight",
+        "provectuslabs/kafka-ui",
+        "prodrigestivill/postgres-backup-local",
+        "example/backup-postgres",
+        "postgrest/postgrest",
+        "traefik/whoami",
+        "example/notes:postgres",
+        "redis:5000/notes",
+        "vaultwarden/server",
+    ],
+)
+def test_other_image_is_not_recognized(image: str) -> None:
+    assert guess(image) is None
+
+
+@pytest.mark.parametrize(
+    ("name", "image", "role"),
+    [
+        ("db-backup", "postgres:17", Role.JOB),
+        ("db-backup-daily", "postgres:17", Role.JOB),
+        ("backup-portal-db", "postgres:17", Role.DATA_STORE),
+        ("srv-captain--job-board-db", "img-captain-job-board-db:3", Role.DATA_STORE),
+        ("dokku.postgres.backup-portal", "postgres:17", Role.DATA_STORE),
+        ("pg16db", "local", Role.DATA_STORE),
+        ("shop-web-4f1db7a90c", "shop", None),
+        ("k4db8sgw0c", "shop", None),
+    ],
+)
+def test_role_is_not_read_from_an_application_name_or_an_id(name, image, role):
+    assert getattr(guess(image, name), "role", None) is role
