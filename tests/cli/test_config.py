@@ -24,7 +24,7 @@ from evictd.core.effects import Publish
 from evictd.core.errors import InputError
 from evictd.infra import logs
 from evictd.infra.journal.interface import Row
-from evictd.views.config import host_warnings
+from evictd.views.configuration.effective import host_warnings
 from evictd_schemas import Stopped, topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.export import documents

@@ -12,7 +12,7 @@ from tests.views.bus import DRAIN, EVICTED, NODE
 
 from evictd.controller import demo_responder
 from evictd.core.errors import HostError, NotFoundError
-from evictd.views import history
+from evictd.views.reports import history
 from evictd_schemas import Eviction
 
 Run = Callable[..., Result]

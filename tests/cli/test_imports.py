@@ -21,7 +21,11 @@ main()
 WORKERS = {
     f"evictd.{name}" for name in ("collector", "evaluator", "evictor", "controller", "responder")
 }
-OPERATOR_CODE = {"evictd.operations", "evictd.views.config", "evictd.views.formatting"}
+OPERATOR_CODE = {
+    "evictd.operations",
+    "evictd.views.configuration.effective",
+    "evictd.views.text.formatting",
+}
 HTTP_CODE = {"aiohttp", "email.message", "http.client", "importlib.metadata"}
 
 
@@ -29,10 +33,10 @@ HTTP_CODE = {"aiohttp", "email.message", "http.client", "importlib.metadata"}
     ("module", "unused"),
     [
         ("help", {"asyncio", "yaml", "evictd.client", "evictd.config"}),
-        ("run", {"aiodocker", "evictd.cli.startup_checks", "evictd.views.formatting"}),
+        ("run", {"aiodocker", "evictd.cli.startup_checks", "evictd.views.text.formatting"}),
         ("run", {"evictd.collector.service", "evictd.evictor.service"}),
         ("startup_checks", {"aiohttp", "evictd.runtimes.systemd"}),
-        ("startup_checks", {"evictd.operations", "evictd.views.ranking"}),
+        ("startup_checks", {"evictd.operations", "evictd.views.predictions.ranking"}),
     ],
 )
 def test_module_does_not_import_unused_code(module: str, unused: set[str]) -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 from click.testing import Result
 from tests.views.bus import NODE, NOW, FakeBus, ago, pod
 
-from evictd.views.describe_output import describe_workload
+from evictd.views.resources.describe_output import describe_workload
 from evictd_schemas import topics
 
 PROBLEMS = ["label evictd.priority=critical: expected an integer", "unknown label evictd.grup"]

@@ -11,7 +11,7 @@ from click.testing import Result
 from evictd.cli.rank import suggest_opt_in_block
 from evictd.config import load_text
 from evictd.runtimes.docker.protection import OWN_ROLES
-from evictd.views.ranking import OWN_COMPONENTS
+from evictd.views.predictions.ranking import OWN_COMPONENTS
 from evictd_schemas import Observation, Pod
 
 WEB = Pod(namespace="shop", name="web", uid="a")

@@ -35,7 +35,7 @@ from evictd.infra.clock import SystemClock
 from evictd.infra.journal.store import Store
 from evictd.infra.worker.health import Liveness
 from evictd.responder.builtin.policy.state import StopState
-from evictd.views.running_configuration import describe_inactive_settings
+from evictd.views.configuration.running_configuration import describe_inactive_settings
 from evictd.views.status import NodeStatus, build_status, list_other_nodes
 from evictd_schemas import Observation, Pod, topics
 from evictd_schemas.configuration import Configuration, Signals

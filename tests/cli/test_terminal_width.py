@@ -9,9 +9,9 @@ from tests.cli.test_report import event, pressure, record
 
 from evictd.cli import doctor, status
 from evictd.doctor.checks.findings import problem
-from evictd.views import formatting
 from evictd.views.status import NodeStatus
-from evictd.views.table_layout import wrap_line
+from evictd.views.text import formatting
+from evictd.views.text.table_layout import wrap_line
 
 COMMAND = "`evictd restore --all --node a-host-with-a-long-name`"
 TEXT = f"{'some words ' * 9}and then run {COMMAND}, which {'is enough ' * 9}".strip()

@@ -11,7 +11,7 @@ from evictd.config.compile import offline_rules_of, settings_of
 from evictd.config.demo_defaults import SHIPPED_DEMO_ENTRY
 from evictd.core.compiled_config import Mode
 from evictd.core.demo.detection import SIMULATED_MACHINE, TRY_IT_NODE, NodeKind, node_kind
-from evictd.views.config import list_settings
+from evictd.views.configuration.effective import list_settings
 from evictd_schemas.configuration import Configuration
 
 SHIPPED = (Path(__file__).parents[2] / "deploy/evictd.yaml").read_text()

@@ -6,7 +6,7 @@ import pytest
 from msgspec import structs
 
 from evictd.config import load_text, rules_of
-from evictd.views.config import host_warnings, threshold_rows
+from evictd.views.configuration.effective import host_warnings, threshold_rows
 from evictd_schemas import Layout, Observation, Pod, SignalReading
 
 GIB = 1 << 30

@@ -9,7 +9,7 @@ from evictd.config import ConfigurationError, load, rules_of
 from evictd.config.default_thresholds import HOST_THRESHOLDS
 from evictd.config.named_thresholds import compile_named_thresholds
 from evictd.core.compiled_config import Rules
-from evictd.views.config import threshold_rows
+from evictd.views.configuration.effective import threshold_rows
 from evictd_schemas import Observation
 
 LEGACY = Path(__file__).parents[2] / "examples" / "legacy-thresholds.yaml"

@@ -9,7 +9,7 @@ from tests.evictor.harness import EvictorHarness, pod_of, round_trip, rules_of, 
 from evictd.core.compiled_config import Candidates
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
-from evictd.views.ranking import format_explanation, format_ranking
+from evictd.views.predictions.ranking import format_explanation, format_ranking
 from evictd_schemas import HostProcess, Pod, PodStatistics, ProcessStatistics
 
 MIB = 1 << 20

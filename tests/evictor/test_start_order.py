@@ -5,7 +5,7 @@ from tests.evictor.harness import EvictorHarness, rules_of
 
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
-from evictd.views.ranking import format_ranking
+from evictd.views.predictions.ranking import format_ranking
 
 EXPLICIT = {"depends_on": ("shop/metrics",)}
 INFERRED = {**EXPLICIT, "inferred_dependencies": ("shop/metrics",)}

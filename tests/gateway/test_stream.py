@@ -13,7 +13,7 @@ from tests.views.bus import NODE, ago
 from tests.waiting import until
 
 from evictd.gateway import server, stream
-from evictd.views import node_health
+from evictd.views.health import node_health
 from evictd_schemas import topics
 
 URL = "/api/v1/stream"

@@ -20,7 +20,7 @@ from evictd.infra.journal.integrity import COLUMNS
 from evictd.infra.journal.interface import Row
 from evictd.infra.journal.sqlite import SqliteJournal
 from evictd.infra.journal.store import HistoryEntry, Store
-from evictd.views import history
+from evictd.views.reports import history
 from evictd_schemas import Eviction, Metadata
 from evictd_schemas.configuration import Configuration
 

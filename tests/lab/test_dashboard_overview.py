@@ -25,9 +25,9 @@ from tests.lab.browser import (
 from tests.lab.test_dashboard import EXAMPLES, evictd, visit
 from tests.views.bus import EVICTED, FORECAST
 
-from evictd.views.next_eviction import find_next_eviction
+from evictd.views.predictions.next_eviction import find_next_eviction
+from evictd.views.resources.usage_trend import find_usage_trend
 from evictd.views.status import NodeStatus
-from evictd.views.usage_trend import find_usage_trend
 from lab.worker_processes import WorkerProcesses
 
 __all__ = ["browser", "evictd", "expected_errors", "forbid_blocking_calls", "page"]

@@ -8,8 +8,8 @@ from tests.views.bus import NODE, FakeBus
 from evictd.client import Cache
 from evictd.operations.drain import explain_undrainable
 from evictd.operations.operator_commands import AddressedCommand, send_command
-from evictd.views.holds import summarize_holds
-from evictd.views.node_health import rule_out_clock_skew
+from evictd.views.health.node_health import rule_out_clock_skew
+from evictd.views.resources.holds import summarize_holds
 from evictd_schemas import OperatorCommand, topics
 
 

@@ -30,7 +30,7 @@ from evictd.operations.eviction_requests import (
     wait_for_outcome,
 )
 from evictd.operations.reply_watcher import TimedOutError
-from evictd.views.formatting import Output
+from evictd.views.text.formatting import Output
 from evictd_schemas import topics
 
 OTHER = "5b0e3a56-9a51-4c7e-8f2b-0f3f6f7d2b10"

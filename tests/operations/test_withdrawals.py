@@ -5,7 +5,7 @@ from tests.controller.service.harness import DEFAULT, ControllerHarness, web
 
 from evictd.client import Cache
 from evictd.operations.withdrawals import find_own_request, withdraw_request
-from evictd.views.responders import responder_warnings
+from evictd.views.resources.responders import responder_warnings
 from evictd_schemas.configuration import Configuration
 
 pytestmark = pytest.mark.looptime

@@ -12,8 +12,8 @@ from evictd.doctor.checks.running_workers import StackFacts, check_stack
 from evictd.gateway.notifications.alarm_rules import RULES
 from evictd.problems import Code, find_problems
 from evictd.simulation.clock import START
-from evictd.views.problems import list_problems
-from evictd.views.workloads import describe_restore
+from evictd.views.health.problems import list_problems
+from evictd.views.resources.workloads import describe_restore
 from evictd_schemas import WorkerStatus, topics
 from evictd_schemas.orders import DrainRecord
 

@@ -27,15 +27,15 @@ from evictd.core.text.redaction import redact
 from evictd.evictor.inputs import PressureUpdate
 from evictd.infra import logs
 from evictd.infra.concurrency import in_thread
-from evictd.views.admission import (
+from evictd.views.health.node_health import rule_out_clock_skew
+from evictd.views.predictions.admission import (
     EXCEEDS_CAPACITY,
     UNKNOWN,
     Admission,
     decide_admission,
     explain_outdated,
 )
-from evictd.views.formatting import STRUCTURED, Output
-from evictd.views.node_health import rule_out_clock_skew
+from evictd.views.text.formatting import STRUCTURED, Output
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
 

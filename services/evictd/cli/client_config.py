@@ -26,7 +26,7 @@ from evictd.infra import files
 from evictd.infra.broker.acl import OPERATOR, VIEWER, WORKLOAD
 from evictd.infra.bus.address import PORT_MAX, Address
 from evictd.infra.bus.tls import is_pem
-from evictd.views.formatting import STRUCTURED, format_document
+from evictd.views.text.formatting import STRUCTURED, format_document
 
 COMPOSE_HOST = "bus"
 """The broker's service name in the Compose files. It does not resolve on the host."""

@@ -9,7 +9,7 @@ from importlib import import_module
 import click
 from click.shell_completion import CompletionItem
 
-from evictd.views.spelling_suggestions import suggest
+from evictd.views.text.spelling_suggestions import suggest
 
 SHORTCUTS = {"ps": ("get", "workloads"), "events": ("get", "events")}
 EQUIVALENTS = {

@@ -30,11 +30,17 @@ from evictd.core.demo.detection import NodeKind, node_kind
 from evictd.core.errors import HostError
 from evictd.infra import files, storage
 from evictd.infra.broker.acl import access_list, external_login_problem
-from evictd.views.config import host_warnings, list_settings, threshold_rows
-from evictd.views.formatting import EMPTY_CELL, STRUCTURED, Output, format_document, format_table
-from evictd.views.permitted_actions import format_permitted_actions
-from evictd.views.stopped_records import read_stopped_pods
-from evictd.views.ties import tie_warnings
+from evictd.views.configuration.effective import host_warnings, list_settings, threshold_rows
+from evictd.views.configuration.permitted_actions import format_permitted_actions
+from evictd.views.configuration.ties import tie_warnings
+from evictd.views.reports.stopped_records import read_stopped_pods
+from evictd.views.text.formatting import (
+    EMPTY_CELL,
+    STRUCTURED,
+    Output,
+    format_document,
+    format_table,
+)
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.export import documents, json_schema
 from evictd_schemas.topics import segment_problem

@@ -25,7 +25,8 @@ from evictd.client import Cache
 from evictd.core.errors import HostError
 from evictd.infra.concurrency import in_thread
 from evictd.operations.name_lookup import eviction_names, find_one, find_running_pod, request_names
-from evictd.views.describe_output import (
+from evictd.views.reports.history import find_controller_journal, read_eviction_events
+from evictd.views.resources.describe_output import (
     describe_eviction,
     describe_request,
     describe_responder,
@@ -33,8 +34,7 @@ from evictd.views.describe_output import (
     format_events,
     format_field,
 )
-from evictd.views.formatting import STRUCTURED, Item, Output, format_document, format_table
-from evictd.views.history import find_controller_journal, read_eviction_events
+from evictd.views.text.formatting import STRUCTURED, Item, Output, format_document, format_table
 from evictd_schemas import Pod, topics
 
 NODE_SECTIONS = ("conditions", "signals", "workloads", "evictions", "responders", "workers")

@@ -23,7 +23,7 @@ from evictd.cli.output import output_option, print_notice
 from evictd.doctor.checks.findings import Finding, Severity
 from evictd.doctor.run import gather_facts, run_checks
 from evictd.infra import logs
-from evictd.views.formatting import (
+from evictd.views.text.formatting import (
     STRUCTURED,
     Output,
     fit_to_terminal,

@@ -46,11 +46,11 @@ from evictd.operations.drain_plan import (
 )
 from evictd.operations.eviction_requests import RequestOptions, check_expiration_support
 from evictd.operations.reply_watcher import TimedOutError
-from evictd.views.eviction_plan import list_node_workloads
-from evictd.views.formatting import EMPTY_CELL, STRUCTURED, Output, format_table
-from evictd.views.holds import list_holds
-from evictd.views.node_health import rule_out_clock_skew
-from evictd.views.node_snapshot import with_published_candidates
+from evictd.views.health.node_health import rule_out_clock_skew
+from evictd.views.predictions.eviction_plan import list_node_workloads
+from evictd.views.predictions.node_snapshot import with_published_candidates
+from evictd.views.resources.holds import list_holds
+from evictd.views.text.formatting import EMPTY_CELL, STRUCTURED, Output, format_table
 from evictd_schemas import topics
 
 

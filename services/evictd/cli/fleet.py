@@ -17,7 +17,7 @@ from evictd.fleet.certificates import VALID_DAYS
 from evictd.fleet.directory import FleetDirectory
 from evictd.fleet.logins import Login, LoginRole
 from evictd.infra.bus.address import PORT_MAX, PORTS
-from evictd.views.formatting import EMPTY_CELL, STRUCTURED, Output, format_table
+from evictd.views.text.formatting import EMPTY_CELL, STRUCTURED, Output, format_table
 
 _DIRECTORY = click.Path(file_okay=False, path_type=Path)
 _directory_argument = click.argument("directory", metavar="DIR", type=_DIRECTORY)

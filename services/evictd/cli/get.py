@@ -21,8 +21,8 @@ from evictd.cli.watch import watch
 from evictd.client import Cache
 from evictd.core.errors import PeerError
 from evictd.operations.name_lookup import find_one
-from evictd.views.disk_inventory import describe_disks
-from evictd.views.formatting import STRUCTURED, Item, Output, format_document, format_items
+from evictd.views.disk.inventory import describe_disks
+from evictd.views.text.formatting import STRUCTURED, Item, Output, format_document, format_items
 
 UNREADABLE_SHOWN_MAX = 5
 """How many invalid messages are listed individually; the rest are only counted."""

@@ -8,7 +8,7 @@ from click.shell_completion import BashComplete, FishComplete, ShellComplete, Zs
 from evictd.cli.commands import SHORTCUTS
 from evictd.cli.output import output_option, print_result
 from evictd.cli.parameter_types import Choice
-from evictd.views.formatting import STRUCTURED, Output
+from evictd.views.text.formatting import STRUCTURED, Output
 
 SHELLS: dict[str, type[ShellComplete]] = {
     "bash": BashComplete,

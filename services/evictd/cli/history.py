@@ -11,10 +11,10 @@ from evictd.cli.options import config_option, namespace_options, qualify
 from evictd.cli.output import output_option, print_notice
 from evictd.cli.parameter_types import Duration
 from evictd.operations.name_lookup import resolve_container
-from evictd.views import history
-from evictd.views.evictions import end_time
-from evictd.views.formatting import format_items
-from evictd.views.history import HISTORY_COLUMNS, HISTORY_WIDE_COLUMNS, build_history_item
+from evictd.views.reports import history
+from evictd.views.reports.history import HISTORY_COLUMNS, HISTORY_WIDE_COLUMNS, build_history_item
+from evictd.views.resources.evictions import end_time
+from evictd.views.text.formatting import format_items
 from evictd_schemas import Eviction
 
 DEFAULT_LIMIT = 50

@@ -48,9 +48,9 @@ from evictd.operations.operator_commands import (
     send_command,
 )
 from evictd.operations.reply_watcher import TimedOutError
-from evictd.views.formatting import STRUCTURED, Output
-from evictd.views.holds import explain_how_to_end, get_file_holds, list_holds
-from evictd.views.node_health import explain_unresponsive
+from evictd.views.health.node_health import explain_unresponsive
+from evictd.views.resources.holds import explain_how_to_end, get_file_holds, list_holds
+from evictd.views.text.formatting import STRUCTURED, Output
 from evictd_schemas import OperatorCommand
 from evictd_schemas.topics import Role
 

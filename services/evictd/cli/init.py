@@ -43,15 +43,19 @@ from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.log_advice import ROTATION_ADVICE
 from evictd.doctor.checks.logs import describe_unrotated
 from evictd.doctor.probes.logs import probe_logs
-from evictd.views.process_settings import list_covered
-from evictd.views.starter_config import (
+from evictd.views.configuration.process_settings import list_covered
+from evictd.views.configuration.starter_config import (
     add_new_workloads,
     format_starter_config,
     with_auto_candidates,
     with_new_file_defaults,
 )
-from evictd.views.suggested_entries import SuggestedEntry, describe_effect, list_partly_protected
-from evictd.views.ties import tie_warnings
+from evictd.views.configuration.suggested_entries import (
+    SuggestedEntry,
+    describe_effect,
+    list_partly_protected,
+)
+from evictd.views.configuration.ties import tie_warnings
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration
 

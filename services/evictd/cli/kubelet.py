@@ -25,9 +25,9 @@ from evictd.core.workloads.pods import is_active, is_critical
 from evictd.evictor.selection.explanation import NodeSnapshot
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import DECODE_ERRORS
-from evictd.views.formatting import Output
-from evictd.views.kubelet_ranking import format_kubelet_ranking, predict_decision
-from evictd.views.node_snapshot import parse_signal
+from evictd.views.predictions.kubelet_ranking import format_kubelet_ranking, predict_decision
+from evictd.views.predictions.node_snapshot import parse_signal
+from evictd.views.text.formatting import Output
 from evictd_schemas import Pod
 from evictd_schemas.sources import KubernetesSource
 from evictd_schemas.topics import segment_problem

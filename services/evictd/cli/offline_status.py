@@ -28,12 +28,14 @@ from evictd.evictor.selection.explanation import explain_ranking
 from evictd.infra.runtime_directory import runtime_directory
 from evictd.problems import NodeState, Problem, find_problems
 from evictd.responder.builtin.policy import outages
-from evictd.views import history, workloads
-from evictd.views.eligibility import collect_label_problems, list_ignored_restarts
-from evictd.views.eviction_counts import LAST_DAY, classify_eviction, count_evictions
-from evictd.views.evictions import end_time, target_name
-from evictd.views.holds import HoldSummary
-from evictd.views.outages import read_outage_state, summarize_restarts
+from evictd.views.health.outages import read_outage_state, summarize_restarts
+from evictd.views.predictions.eligibility import collect_label_problems, list_ignored_restarts
+from evictd.views.reports import history
+from evictd.views.reports.eviction_counts import LAST_DAY, classify_eviction, count_evictions
+from evictd.views.reports.stopped_records import read_stopped_records
+from evictd.views.resources import workloads
+from evictd.views.resources.evictions import end_time, target_name
+from evictd.views.resources.holds import HoldSummary
 from evictd.views.status import (
     NodeStatus,
     RecentEviction,
@@ -47,7 +49,6 @@ from evictd.views.status import (
     list_resources,
     summarize_running_eviction,
 )
-from evictd.views.stopped_records import read_stopped_records
 from evictd_schemas import Eviction, Observation
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.outages import Outage

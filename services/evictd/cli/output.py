@@ -5,7 +5,7 @@ from collections.abc import Callable
 import click
 
 from evictd.cli.parameter_types import Choice, Command
-from evictd.views.formatting import STRUCTURED, Output, format_document
+from evictd.views.text.formatting import STRUCTURED, Output, format_document
 
 OUTPUT_ALIASES = {"yml": "yaml", "text": "table", "wide": "table"}
 """`wide` means `table` only in commands that have no additional columns."""

@@ -20,7 +20,7 @@ from evictd.core.signals.quantities import (
     parse_duration,
     parse_quantity,
 )
-from evictd.views.spelling_suggestions import normalize_spelling, suggest
+from evictd.views.text.spelling_suggestions import normalize_spelling, suggest
 
 Command = Callable[..., Any]
 

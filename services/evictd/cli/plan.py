@@ -11,8 +11,13 @@ from evictd.cli.output import output_option
 from evictd.config.validation.budgets import compile_budgets
 from evictd.core.compiled_config import Budget
 from evictd.operations.name_lookup import find_running_pod
-from evictd.views.eviction_plan import EvictionPlan, build_plan, build_plan_document, format_plan
-from evictd.views.formatting import Output, format_document
+from evictd.views.predictions.eviction_plan import (
+    EvictionPlan,
+    build_plan,
+    build_plan_document,
+    format_plan,
+)
+from evictd.views.text.formatting import Output, format_document
 
 
 @click.command("plan")

@@ -18,11 +18,10 @@ from evictd.core.workloads.names import qualified_name
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, explain_ranking
 from evictd.operations.name_lookup import find_one, pod_names, resolve_container
-from evictd.views.config import requires_opt_in
-from evictd.views.formatting import STRUCTURED, Output, format_document
-from evictd.views.node_snapshot import parse_signal, without_simulated_victims
-from evictd.views.process_settings import list_covered
-from evictd.views.ranking import (
+from evictd.views.configuration.effective import requires_opt_in
+from evictd.views.configuration.process_settings import list_covered
+from evictd.views.predictions.node_snapshot import parse_signal, without_simulated_victims
+from evictd.views.predictions.ranking import (
     build_explanation_document,
     build_ranking_document,
     filter_namespace,
@@ -31,6 +30,7 @@ from evictd.views.ranking import (
     format_workloads_block,
     list_candidates,
 )
+from evictd.views.text.formatting import STRUCTURED, Output, format_document
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration
 

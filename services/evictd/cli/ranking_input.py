@@ -35,7 +35,7 @@ from evictd.evictor.state import EvictorState
 from evictd.infra import logs
 from evictd.infra.clock import SystemClock
 from evictd.runtimes.settings import apply_settings, build_settings_lookup, find_settings
-from evictd.views.node_snapshot import recover_snapshot
+from evictd.views.predictions.node_snapshot import recover_snapshot
 from evictd_schemas import Observation, Pod, Pressure, topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import segment_problem

@@ -27,8 +27,8 @@ from evictd.core.errors import InputError
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.text.formatting import sanitize_text
 from evictd.operations.reload import ReloadResult, reload_node
-from evictd.views.formatting import STRUCTURED, Output, format_list
-from evictd.views.stopped_records import read_stopped_pods
+from evictd.views.reports.stopped_records import read_stopped_pods
+from evictd.views.text.formatting import STRUCTURED, Output, format_list
 from evictd_schemas import Observation, topics
 from evictd_schemas.configuration import Configuration
 

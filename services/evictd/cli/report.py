@@ -14,11 +14,11 @@ from evictd.cli.options import config_option
 from evictd.cli.output import output_option, print_result
 from evictd.cli.parameter_types import Duration
 from evictd.core.errors import NotFoundError
-from evictd.views.eviction_counts import count_evictions
-from evictd.views.formatting import STRUCTURED, Output
-from evictd.views.history import find_node_journal, try_read_evictions
-from evictd.views.pressure_report import build_report, format_report
-from evictd.views.spelling_suggestions import suggest
+from evictd.views.reports.eviction_counts import count_evictions
+from evictd.views.reports.history import find_node_journal, try_read_evictions
+from evictd.views.reports.pressure_report import build_report, format_report
+from evictd.views.text.formatting import STRUCTURED, Output
+from evictd.views.text.spelling_suggestions import suggest
 
 
 @click.command("report")

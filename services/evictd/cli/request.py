@@ -36,8 +36,8 @@ from evictd.operations.withdrawals import (
     list_finished_requests,
     withdraw_request,
 )
-from evictd.views.formatting import STRUCTURED, Output, is_terminal
-from evictd.views.node_health import rule_out_clock_skew
+from evictd.views.health.node_health import rule_out_clock_skew
+from evictd.views.text.formatting import STRUCTURED, Output, is_terminal
 
 strict_option = click.option(
     "--strict",

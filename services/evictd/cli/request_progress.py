@@ -24,7 +24,7 @@ from evictd.operations.eviction_requests import (
     wait_for_first_status,
     wait_for_outcome,
 )
-from evictd.views.formatting import STRUCTURED, format_stream_document, is_terminal
+from evictd.views.text.formatting import STRUCTURED, format_stream_document, is_terminal
 from evictd_schemas import EvictionRequest
 
 LIVE_OBSERVATION_SECONDS = 2.0

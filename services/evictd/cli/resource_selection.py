@@ -12,14 +12,16 @@ from evictd.cli.parameter_types import Choice, Command
 from evictd.client import Cache
 from evictd.infra.concurrency import in_thread
 from evictd.operations.name_lookup import compose_names, resolve_name
-from evictd.views import disk_inventory, evictions, nodes, problems, responders, workloads
-from evictd.views.formatting import Item, ResourceTable
-from evictd.views.history import (
+from evictd.views.disk import inventory as disk_inventory
+from evictd.views.health import problems
+from evictd.views.reports.history import (
     EVENT_COLUMNS,
     EVENT_WIDE_COLUMNS,
     find_controller_journal,
     read_event_items,
 )
+from evictd.views.resources import evictions, nodes, responders, workloads
+from evictd.views.text.formatting import Item, ResourceTable
 
 EVENTS = "events"
 DISK = "disk"

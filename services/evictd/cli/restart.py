@@ -21,8 +21,8 @@ from evictd.operations.restarts import (
     find_replicas,
     wait_for_complete_list,
 )
-from evictd.views.formatting import format_duration
-from evictd.views.node_health import explain_unreachable, rule_out_clock_skew
+from evictd.views.health.node_health import explain_unreachable, rule_out_clock_skew
+from evictd.views.text.formatting import format_duration
 from evictd_schemas import Pod
 
 

@@ -33,8 +33,8 @@ from evictd.operations.operator_commands import (
     send_command,
 )
 from evictd.operations.reply_watcher import TimedOutError
-from evictd.views.formatting import STRUCTURED, Output
-from evictd.views.restore_holds import explain_restore_holds
+from evictd.views.operator_actions.restore_holds import explain_restore_holds
+from evictd.views.text.formatting import STRUCTURED, Output
 from evictd_schemas import OperatorCommand, topics
 
 FORGET_EXPIRY_SECONDS = 86_400.0

@@ -16,7 +16,7 @@ from evictd.doctor.checks.engine_choice import check_engine_choice
 from evictd.doctor.checks.process_eviction import ProcessEvictionFacts, list_missing_rights
 from evictd.doctor.probes import processes
 from evictd.doctor.probes.engine_choice import probe_engine_choice
-from evictd.views.suggested_entries import SuggestedEntry, suggest_entries
+from evictd.views.configuration.suggested_entries import SuggestedEntry, suggest_entries
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration
 

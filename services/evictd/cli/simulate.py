@@ -34,7 +34,7 @@ from evictd.simulation.node import run_simulated_node
 from evictd.simulation.recording import Recorder, encode_header, read_recording
 from evictd.simulation.replay import Difference, replay
 from evictd.simulation.runner import run_scenario
-from evictd.views.formatting import STRUCTURED, Output, format_document
+from evictd.views.text.formatting import STRUCTURED, Output, format_document
 from evictd_schemas.configuration import Configuration
 
 CONNECT_SECONDS = 10.0

@@ -6,8 +6,8 @@ from evictd.app.host_sample import sample_host
 from evictd.app.keep_checks import find_keep_warnings
 from evictd.cli.config_loading import print_warnings
 from evictd.config import Loaded, rules_of
-from evictd.views.config import host_warnings, requires_opt_in
-from evictd.views.stopped_records import read_stopped_pods
+from evictd.views.configuration.effective import host_warnings, requires_opt_in
+from evictd.views.reports.stopped_records import read_stopped_pods
 
 
 def print_host_warnings(loaded: Loaded, node: str) -> None:

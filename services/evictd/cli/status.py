@@ -32,16 +32,30 @@ from evictd.core.workloads.restart_level import describe_stop_signal
 from evictd.evictor.mode import format_mode
 from evictd.infra.concurrency import in_thread
 from evictd.infra.runtime_directory import runtime_directory
-from evictd.views import workloads
-from evictd.views.disk_inventory import format_excerpt, list_low_disks
-from evictd.views.eviction_counts import (
+from evictd.views.configuration.running_configuration import (
+    describe_file_state,
+    describe_inactive_settings,
+    describe_missed_workloads,
+    describe_unapplied_changes,
+    list_file_errors,
+)
+from evictd.views.disk.inventory import format_excerpt, list_low_disks
+from evictd.views.health.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
+from evictd.views.health.node_health import BridgeState, rule_out_clock_skew
+from evictd.views.predictions.freed_resources import format_relief
+from evictd.views.reports.eviction_counts import (
     LAST_DAY,
     EvictionCounts,
     EvictionKind,
     count_evictions,
     describe_counts,
 )
-from evictd.views.formatting import (
+from evictd.views.reports.history import find_controller_journal, try_read_evictions
+from evictd.views.resources import workloads
+from evictd.views.resources.holds import merge_holds
+from evictd.views.resources.responders import responder_warnings
+from evictd.views.status import NodeStatus, OtherNode, RecentEviction, RunningEviction, build_status
+from evictd.views.text.formatting import (
     STRUCTURED,
     Output,
     fit_to_terminal,
@@ -50,20 +64,6 @@ from evictd.views.formatting import (
     format_deadline,
     format_list,
 )
-from evictd.views.freed_resources import format_relief
-from evictd.views.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
-from evictd.views.history import find_controller_journal, try_read_evictions
-from evictd.views.holds import merge_holds
-from evictd.views.node_health import BridgeState, rule_out_clock_skew
-from evictd.views.responders import responder_warnings
-from evictd.views.running_configuration import (
-    describe_file_state,
-    describe_inactive_settings,
-    describe_missed_workloads,
-    describe_unapplied_changes,
-    list_file_errors,
-)
-from evictd.views.status import NodeStatus, OtherNode, RecentEviction, RunningEviction, build_status
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ALL

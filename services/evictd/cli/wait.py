@@ -27,15 +27,15 @@ from evictd.evictor.mode import find_configured_mode, format_mode
 from evictd.infra.concurrency import in_thread
 from evictd.operations.reply_watcher import TimedOutError
 from evictd.runtimes import engine_mount
-from evictd.views.formatting import format_list
-from evictd.views.gateway_health import (
+from evictd.views.configuration.running_configuration import list_file_errors
+from evictd.views.health.gateway_health import (
     SERVE_RETRY_SECONDS_MAX,
     explain_gateway_failure,
     is_gateway_working,
     runs_gateway,
 )
-from evictd.views.node_health import REQUIRED_ROLES, explain_unreachable
-from evictd.views.running_configuration import list_file_errors
+from evictd.views.health.node_health import REQUIRED_ROLES, explain_unreachable
+from evictd.views.text.formatting import format_list
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.integrations import Gateway

@@ -19,8 +19,9 @@ from evictd.cli.resource_selection import (
 )
 from evictd.client import Cache, Change
 from evictd.core.text.formatting import sanitize_text
-from evictd.views.evictions import EVICTIONS, build_eviction_item
-from evictd.views.formatting import (
+from evictd.views.reports.history import build_event_item
+from evictd.views.resources.evictions import EVICTIONS, build_eviction_item
+from evictd.views.text.formatting import (
     EMPTY_CELL,
     STRUCTURED,
     Item,
@@ -28,8 +29,7 @@ from evictd.views.formatting import (
     format_stream_document,
     sanitize_cells,
 )
-from evictd.views.history import build_event_item
-from evictd.views.table_layout import format_row
+from evictd.views.text.table_layout import format_row
 from evictd_schemas import topics
 from evictd_schemas.topics import Topic
 

@@ -21,7 +21,7 @@ from evictd.gateway.models import Input, Output
 from evictd.gateway.routing import ApiError, Call, Route
 from evictd.gateway.state import GatewayState
 from evictd.infra.concurrency import in_thread
-from evictd.views.admission import decide_admission
+from evictd.views.predictions.admission import decide_admission
 from evictd_schemas import topics
 
 INSTALLED_MESSAGES = Path(__file__).with_name("messages")

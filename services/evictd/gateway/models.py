@@ -7,14 +7,14 @@ from msgspec import Meta, Struct
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, Unit
 from evictd.operations.operator_commands import HOLD_SECONDS_MAX
 from evictd.problems import Problem
-from evictd.views.actions import ForecastActions
-from evictd.views.disk_incident import DiskIncident
-from evictd.views.displayed_health import DisplayedHealth
-from evictd.views.eviction_counts import EvictionKind
-from evictd.views.next_eviction import NextEviction, NextEvictionBasis
-from evictd.views.node_health import NodeHealth
+from evictd.views.disk.incident import DiskIncident
+from evictd.views.health.displayed_health import DisplayedHealth
+from evictd.views.health.node_health import NodeHealth
+from evictd.views.operator_actions.actions import ForecastActions
+from evictd.views.predictions.next_eviction import NextEviction, NextEvictionBasis
+from evictd.views.reports.eviction_counts import EvictionKind
+from evictd.views.resources.usage_trend import UsageTrend
 from evictd.views.status import NodeStatus
-from evictd.views.usage_trend import UsageTrend
 from evictd_schemas import (
     Event,
     Eviction,

@@ -26,16 +26,21 @@ from evictd.gateway.signal_history import SignalHistory
 from evictd.infra.concurrency import in_thread
 from evictd.infra.journal.store import read_history
 from evictd.infra.snapshot_file import SnapshotFile
-from evictd.views import history
-from evictd.views.eviction_counts import (
+from evictd.views.reports import history
+from evictd.views.reports.eviction_counts import (
     LAST_DAY,
     EvictionCounts,
     classify_eviction,
     count_kinds,
     describe_counts,
 )
-from evictd.views.evictions import describe_outcome, end_time
-from evictd.views.restart_failures import FailureReport, PastStop, attribute_failures, read_failure
+from evictd.views.reports.restart_failures import (
+    FailureReport,
+    PastStop,
+    attribute_failures,
+    read_failure,
+)
+from evictd.views.resources.evictions import describe_outcome, end_time
 from evictd_schemas import Event, Eviction, Relief, topics
 
 T = TypeVar("T")

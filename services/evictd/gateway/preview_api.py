@@ -15,8 +15,8 @@ from evictd.operations.name_lookup import (
     resolve_name,
 )
 from evictd.operations.operator_commands import resolve_hold_target
-from evictd.views.action_previews import Preview, Previewer
-from evictd.views.actions import Action
+from evictd.views.operator_actions.action_previews import Preview, Previewer
+from evictd.views.operator_actions.actions import Action
 from evictd_schemas import Pod
 
 

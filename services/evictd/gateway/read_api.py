@@ -31,28 +31,28 @@ from evictd.gateway.models import (
 from evictd.gateway.routing import NODE_PATH, Access, ApiError, Call, Route, field_errors
 from evictd.gateway.state import GatewayState
 from evictd.infra.clock import SystemClock
-from evictd.views.actions import list_forecast_actions
-from evictd.views.disk_incident import (
+from evictd.views.disk.incident import (
     NodeDisks,
     choose_leading_signal,
     find_disk_incident,
     is_disk_signal,
 )
-from evictd.views.eligibility import describe_eligibility, describe_restart
-from evictd.views.history import list_requesters
-from evictd.views.next_eviction import Eligibility, find_next_eviction
-from evictd.views.node_snapshot import (
+from evictd.views.operator_actions.actions import list_forecast_actions
+from evictd.views.predictions.eligibility import describe_eligibility, describe_restart
+from evictd.views.predictions.next_eviction import Eligibility, find_next_eviction
+from evictd.views.predictions.node_snapshot import (
     SIGNAL_ALIASES,
     parse_signal,
     recover_snapshot,
     with_published_candidates,
 )
-from evictd.views.ranking import (
+from evictd.views.predictions.ranking import (
     explain_order,
     format_rank_status,
     list_candidates,
     number_candidates,
 )
+from evictd.views.reports.history import list_requesters
 from evictd.views.status import NodeStatus, build_status, find_next_victim
 from evictd.views.status import get_ranking as get_published_ranking
 from evictd_schemas import DiskInventory, Pod, RankedPod, topics

@@ -39,7 +39,7 @@ from evictd.gateway.web_app import build_app
 from evictd.infra.concurrency import in_thread
 from evictd.infra.logs import is_startup_quiet
 from evictd.infra.worker.context import WorkerContext
-from evictd.views.gateway_health import SERVE_RETRY_SECONDS_MAX
+from evictd.views.health.gateway_health import SERVE_RETRY_SECONDS_MAX
 from evictd_schemas import GatewayStatus
 
 ERROR_LENGTH_MAX = 1000

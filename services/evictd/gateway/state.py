@@ -23,12 +23,12 @@ from evictd.gateway.node_history import LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX, NodeH
 from evictd.gateway.usage_recorder import UsageRecorder
 from evictd.infra.clock import Clock, SystemClock
 from evictd.problems import Code, NodeState, examine_node
-from evictd.views.displayed_health import assess_health, display_health
-from evictd.views.node_health import SILENCE_SECONDS_MIN, NodeHealth, observation_age_seconds
-from evictd.views.nodes import list_node_names
-from evictd.views.outages import describe_outage
-from evictd.views.problems import read_node_state
-from evictd.views.workloads import find_evicting_uids
+from evictd.views.health.displayed_health import assess_health, display_health
+from evictd.views.health.node_health import SILENCE_SECONDS_MIN, NodeHealth, observation_age_seconds
+from evictd.views.health.outages import describe_outage
+from evictd.views.health.problems import read_node_state
+from evictd.views.resources.nodes import list_node_names
+from evictd.views.resources.workloads import find_evicting_uids
 from evictd_schemas import GrowthForecast, Observation, SuspectedLeak, topics
 from evictd_schemas.configuration import Configuration
 

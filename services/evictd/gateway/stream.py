@@ -22,7 +22,7 @@ from evictd.gateway.models import NodeList
 from evictd.gateway.node_history import EVENT_BYTES_MAX, build_node_event
 from evictd.gateway.routing import ApiError, Call, Route
 from evictd.gateway.state import GatewayState
-from evictd.views.node_health import explain_unreachable
+from evictd.views.health.node_health import explain_unreachable
 from evictd_schemas import topics
 
 MEDIA_TYPE = "text/event-stream"

@@ -31,8 +31,8 @@ from evictd.operations.name_lookup import (
     list_stopped_pods,
     resolve_name,
 )
-from evictd.views.history import find_journal
-from evictd.views.usage_trend import find_usage_trend
+from evictd.views.reports.history import find_journal
+from evictd.views.resources.usage_trend import find_usage_trend
 from evictd_schemas import topics
 
 STEPS_MAX = 240

@@ -42,7 +42,7 @@ from evictd.operations.operator_commands import (
     send_command,
 )
 from evictd.operations.withdrawals import find_own_request
-from evictd.views.actions import explain_restart_obstacle
+from evictd.views.operator_actions.actions import explain_restart_obstacle
 from evictd_schemas import topics
 
 

@@ -23,8 +23,8 @@ from evictd.operations.eviction_requests import (
     publish_request,
     summarize_progress,
 )
-from evictd.views.eviction_plan import list_node_workloads
-from evictd.views.node_health import explain_unreachable, find_offline_roles
+from evictd.views.health.node_health import explain_unreachable, find_offline_roles
+from evictd.views.predictions.eviction_plan import list_node_workloads
 from evictd_schemas import Pod, topics
 
 CONCURRENCY = 10

@@ -49,8 +49,8 @@ from evictd.operations.reply_watcher import (
     TimedOutError,
     explain_early_expiry,
 )
-from evictd.views.formatting import format_age, format_deadline, format_duration
-from evictd.views.node_health import explain_unresponsive, list_protecting_workers
+from evictd.views.health.node_health import explain_unresponsive, list_protecting_workers
+from evictd.views.text.formatting import format_age, format_deadline, format_duration
 from evictd_schemas import (
     Condition,
     Eviction,

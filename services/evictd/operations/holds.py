@@ -10,8 +10,8 @@ from evictd.client import Cache
 from evictd.core.protocol.holds import CommandVerb, is_covered
 from evictd.core.workloads.identity import matches_workload
 from evictd.operations.operator_commands import AddressedCommand, list_own_commands
-from evictd.views.holds import get_file_holds, list_file_holds, list_holds_in_force
-from evictd.views.node_health import explain_unresponsive
+from evictd.views.health.node_health import explain_unresponsive
+from evictd.views.resources.holds import get_file_holds, list_file_holds, list_holds_in_force
 from evictd_schemas import OperatorCommand, topics
 from evictd_schemas.topics import Role
 

@@ -10,8 +10,8 @@ from evictd.core.protocol.targets import is_terminal
 from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import list_reported
-from evictd.views.evictions import target_of
-from evictd.views.spelling_suggestions import suggest
+from evictd.views.resources.evictions import target_of
+from evictd.views.text.spelling_suggestions import suggest
 from evictd_schemas import Eviction, EvictionRequest, Pod, PodReference, Stopped, topics
 
 T = TypeVar("T")

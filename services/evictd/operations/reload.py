@@ -9,8 +9,8 @@ from evictd.client import Cache
 from evictd.core.errors import InputError, PeerError
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.operations.reply_watcher import ChangeWatcher, TimedOutError
-from evictd.views.formatting import format_list
-from evictd.views.node_health import find_offline_roles
+from evictd.views.health.node_health import find_offline_roles
+from evictd.views.text.formatting import format_list
 from evictd_schemas import ConfigurationStatus, ReloadRequest, topics
 
 RECHECK_SECONDS = 1.0

@@ -8,7 +8,7 @@ from typing import Any, ClassVar
 from evictd.client import Cache, Change
 from evictd.core.errors import PeerError
 from evictd.infra.concurrency import cancel_and_wait
-from evictd.views.formatting import format_duration
+from evictd.views.text.formatting import format_duration
 from evictd_schemas.topics import Topic
 
 

@@ -16,11 +16,11 @@ from evictd.core.workloads.identity import list_exact_names
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.operations.name_lookup import find_workload, list_services, pod_names, resolve_name
-from evictd.views.actions import explain_missing_restart_support
-from evictd.views.eviction_plan import list_node_workloads
-from evictd.views.formatting import format_duration
-from evictd.views.node_health import explain_unreachable
-from evictd.views.workloads import find_evicting_uids
+from evictd.views.health.node_health import explain_unreachable
+from evictd.views.operator_actions.actions import explain_missing_restart_support
+from evictd.views.predictions.eviction_plan import list_node_workloads
+from evictd.views.resources.workloads import find_evicting_uids
+from evictd.views.text.formatting import format_duration
 from evictd_schemas import Pod, PodReference, topics
 
 PAUSE_SECONDS = 15.0

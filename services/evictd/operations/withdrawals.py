@@ -26,8 +26,8 @@ from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.operations.eviction_requests import CLEAR_TIMEOUT_SECONDS, find_eviction
 from evictd.operations.name_lookup import find_one, list_known_pods, request_names, resolve_name
-from evictd.views.evictions import get_request_status, target_of
-from evictd.views.node_health import explain_unresponsive
+from evictd.views.health.node_health import explain_unresponsive
+from evictd.views.resources.evictions import get_request_status, target_of
 from evictd_schemas import (
     Eviction,
     EvictionRequest,

@@ -34,15 +34,10 @@ from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.state import EvictorState
 from evictd.problems import Problem, find_problems
 from evictd.problems.coverage import COVER_SERVICES, describe_unlisted, list_unlisted_services
-from evictd.views import workloads
-from evictd.views.disk_inventory import DiskExcerpt, list_excerpts
-from evictd.views.eligibility import collect_label_problems, list_ignored_restarts
-from evictd.views.eviction_counts import EvictionCounts, EvictionKind
-from evictd.views.evictions import end_time, next_deadline, target_name
-from evictd.views.forecasts import DescribedForecast
-from evictd.views.gateway_health import is_gateway_working
-from evictd.views.holds import HoldSummary, list_all_holds, summarize_holds
-from evictd.views.node_health import (
+from evictd.views.configuration.running_configuration import omit_file_error
+from evictd.views.disk.inventory import DiskExcerpt, list_excerpts
+from evictd.views.health.gateway_health import is_gateway_working
+from evictd.views.health.node_health import (
     REQUIRED_ROLES,
     BridgeState,
     explain_unreachable,
@@ -50,12 +45,21 @@ from evictd.views.node_health import (
     get_current_pressure,
     list_protecting_workers,
 )
-from evictd.views.node_snapshot import recover_snapshot, without_simulated_victims
-from evictd.views.nodes import list_clearing_conditions, list_node_names, summarize_conditions
-from evictd.views.outages import RestartSummary, summarize_restarts
-from evictd.views.problems import read_node_state
-from evictd.views.ranking import explain_only_as_cause
-from evictd.views.running_configuration import omit_file_error
+from evictd.views.health.outages import RestartSummary, summarize_restarts
+from evictd.views.health.problems import read_node_state
+from evictd.views.predictions.eligibility import collect_label_problems, list_ignored_restarts
+from evictd.views.predictions.forecasts import DescribedForecast
+from evictd.views.predictions.node_snapshot import recover_snapshot, without_simulated_victims
+from evictd.views.predictions.ranking import explain_only_as_cause
+from evictd.views.reports.eviction_counts import EvictionCounts, EvictionKind
+from evictd.views.resources import workloads
+from evictd.views.resources.evictions import end_time, next_deadline, target_name
+from evictd.views.resources.holds import HoldSummary, list_all_holds, summarize_holds
+from evictd.views.resources.nodes import (
+    list_clearing_conditions,
+    list_node_names,
+    summarize_conditions,
+)
 from evictd_schemas import (
     Cause,
     Eviction,

@@ -20,7 +20,7 @@ from evictd.doctor.checks.disks import (
 )
 from evictd.doctor.checks.findings import Severity
 from evictd.doctor.probes.host import probe_filesystems
-from evictd.views.config import ThresholdRow
+from evictd.views.configuration.effective import ThresholdRow
 from evictd_schemas import Observation, SignalReading
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.sources import FileSystemSources, Sources

@@ -11,7 +11,7 @@ from evictd.core.text.plain_words import describe_evicted
 from evictd.evictor.inputs import CommandUpdate, EvictionUpdate, PressureUpdate, RegistrationUpdate
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.warnings.forecast.descriptions import describe_forecast
-from evictd.views.ranking import format_ranking
+from evictd.views.predictions.ranking import format_ranking
 from evictd_schemas import DeclaredResponder, Eviction, OperatorCommand, Registration
 
 RUNAWAY = leak(100, 50, 60, 1)

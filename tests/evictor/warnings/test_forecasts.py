@@ -24,7 +24,7 @@ from tests.evictor.test_restart_above import Host as RestartHost
 from evictd.core.compiled_config import Mode
 from evictd.evictor.inputs import CommandUpdate
 from evictd.evictor.warnings.forecast import outcomes
-from evictd.views.forecasts import describe_forecast
+from evictd.views.predictions.forecasts import describe_forecast
 from evictd_schemas import DeclaredResponder, OperatorCommand, PodStatistics, ProcessStatistics
 
 BEGIN = 10 * MINUTE

@@ -14,7 +14,7 @@ from evictd.core.workloads.identity import identify_stopped
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.docker.reclaim import log_truncation
 from evictd.runtimes.settings import build_settings_lookup
-from evictd.views.running_configuration import describe_missed_workloads
+from evictd.views.configuration.running_configuration import describe_missed_workloads
 from evictd_schemas import Observation, PodReference, Stopped
 
 

@@ -14,7 +14,7 @@ from evictd.core import structs
 from evictd.core.protocol.holds import is_covered
 from evictd.core.workloads.identity import is_started_again, refers_to
 from evictd.operations.name_lookup import resolve_container
-from evictd.views.suggested_entries import suggest_entries
+from evictd.views.configuration.suggested_entries import suggest_entries
 from evictd_schemas import Observation, OperatorCommand, PodReference, Stopped
 
 UUID = "k4w8c0sg"

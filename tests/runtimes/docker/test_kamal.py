@@ -9,7 +9,7 @@ from tests.runtimes.docker.test_swarm_and_builders import configure, list_pods
 
 from evictd.core.protocol.holds import is_covered
 from evictd.core.workloads.identity import is_started_again
-from evictd.views.suggested_entries import suggest_entries
+from evictd.views.configuration.suggested_entries import suggest_entries
 from evictd_schemas import OperatorCommand, Stopped
 
 WEB, OLD, NEW = "_/shop-web", "shop-web-release-db", "shop-web-9e20c4a"

@@ -2,7 +2,7 @@
 
 `validate_configuration` is the entry point. Errors reject the configuration, and warnings flag
 valid settings that are probably mistakes. Checks that need the host's
-actual capacity are in `evictd.views.config`.
+actual capacity are in `evictd.views.configuration.effective`.
 """
 
 import re

@@ -10,8 +10,8 @@ from evictd.core.workloads.names import qualified_name
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.problems import Code, Problem
 from evictd.problems.coverage import COVER_SERVICES, describe_unlisted
-from evictd.views.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
-from evictd.views.node_health import REQUIRED_ROLES
+from evictd.views.health.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
+from evictd.views.health.node_health import REQUIRED_ROLES
 from evictd_schemas import Pod, WorkerStatus
 from evictd_schemas.topics import ALL, Role
 

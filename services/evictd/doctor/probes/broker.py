@@ -23,8 +23,8 @@ from evictd.infra.bus.address import Address
 from evictd.infra.concurrency import in_thread
 from evictd.problems import find_problems
 from evictd.problems.coverage import list_unlisted_services
-from evictd.views.problems import read_node_state
-from evictd.views.responders import responder_warnings
+from evictd.views.health.problems import read_node_state
+from evictd.views.resources.responders import responder_warnings
 from evictd.views.status import list_serving_nodes
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration

@@ -28,8 +28,8 @@ from evictd.doctor.probes.process_coverage import probe_coverage
 from evictd.doctor.probes.processes import Process
 from evictd.evaluator.reading_plausibility import effective_readings
 from evictd.evaluator.thresholds import comparator_for
-from evictd.views.config import host_warnings, threshold_rows
-from evictd.views.stopped_records import read_stopped_pods
+from evictd.views.configuration.effective import host_warnings, threshold_rows
+from evictd.views.reports.stopped_records import read_stopped_pods
 
 ENGINES = frozenset({"docker", "podman"})
 """Runtimes whose failures are reported by the engine checks instead."""

@@ -34,8 +34,8 @@ from evictd.infra.journal import store
 from evictd.infra.mounts import find_mount, parse_mounts
 from evictd.responder.builtin.policy.state import StopState
 from evictd.runtimes.cgroup.mounts import Hierarchies, exists, locate, read_text, try_read_text
-from evictd.views.config import ThresholdRow
-from evictd.views.history import find_journal
+from evictd.views.configuration.effective import ThresholdRow
+from evictd.views.reports.history import find_journal
 from evictd_schemas import Observation
 from evictd_schemas.sources import Sources
 from evictd_schemas.topics import WORKERS, Role

@@ -17,7 +17,7 @@ from evictd.core.signals import names
 from evictd.core.signals.names import ConditionType
 from evictd.core.signals.quantities import MEBIBYTE
 from evictd.gateway.models import NodeSummary, Signal
-from evictd.views.node_health import NodeHealth
+from evictd.views.health.node_health import NodeHealth
 from evictd_schemas import Event, NodeCondition
 
 Json = dict[str, Any]

@@ -7,7 +7,7 @@ from evictd.core.signals.names import Unit, find_signal, unit_of
 from evictd.core.text.formatting import threshold_kind
 from evictd.core.workloads.names import qualified_name
 from evictd.gateway.state import GatewayState
-from evictd.views.node_health import REQUIRED_ROLES, NodeHealth
+from evictd.views.health.node_health import REQUIRED_ROLES, NodeHealth
 from evictd_schemas import Pressure, topics
 
 GAUGES = {

@@ -17,7 +17,7 @@ from evictd.gateway.notifications.notices import Notice
 from evictd.gateway.notifications.problem_watch import ProblemWatch
 from evictd.gateway.notifications.selection import DEMO_KEYS, NoticeSelector
 from evictd.gateway.state import GatewayState
-from evictd.views.evictions import end_time
+from evictd.views.resources.evictions import end_time
 from evictd_schemas import topics
 
 DRAIN_CHECK_SECONDS = 0.5

@@ -14,7 +14,7 @@ from evictd.core.text.causes import OUTSIDE_NAME, format_amount
 from evictd.core.text.formatting import format_period
 from evictd.core.text.plain_words import SHORTAGES
 from evictd.core.workloads.auto_coverage import COVERED_AUTOMATICALLY
-from evictd.views import outages
+from evictd.views.health import outages
 
 RUNNING_AGAIN = "It is running again."
 PRESSURE_ENDED = "The pressure has ended since."

@@ -1,0 +1,1 @@
+"""What a configuration permits, and what `evictd init` writes."""

@@ -1,0 +1,1 @@
+"""What fills a disk, and what a reclaim freed."""

@@ -1,0 +1,1 @@
+"""Whether a node is protected, and what is wrong with it."""

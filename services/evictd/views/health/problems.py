@@ -1,0 +1,124 @@
+"""Gather a node's state from the bus for `evictd.problems`, and list its problems as a table."""
+
+from collections.abc import Iterator
+from datetime import datetime
+
+import msgspec
+
+from evictd.client import Cache
+from evictd.core.demo.detection import NodeKind, node_kind
+from evictd.core.observations import all_conditions_unknown
+from evictd.core.protocol.constants import CENTRAL_NODE, ONLINE_STATUSES
+from evictd.core.workloads.outages import OutageCause
+from evictd.problems import NodeState, find_problems
+from evictd.views.configuration.running_configuration import list_file_errors
+from evictd.views.disk.inventory import list_unenforced_low_signals
+from evictd.views.health.gateway_health import explain_gateway_failure
+from evictd.views.health.node_health import (
+    REQUIRED_ROLES,
+    explain_unreachable,
+    find_offline_roles,
+    list_protecting_workers,
+)
+from evictd.views.health.outages import find_responder
+from evictd.views.predictions.forecasts import describe_forecasts
+from evictd.views.resources.holds import list_active_holds
+from evictd.views.resources.nodes import list_node_names
+from evictd.views.text.formatting import EMPTY_CELL, Item, ResourceTable, format_age
+from evictd_schemas import WorkerStatus, topics
+from evictd_schemas.outages import Outage
+from evictd_schemas.topics import Role
+
+
+def read_node_state(cache: Cache, node: str, now: datetime) -> NodeState:
+    """Return what a node's retained messages say. It needs no list of workloads."""
+    observation, pressure = cache.get(topics.OBSERVATION, node), cache.get(topics.PRESSURE, node)
+    workers = [entry.message for entry in cache.objects(topics.WORKER, node)]
+    gateways = [item.gateway for item in workers if item.gateway and item.status in ONLINE_STATUSES]
+    responder, inventory = find_responder(cache, node), cache.get(topics.DISK, node)
+    low_disks = list_unenforced_low_signals(inventory, pressure.thresholds) if pressure else ()
+    stopped = cache.objects(topics.STOPPED, node)
+    faults = (explain_gateway_failure(workers), *list_file_errors(cache, node))
+    return NodeState(
+        node=node,
+        time=observation.time if observation else now,
+        uptime_seconds=observation.uptime_seconds if observation else None,
+        is_demo=node_kind(node, (item.machine for item in workers)) is not NodeKind.HOST,
+        silence=_explain_silence(cache, node, now),
+        pressure=pressure,
+        decision=cache.get(topics.DECISION, node),
+        forecasts=tuple(describe_forecasts(cache, node, now)),
+        low_data_disks=tuple(low_disks),
+        stopped={entry.place.namespaced_name: entry.message for entry in stopped},
+        holds=tuple(list_active_holds(cache, node, now)) if stopped else (),
+        outages=_list_outages(responder) if responder else (),
+        unready_restarts=responder.unready_restarts if responder else (),
+        stale_proxies=responder.stale_proxies if responder else (),
+        workers=tuple(
+            item for item in list_protecting_workers(cache, node) if item.status in ONLINE_STATUSES
+        ),
+        offline_roles=(*find_offline_roles(cache, node), *_list_absent_roles(cache, node)),
+        is_bridge_down=cache.is_bridge_connected(node) is False,
+        gateway_faults=tuple(filter(None, faults)),
+        delivery_failures=tuple(item for gateway in gateways for item in gateway.delivery_failures),
+    )
+
+
+def _list_outages(responder: WorkerStatus) -> tuple[Outage, ...]:
+    """Releases before 0.8.0 list only their failed restarts."""
+    return responder.outages or tuple(
+        Outage(
+            pod=item.pod,
+            cause=OutageCause.START,
+            failure=item.failure,
+            time=item.time,
+            since=item.time,
+            recovering=item.recovering,
+        )
+        for item in responder.unready_restarts
+        if item.failure
+    )
+
+
+def _list_absent_roles(cache: Cache, node: str) -> list[Role]:
+    """Return the roles that have never connected. A node without an evaluator uses another's."""
+    names = {status.worker for status in list_protecting_workers(cache, node)}
+    is_stack = Role.EVALUATOR in names and topics.ALL not in names
+    return [role for role in REQUIRED_ROLES if is_stack and role not in names]
+
+
+def _explain_silence(cache: Cache, node: str, now: datetime) -> str:
+    pressure, reason = cache.get(topics.PRESSURE, node), explain_unreachable(cache, node, now)
+    if not reason and pressure and pressure.conditions:
+        is_unknown = all_conditions_unknown(pressure)
+        return (pressure.conditions[0].message or "no signal is known") if is_unknown else ""
+    reason = reason or "no observation has been evaluated"
+    gateway = cache.get(topics.WORKER, node, worker=Role.GATEWAY)
+    if gateway and gateway.status in ONLINE_STATUSES and gateway.message:
+        return f"{reason}; {gateway.message}"  # It may know why the other workers cannot start.
+    has_reported = (
+        pressure or cache.get(topics.OBSERVATION, node) or list_protecting_workers(cache, node)
+    )
+    is_only_gateway = not has_reported and (gateway is not None or node == CENTRAL_NODE)
+    return "" if is_only_gateway else reason
+
+
+def list_problems(cache: Cache, now: datetime) -> Iterator[Item]:
+    """Yield a row for each open problem of each node, and of each host with only a gateway."""
+    hosts = (entry.place.node for entry in cache.objects(topics.WORKER))
+    for node in sorted({*list_node_names(cache), *hosts}):
+        for problem in find_problems(read_node_state(cache, node, now)):
+            age = format_age(problem.since, now)
+            yield Item(
+                name=problem.subject,
+                cells=(node, problem.subject, problem.code, problem.severity, age, problem.message),
+                wide=(problem.detail or EMPTY_CELL, problem.remedy),
+                document={"node": node, **msgspec.to_builtins(problem)},
+            )
+
+
+PROBLEMS = ResourceTable(
+    columns=("NODE", "SUBJECT", "CODE", "SEVERITY", "SINCE", "MESSAGE"),
+    wide_columns=("DETAIL", "REMEDY"),
+    items=list_problems,
+)

@@ -1,0 +1,1 @@
+"""Which actions an operator can take, and what would follow."""

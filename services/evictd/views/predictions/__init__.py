@@ -1,0 +1,1 @@
+"""What evictd would evict or admit next, and why."""

@@ -1,0 +1,1 @@
+"""Past evictions and incidents, read from the journals and logs."""

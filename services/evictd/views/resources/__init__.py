@@ -1,0 +1,1 @@
+"""The rows of `evictd get` and the output of `evictd describe`."""
