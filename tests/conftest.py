@@ -85,7 +85,7 @@ LONG_MODULES = (
     "integration/test_notifications.py",
     "integration/test_usage_history.py",
     "evictor/pressure/test_last_resort.py",
-    "evictor/test_restore_plans.py",
+    "evictor/restore/test_restore_plans.py",
     "simulation/test_properties.py",
     "integration/test_readme.py",
     "responder/test_step_properties.py",

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import anyio
 import pytest
-from tests.evictor.harness import START, EvictorHarness, pod_of, rules_of
+from tests.evictor.harnesses.evictor import START, EvictorHarness, pod_of, rules_of
 
 from evictd.collector.host_processes import ProcessScanner
 from evictd.collector.observation import Readings

@@ -1,6 +1,6 @@
 """A page that was read back from swap keeps its place there, and must not count twice."""
 
-from tests.evictor.harness import NODE, START, rules_of
+from tests.evictor.harnesses.evictor import NODE, START, rules_of
 
 from evictd.collector.sources import memory, workloads
 from evictd.core.time import observation_moment

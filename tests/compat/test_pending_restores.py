@@ -5,8 +5,8 @@ import json
 import msgspec
 import pytest
 from tests.compat.conftest import FIXTURES, for_releases_with
-from tests.evictor.harness import NODE
-from tests.evictor.restore_harness import RestoreHarness, only_order, restored_names
+from tests.evictor.harnesses.evictor import NODE
+from tests.evictor.harnesses.restore import RestoreHarness, only_order, restored_names
 from tests.infra.test_journal_upgrade import find_lost_fields
 
 from evictd.config import load_text, rules_of

@@ -4,10 +4,18 @@ from typing import Any
 
 import pytest
 from msgspec import structs
-from tests.evictor.harness import START, EvictorHarness, amount, pod_of, rules_of, threshold, uid_of
+from tests.evictor.disk.test_disk_victim_selection import DISK, host, observe_disk, writer
+from tests.evictor.harnesses.evictor import (
+    START,
+    EvictorHarness,
+    amount,
+    pod_of,
+    rules_of,
+    threshold,
+    uid_of,
+)
+from tests.evictor.harnesses.restore import restore_harness, restored_names
 from tests.evictor.pressure.test_reclaim import limited
-from tests.evictor.restore_harness import restore_harness, restored_names
-from tests.evictor.test_disk_victim_selection import DISK, host, observe_disk, writer
 
 from evictd.core.effects import Emit
 from evictd.core.time import Now

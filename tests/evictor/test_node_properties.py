@@ -7,8 +7,8 @@ from typing import Any
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
-from tests.evictor.harness import StepResult, amount, round_trip, rules_of, uid_of
-from tests.evictor.restore_harness import HARD, SOFT, RestoreHarness
+from tests.evictor.harnesses.evictor import StepResult, amount, round_trip, rules_of, uid_of
+from tests.evictor.harnesses.restore import HARD, SOFT, RestoreHarness
 
 from evictd.core.effects import Tick
 from evictd.core.protocol.holds import find_hold

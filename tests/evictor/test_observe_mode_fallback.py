@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 from msgspec import structs
-from tests.evictor.harness import EvictorHarness, pod_of, rules_of
+from tests.evictor.harnesses.evictor import EvictorHarness, pod_of, rules_of
 
 from evictd.core.compiled_config import HOST, Candidates, Mode
 from evictd.evictor.inputs import StoppedUpdate

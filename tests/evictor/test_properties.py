@@ -5,7 +5,7 @@ from typing import Any
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from tests.evictor.harness import EvictorHarness, pod_of, rules_of
+from tests.evictor.harnesses.evictor import EvictorHarness, pod_of, rules_of
 
 from evictd.core.compiled_config import HOST, KUBELET, Mode, Profile
 from evictd.core.signals.names import resource_of

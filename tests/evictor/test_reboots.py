@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from tests.evictor.harness import START, EvictorHarness, rules_of
+from tests.evictor.harnesses.evictor import START, EvictorHarness, rules_of
 
 MEMORY = "memory.available<1Gi"
 BEHIND = START - timedelta(hours=3)

@@ -5,8 +5,15 @@ from datetime import timedelta
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
-from tests.evictor.harness import START, EvictorHarness, StepResult, round_trip, rules_of, uid_of
-from tests.evictor.restore_harness import HARD, RestoreHarness, restore_harness
+from tests.evictor.harnesses.evictor import (
+    START,
+    EvictorHarness,
+    StepResult,
+    round_trip,
+    rules_of,
+    uid_of,
+)
+from tests.evictor.harnesses.restore import HARD, RestoreHarness, restore_harness
 
 from evictd.core.time import Now
 from evictd.core.workloads.policy import ACTION_ANNOTATION

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from tests.collector import process_trees
-from tests.evictor.harness import NODE, pod_of
+from tests.evictor.harnesses.evictor import NODE, pod_of
 
 from evictd.collector.workload_processes.procfs import ProcessFiles
 from evictd.config import load_text, rules_of

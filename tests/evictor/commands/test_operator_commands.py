@@ -3,15 +3,15 @@
 from datetime import timedelta, timezone
 
 import pytest
-from tests.evictor.harness import START, StepResult, uid_of
-from tests.evictor.pressure.test_reclaim import limited
-from tests.evictor.restore_harness import (
+from tests.evictor.harnesses.evictor import START, StepResult, uid_of
+from tests.evictor.harnesses.restore import (
     HARD,
     RestoreHarness,
     only_order,
     restore_harness,
     restored_names,
 )
+from tests.evictor.pressure.test_reclaim import limited
 
 from evictd.evictor.inputs import NodeRemoved, ReportedUpdate
 from evictd_schemas import OperatorCommandStatus, Order

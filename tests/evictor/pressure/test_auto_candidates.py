@@ -1,8 +1,8 @@
 """What `candidates: auto` does with a container for which no entry or label decides."""
 
 import pytest
-from tests.evictor.default_host import HARD, DefaultHost, flat, leak
-from tests.evictor.pool_host import PoolHost
+from tests.evictor.harnesses.default_host import HARD, DefaultHost, flat, leak
+from tests.evictor.harnesses.pool_host import PoolHost
 
 from evictd.core.protocol.cause_growth import find_annotated_growth
 from evictd.core.workloads.processes import Scope, find_scope

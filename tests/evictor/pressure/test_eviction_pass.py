@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 import pytest
-from tests.evictor.harness import START, EvictorHarness, rules_of, uid_of
+from tests.evictor.harnesses.evictor import START, EvictorHarness, rules_of, uid_of
 
 from evictd.core.compiled_config import Candidates, Mode
 from evictd.evictor.inputs import CommandUpdate

@@ -4,7 +4,16 @@ from itertools import pairwise
 
 import pytest
 from msgspec import structs
-from tests.evictor.default_host import HARD, HOUR, DefaultHost, bump, flat, leak, ramp, started
+from tests.evictor.harnesses.default_host import (
+    HARD,
+    HOUR,
+    DefaultHost,
+    bump,
+    flat,
+    leak,
+    ramp,
+    started,
+)
 
 from evictd.core.workloads.host_processes import explain_exemption
 from evictd.evictor.inputs import CommandUpdate

@@ -3,8 +3,17 @@
 from array import array
 
 import pytest
-from tests.evictor.default_host import DAY, HOUR, MIB, DefaultHost, flat, leak, ramp, started
-from tests.evictor.pool_host import PoolHost
+from tests.evictor.harnesses.default_host import (
+    DAY,
+    HOUR,
+    MIB,
+    DefaultHost,
+    flat,
+    leak,
+    ramp,
+    started,
+)
+from tests.evictor.harnesses.pool_host import PoolHost
 
 from evictd.core.text.advice import advise, find_annotated_offender
 from evictd.core.usage.history import Series, UsageHistory

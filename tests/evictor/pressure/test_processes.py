@@ -2,8 +2,8 @@
 
 import pytest
 from msgspec import convert, structs
-from tests.evictor.default_host import DAY, HARD, HOUR, DefaultHost, flat, leak, ramp
-from tests.evictor.pool_host import PoolHost
+from tests.evictor.harnesses.default_host import DAY, HARD, HOUR, DefaultHost, flat, leak, ramp
+from tests.evictor.harnesses.pool_host import PoolHost
 
 from evictd.core.compiled_config import Mode
 from evictd.core.protocol.constants import DEFAULT_RESPONDER

@@ -2,7 +2,14 @@
 
 import pytest
 from msgspec import structs
-from tests.evictor.harness import EvictorHarness, StepResult, amount, pod_of, rules_of, threshold
+from tests.evictor.harnesses.evictor import (
+    EvictorHarness,
+    StepResult,
+    amount,
+    pod_of,
+    rules_of,
+    threshold,
+)
 
 from evictd.core.compiled_config import Mode
 from evictd.core.signals.thresholds import Share

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec import structs
-from tests.evictor.harness import EvictorHarness, StepResult, amount, pod_of, rules_of
+from tests.evictor.harnesses.evictor import EvictorHarness, StepResult, amount, pod_of, rules_of
 
 from evictd.core.compiled_config import Candidates, Mode
 from evictd.evictor.inputs import OrderStatusUpdate

@@ -1,7 +1,7 @@
 """Which reclaim settings make `mode: act` apply on a node without candidates."""
 
 import pytest
-from tests.evictor.disk_host import DiskHost, Writer
+from tests.evictor.harnesses.disk_host import DiskHost, Writer
 
 from evictd.core.protocol.orders import OPT_IN_RECLAIM_STEPS
 

@@ -1,8 +1,8 @@
 """Alarms name every low disk, the hold in their way, and the condition that decided."""
 
-from tests.evictor.default_host import HARD, StallingHost, leak
-from tests.evictor.disk_host import DiskHost, Writer
-from tests.evictor.harness import NODE, EvictorHarness
+from tests.evictor.harnesses.default_host import HARD, StallingHost, leak
+from tests.evictor.harnesses.disk_host import DiskHost, Writer
+from tests.evictor.harnesses.evictor import NODE, EvictorHarness
 
 from evictd.config import load_text, rules_of
 from evictd.core.text.plain_words import describe_evicted, describe_reason

@@ -1,8 +1,8 @@
 """Tests of the Decision's reason: composite thresholds, memory views and skipped pods."""
 
 from msgspec import structs
-from tests.evictor.harness import EvictorHarness, amount, rules_of
-from tests.evictor.test_disk_victim_selection import host, observe_disk
+from tests.evictor.disk.test_disk_victim_selection import host, observe_disk
+from tests.evictor.harnesses.evictor import EvictorHarness, amount, rules_of
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.signals.thresholds import Amount, Part, Threshold

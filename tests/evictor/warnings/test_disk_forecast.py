@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 from msgspec import structs
-from tests.evictor.harness import EvictorHarness, pod_of, rules_of
+from tests.evictor.harnesses.evictor import EvictorHarness, pod_of, rules_of
 
 from evictd_schemas import Layout, Pod, PodStatistics, VolumeStatistics
 

@@ -1,9 +1,9 @@
 """A steady disk writer is reported ahead of time, and again whenever the news gets worse."""
 
 import pytest
-from tests.evictor.default_host import DAY, HOUR, MIB, MINUTE
-from tests.evictor.disk_host import TRUNCATION, DiskHost, Writer
-from tests.evictor.harness import START
+from tests.evictor.harnesses.default_host import DAY, HOUR, MIB, MINUTE
+from tests.evictor.harnesses.disk_host import TRUNCATION, DiskHost, Writer
+from tests.evictor.harnesses.evictor import START
 
 from evictd.core.text.log_advice import AFTER_TRUNCATION, ROTATION_ADVICE, TRUNCATION_EFFECTS
 

@@ -4,7 +4,9 @@ from datetime import timedelta
 
 import pytest
 from msgspec import structs
-from tests.evictor.default_host import (
+from tests.evictor.disk.test_disk_victim_selection import host as disk_host
+from tests.evictor.disk.test_disk_victim_selection import observe_disk
+from tests.evictor.harnesses.default_host import (
     HARD,
     HOUR,
     MIB,
@@ -16,10 +18,8 @@ from tests.evictor.default_host import (
     leak,
     ramp,
 )
-from tests.evictor.harness import START, EvictorHarness, pod_of, rules_of
-from tests.evictor.test_disk_victim_selection import host as disk_host
-from tests.evictor.test_disk_victim_selection import observe_disk
-from tests.evictor.test_restart_above import Host as RestartHost
+from tests.evictor.harnesses.evictor import START, EvictorHarness, pod_of, rules_of
+from tests.evictor.restarts.test_restart_above import Host as RestartHost
 
 from evictd.core.compiled_config import Mode
 from evictd.evictor.inputs import CommandUpdate

@@ -4,7 +4,7 @@ import re
 from datetime import datetime
 
 import pytest
-from tests.evictor.default_host import (
+from tests.evictor.harnesses.default_host import (
     DAY,
     HARD,
     HOUR,
@@ -16,7 +16,7 @@ from tests.evictor.default_host import (
     leak,
     ramp,
 )
-from tests.evictor.harness import START
+from tests.evictor.harnesses.evictor import START
 
 
 def warnings_of(host):

@@ -1,8 +1,8 @@
 """Warnings of workloads that hang at their own memory or PID limit."""
 
 import pytest
-from tests.evictor.default_host import MIB
-from tests.evictor.harness import NODE, EvictorHarness, pod_of
+from tests.evictor.harnesses.default_host import MIB
+from tests.evictor.harnesses.evictor import NODE, EvictorHarness, pod_of
 
 from evictd.config import load_text, rules_of
 from evictd_schemas import MemoryStatistics, PodStatistics, ProcessStatistics

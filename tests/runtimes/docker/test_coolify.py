@@ -3,8 +3,8 @@
 from datetime import UTC, datetime
 
 import pytest
-from tests.evictor.default_host import DAY, DefaultHost, flat, leak, ramp
-from tests.evictor.harness import NODE
+from tests.evictor.harnesses.default_host import DAY, DefaultHost, flat, leak, ramp
+from tests.evictor.harnesses.evictor import NODE
 from tests.runtimes.docker.test_swarm_and_builders import configure, list_pods
 
 from evictd.config import load_text

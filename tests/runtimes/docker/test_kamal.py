@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 
 import pytest
-from tests.evictor.default_host import DAY, flat, leak, ramp
+from tests.evictor.harnesses.default_host import DAY, flat, leak, ramp
 from tests.runtimes.docker.test_coolify import DeployedHost
 from tests.runtimes.docker.test_swarm_and_builders import configure, list_pods
 

@@ -3,7 +3,7 @@
 import anyio
 import msgspec
 import pytest
-from tests.evictor.harness import NODE, EvictorHarness, rules_of
+from tests.evictor.harnesses.evictor import NODE, EvictorHarness, rules_of
 
 from evictd.infra.bus import Delivery, Router
 from evictd.kubernetes_adapter.taint import STALE_SECONDS, PressureCache

@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from tests.evictor.harness import NODE, START, pod_of
+from tests.evictor.harnesses.evictor import NODE, START, pod_of
 
 from evictd.cli.ranking_input import build_snapshot
 from evictd.config import load_text

@@ -1,7 +1,7 @@
 """`config check` says where `evictProcesses` applies, and warns where it has no effect."""
 
 import pytest
-from tests.evictor.harness import NODE, START, pod_of
+from tests.evictor.harnesses.evictor import NODE, START, pod_of
 
 from evictd.app.host_sample import HostSample
 from evictd.cli.config import format_host_report

@@ -1,7 +1,7 @@
 """What `config check`, `rank` and `explain` say about a candidate that another workload exempts."""
 
 import pytest
-from tests.evictor.harness import NODE, START, pod_of
+from tests.evictor.harnesses.evictor import NODE, START, pod_of
 
 from evictd.cli.ranking_input import build_snapshot
 from evictd.config import load_text

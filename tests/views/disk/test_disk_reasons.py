@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from tests.evictor.harness import EvictorHarness, amount, pod_of, rules_of
+from tests.evictor.harnesses.evictor import EvictorHarness, amount, pod_of, rules_of
 
 from evictd.core.compiled_config import Candidates, Mode
 from evictd.evictor.inputs import OrderStatusUpdate

@@ -4,7 +4,7 @@ from typing import Any
 
 import msgspec
 import pytest
-from tests.evictor.harness import EvictorHarness, amount, pod_of, rules_of, uid_of
+from tests.evictor.harnesses.evictor import EvictorHarness, amount, pod_of, rules_of, uid_of
 
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import Emit
