@@ -30,7 +30,7 @@ class Candidates(StrEnum):
     ALL = "all"
     LABELLED = "labelled"
     AUTO = "auto"
-    """The same candidates as `LABELLED`. See `core.workloads.auto_coverage` for the other containers."""
+    """The same candidates as `LABELLED`. See `workloads.auto_coverage` for the other containers."""
 
 
 class LastResort(StrEnum):
@@ -117,7 +117,7 @@ class Profile(Struct, frozen=True, kw_only=True):
     readable.
     """
     plain_words: bool = False
-    """Annotate requests with the figures that `core.text.plain_words` describes, and leave the kubelet's
+    """Annotate requests with the figures that `text.plain_words` describes, and leave the kubelet's
     phrases out of events. The request's own message has the kubelet's wording in every profile.
     Demo nodes get the annotations in either profile, since they are what a new user sees first.
     """

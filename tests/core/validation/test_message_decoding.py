@@ -31,7 +31,7 @@ from evictd_schemas import (
 )
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 EXAMPLES = [
     (group, example)
     for file in sorted((ROOT / "schemas/examples").glob("*.json"))

@@ -14,7 +14,7 @@ from evictd.core.workloads.kubernetes_pods import PodObject, convert_pod
 from evictd.core.workloads.pods import effective_request, is_critical
 from evictd_schemas import DeclaredResponder, Observation, Pod
 
-DUMP = Path(__file__).parents[1] / "fixtures/kubelet_dumps/pods.json"
+DUMP = Path(__file__).parents[2] / "fixtures/kubelet_dumps/pods.json"
 SPEC = {
     "priority": 100,
     "terminationGracePeriodSeconds": 7,
