@@ -3,6 +3,8 @@ site_name: evictd
 theme:
   name: readthedocs
   highlightjs: false  # it would be loaded from a CDN
+extra_javascript:
+  - diagrams.js
 
 validation:
   omitted_files: warn
@@ -13,9 +15,11 @@ validation:
 # Keep this in the order of docs/index.md.
 nav:
   - Overview: index.md
+  - Walkthrough: walkthrough.md
   - Configuration: configuration.md  # deploy/evictd.yaml, which must not change, cites this path
   - Operating:
       - Protect your first host: operating/protect-your-first-host.md
+      - Workloads: operating/workloads.md
       - Choosing the victim: operating/choosing-the-victim.md
       - Restores: operating/restores.md
       - Proxies and addresses: operating/proxies-and-addresses.md
@@ -27,12 +31,12 @@ nav:
       - Installation: deployments/installation.md
       - The single container: deployments/the-single-container.md
       - The Compose stack: deployments/the-compose-stack.md
+      - The systemd service: deployments/the-systemd-service.md
       - Kubernetes: deployments/kubernetes.md
       - Helm and kubectl: deployments/helm-and-kubectl.md
       - Fleets: deployments/fleets.md
       - Limits: deployments/limits.md
   - Guides:
-      - Walkthrough: guides/walkthrough.md
       - Dashboard: guides/dashboard.md
       - Hosts that build and deploy: guides/hosts-that-build-and-deploy.md
       - Ending one process: guides/ending-one-process.md
@@ -49,11 +53,9 @@ nav:
   - Concepts:
       - Signals and thresholds: concepts/signals-and-thresholds.md
       - Last resort: concepts/last-resort.md
-      - Replicas: concepts/replicas.md
-      - Data disks: concepts/data-disks.md
-      - Disk usage: concepts/disk-usage.md
+      - Disks: concepts/disks.md
       - Runtimes: concepts/runtimes.md
-      - Profiles: concepts/profiles.md
+      - Kubelet compatibility: concepts/kubelet-compatibility.md
   - Reference:
       - Commands: reference/commands.md
       - Decision details: reference/decision-details.md
@@ -62,10 +64,11 @@ nav:
       - Gateway: reference/gateway.md
       - Metrics and entities: reference/metrics-and-entities.md
       - MQTT protocol: reference/mqtt-protocol.md
+      - Events: reference/events.md
       - Python API: reference/python-api.md
       - Brokers: reference/brokers.md
-      - Kubelet files: reference/kubelet-files.md
       - Glossary: reference/glossary.md
+      - Changelog archive: reference/changelog-archive.md
   - Benchmarks:
       - Downtime: benchmarks/downtime.md
       - Thrashing benchmark: benchmarks/thrashing-benchmark.md
@@ -75,6 +78,5 @@ nav:
   - Development:
       - Architecture: development/architecture.md
       - From sample to restore: development/from-sample-to-restore.md
-      - Attribution: development/attribution.md
       - Testing: development/testing.md
       - Releasing: development/releasing.md

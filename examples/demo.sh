@@ -1,5 +1,5 @@
 #!/bin/sh
-# The steps of docs/guides/walkthrough.md that are more than one published file. It needs only
+# The steps of docs/walkthrough.md that are more than one published file. It needs only
 # mosquitto_pub and mosquitto_sub, and uses only the demo node demo-try.
 set -eu
 

@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 from typing import NamedTuple
 
-WALKTHROUGH = (Path(__file__).parents[1] / "docs/guides/walkthrough.md").read_text()
+WALKTHROUGH = (Path(__file__).parents[1] / "docs/walkthrough.md").read_text()
 
 
 class PressureExample(NamedTuple):

@@ -1,4 +1,4 @@
-"""The systemd section of the installation page, run with its own commands on a Podman 5 host.
+"""The page about the systemd service, run with its own commands on a Podman 5 host.
 
 The scenarios run in order, and each continues with the host that the one before it has left.
 """
@@ -23,7 +23,7 @@ from tests.guest.units import list_broker_users, systemctl, unit_property
 from lab.paths import ROOT
 from lab.worker_processes import until
 
-PAGE = ROOT / "docs/deployments/installation.md"
+PAGE = ROOT / "docs/deployments/the-systemd-service.md"
 CONFIGURATION = Path("/etc/evictd/evictd.yaml")
 STATE, RUNTIME = Path("/var/lib/evictd"), Path("/run/evictd")
 OPERATOR = "ada"
@@ -54,7 +54,7 @@ def shell(script: str, *, check: bool = True) -> str:
 
 def follow(heading: str) -> str:
     """Run the commands below a heading of the page."""
-    section = PAGE.read_text().partition(f"\n### {heading}\n")[2].partition("\n##")[0]
+    section = PAGE.read_text().partition(f"\n## {heading}\n")[2].partition("\n##")[0]
     (script,) = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
     return shell(script)
 

@@ -15,7 +15,7 @@ from evictd.config import load
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text()
 FIRST_HOST = (ROOT / "docs/operating/protect-your-first-host.md").read_text()
-_, MORE_TO_TRY = (ROOT / "docs/guides/walkthrough.md").read_text().split("## More to try")
+_, MORE_TO_TRY = (ROOT / "docs/walkthrough.md").read_text().split("## More to try")
 
 
 def code_blocks(text: str, language: str) -> list[str]:
@@ -83,6 +83,7 @@ def test_readme_starts_with_the_rule_and_the_commands_to_run_and_test() -> None:
     first_screen = "\n".join(README.splitlines()[:20])
     for text in ("5% of memory", "mode: act", "docker compose up", "./up", "./test"):
         assert text in first_screen
+    assert README.split("\n\n")[2].startswith("```sh\ndocker compose up")
     assert README.index("dashboard.png") < README.index("mosquitto_pub -t")
 
 

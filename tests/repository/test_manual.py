@@ -10,7 +10,9 @@ from pathlib import Path
 
 import pytest
 import yaml
+from tests.repository import command_list
 
+from evictd.cli.commands import SUBCOMMANDS
 from evictd.config.loader import load
 
 ROOT = Path(__file__).parents[2]
@@ -19,6 +21,11 @@ FILES = sorted((*ROOT.glob("*.md"), *ROOT.glob("examples/*/*.md"), *MANUAL.rglob
 CODE_BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 RELATIVE_LINK = re.compile(r"\]\(([^):#]*)(?:#([^)]*))?\)")
 CITATION = re.compile(r"(?<![\w/])(?:\.\./)*(docs/[\w/.-]*\w)(?:#([\w-]+))?")
+TOP_PAGES = [
+    {"Overview": "index.md"},
+    {"Walkthrough": "walkthrough.md"},
+    {"Configuration": "configuration.md"},
+]
 UNTRACKED = {"__pycache__", "secrets", ".env", "evictd.local.yaml"}
 
 
@@ -83,19 +90,25 @@ def test_index_and_navigation_group_every_page_alike() -> None:
         for section in sections
     ]
     navigation = yaml.safe_load((ROOT / "mkdocs.yml").read_text())["nav"]
-    assert navigation == [{"Overview": "index.md"}, {"Configuration": "configuration.md"}, *index]
+    assert navigation == [*TOP_PAGES, *index]
     listed = re.findall(r"[\w/-]+\.md", str(navigation))
     assert sorted(listed) == sorted(str(page.relative_to(MANUAL)) for page in MANUAL.rglob("*.md"))
 
 
 def test_paths_match_the_sections_and_titles() -> None:
-    _overview, _configuration, *sections = yaml.safe_load((ROOT / "mkdocs.yml").read_text())["nav"]
-    for section in sections:
+    navigation = yaml.safe_load((ROOT / "mkdocs.yml").read_text())["nav"]
+    for section in navigation[len(TOP_PAGES) :]:
         ((name, entries),) = section.items()
         for entry in entries:
             ((title, page),) = entry.items()
             assert page == f"{name}/{title}.md".lower().replace(" ", "-")
             assert (MANUAL / page).read_text().startswith(f"# {title}\n")
+
+
+def test_list_of_commands_is_that_of_the_help() -> None:
+    page = command_list.PAGE.read_text()
+    assert page == command_list.update(page), f"run python -m {command_list.__name__}"
+    assert set(re.findall(r"^\| `evictd ([\w-]+)", page, re.MULTILINE)) == set(SUBCOMMANDS)
 
 
 NOT_CONFIGURATION = ("title:", "rule_files:", "services:", "    ports:")

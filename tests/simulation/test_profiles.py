@@ -11,7 +11,7 @@ from evictd.core.compiled_config import HOST, KUBELET, Profile
 from evictd.core.signals.thresholds import Threshold
 
 MANUAL = Path(__file__).parents[2] / "docs"
-PROFILES = (MANUAL / "concepts/profiles.md").read_text()
+PROFILES = (MANUAL / "concepts/kubelet-compatibility.md").read_text().split("\n## ")[1]
 RULES = (MANUAL / "concepts/signals-and-thresholds.md").read_text()
 LEVELS = {
     value: name for name, value in re.findall(r"^\| ([\w ]+) \| `(min.*?)`", RULES, re.MULTILINE)

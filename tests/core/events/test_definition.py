@@ -12,7 +12,7 @@ from evictd.core.events.warnings import DiskFilling, LeakSuspected
 from evictd_schemas import GrowthForecast, SuspectedLeak
 from evictd_schemas.relief import Beneficiary
 
-MANUAL = Path(__file__).parents[3] / "docs/reference/mqtt-protocol.md"
+MANUAL = Path(__file__).parents[3] / "docs/reference/events.md"
 ROW = re.compile(r"^\| `(\w+)` \| [a-z, ]+ \| (.* \| (?:info|warning|error) \|.*)$", re.MULTILINE)
 
 

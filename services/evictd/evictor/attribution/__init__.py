@@ -1,7 +1,9 @@
 """Measure how usage has grown, and find the consumers that cause pressure.
 
-docs/development/attribution.md has an overview. Each special case remains because a realistic
-incident goes wrong without it. Their tests are in `tests/evictor/`:
+docs/development/from-sample-to-restore.md#attribution has an overview.
+
+Each special case remains because a realistic incident goes wrong without it. Their tests are in
+`tests/evictor/`:
 
 - Time in a shortage settles nothing: `test_leak_that_has_exhausted_the_host_costs_no_bystander`
 - A shortage begins before a lagging threshold:

@@ -1,4 +1,4 @@
-// The scenarios of docs/guides/walkthrough.md. Each step has a label and an example of gateway/demo.py.
+// The scenarios of docs/walkthrough.md. Each step has a label and an example of gateway/demo.py.
 
 const REQUEST = ["Request eviction", "request"];
 const HEARTBEAT = ["Send heartbeat", "heartbeat"];
