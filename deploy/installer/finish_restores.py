@@ -1,12 +1,12 @@
 """Start the workloads that evictd would have restored by itself. Exit with 1 if one stays stopped.
 
 `./install --uninstall` runs this in the container, whose release may be older than the checkout.
+It therefore imports only the public API.
 """
 
 import asyncio
 import json
 import logging
-import re
 import subprocess
 import sys
 import time
@@ -15,8 +15,7 @@ from collections.abc import Mapping
 import structlog
 
 from evictd.client import EvictdError, connect
-from evictd.core.workloads.policy import is_auto_restorable
-from evictd_schemas import Stopped, topics
+from evictd_schemas import AbsentPod, Stopped, topics
 
 EVICTION_SECONDS = 60
 REVIEW_SECONDS = 5
@@ -26,10 +25,7 @@ START_SECONDS = 75
 """Longer than the responder may take for a start, so that its own error is shown."""
 HELD_SECONDS = 10
 """A held workload is tried too, because its hold may have ended since the evictor's last pass."""
-# The beginnings of two obstacles that share the code `Operator`.
-MANUAL = "manual restore required"
-HELD = "held "
-NO_ROOM = re.compile(r"not enough headroom|Pressure is active$|is below its threshold")
+SHORTAGE_CODES = ("Pressure", "Headroom", "Memory")
 """A start despite one of these obstacles could make the kernel kill another workload."""
 
 
@@ -65,14 +61,17 @@ async def wait_for_review(url: str, node: str) -> None:
     await asyncio.sleep(REVIEW_SECONDS)
 
 
-def explain_staying(stopped: Stopped, obstacle: str) -> str:
+def explain_staying(stopped: Stopped) -> str:
     """Say why evictd would not restore a workload even with room for it; empty if it would."""
     if wait := getattr(stopped, "wait", None):  # since 0.8.0
         return str(wait.message or wait.code)
-    is_automatic = is_auto_restorable(stopped.signal) and stopped.restore == "auto"
-    if not is_automatic or obstacle.startswith(MANUAL):
-        return "evictd would not have restored it by itself"
-    return ""
+    return "" if stopped.restore == "auto" else "evictd would not have restored it by itself"
+
+
+def explain_shortage(row: AbsentPod) -> str:
+    """Say why a workload does not fit. Before 0.8.0, a row has only the first obstacle."""
+    first = row.why if getattr(row, "code", "") in SHORTAGE_CODES else ""
+    return getattr(row, "shortage", first)
 
 
 def choose_next(records: Mapping[str, Stopped]) -> str:
@@ -80,23 +79,22 @@ def choose_next(records: Mapping[str, Stopped]) -> str:
     return min(records, key=lambda name: len(records.keys() & records[name].depends_on))
 
 
-async def read_stopped(url: str, node: str) -> tuple[dict[str, Stopped], dict[str, str]]:
-    """Return the record of each stopped workload, and the obstacle to its restore."""
+async def read_stopped(url: str, node: str) -> tuple[dict[str, Stopped], dict[str, AbsentPod]]:
+    """Return the record of each stopped workload, and the obstacles to its restore."""
     async with connect(url, node) as cache:
         entries = cache.objects(topics.STOPPED, node)
         decision = cache.get(topics.DECISION, node)
     records = {entry.place.namespaced_name: entry.message for entry in entries}
     rows = decision.absent if decision else ()
-    obstacles = {f"{row.pod.namespace}/{row.pod.name}": row.why for row in rows}
-    return records, {name: obstacles.get(name, "") for name in records}
+    return records, {f"{row.pod.namespace}/{row.pod.name}": row for row in rows}
 
 
-def restore(node: str, name: str, obstacle: str) -> str:
+def restore(node: str, name: str, row: AbsentPod | None) -> str:
     """Start a workload. Return why that failed, or an empty string."""
-    if NO_ROOM.search(obstacle):
-        return f"{obstacle}\n  Make room for it, or start it anyway with `evictd restore {name}`."
+    if row and (shortage := explain_shortage(row)):
+        return f"{shortage}\n  Make room for it, or start it anyway with `evictd restore {name}`."
     print(f"Starting {name}")
-    seconds = HELD_SECONDS if obstacle.startswith(HELD) else START_SECONDS
+    seconds = HELD_SECONDS if getattr(row, "code", "") == "Operator" else START_SECONDS
     result = run_evictd("restore", f"--node={node}", f"--timeout={seconds}s", name)
     if not result.returncode:
         print(result.stdout.strip())
@@ -120,20 +118,20 @@ def finish_restores() -> bool:
     node = read_output("node-name")
     errors: dict[str, str] = {}
     records, _ = asyncio.run(read_stopped(url, node))
-    if any(is_auto_restorable(record.signal) for record in records.values()):
+    if any(record.restore == "auto" for record in records.values()):
         print("Checking which restores are still wanted")
         asyncio.run(wait_for_review(url, node))
     while True:
         wait_for_evictions()
         # Each start can change what is wanted, and evictd keeps restoring in the meantime.
         records, obstacles = asyncio.run(read_stopped(url, node))
-        reasons = {name: explain_staying(records[name], obstacles[name]) for name in records}
+        reasons = {name: explain_staying(records[name]) for name in records}
         pending = {name: records[name] for name in records if not reasons[name]}
         untried = {name: record for name, record in pending.items() if name not in errors}
         if not untried:
             break
         name = choose_next(untried)
-        errors[name] = restore(node, name, obstacles[name])
+        errors[name] = restore(node, name, obstacles.get(name))
     # A failed start can also end the record, or turn it into one for a manual restore.
     failed = [name for name, error in errors.items() if error or name in pending]
     for name in sorted(records.keys() - failed):

@@ -1,10 +1,13 @@
 """The Python scripts that `./install` runs in evictd's container."""
 
+import re
 from datetime import UTC, datetime
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
-from deploy.installer.finish_restores import choose_next, explain_staying
+from deploy.installer import finish_restores
+from deploy.installer.finish_restores import choose_next, explain_shortage, explain_staying
 from deploy.installer.set_act_mode import set_act_mode
 
 from evictd.config import load
@@ -52,21 +55,20 @@ def build_record(**fields: object) -> Stopped:
     return Stopped(**defaults | fields)
 
 
-@pytest.mark.parametrize(
-    ("fields", "obstacle", "stays"),
-    [
-        ({}, "not enough headroom", False),
-        ({}, "held until 12:00", False),
-        ({"signal": None}, "held until 12:00", True),
-        ({"restore": "manual"}, "", True),
-        ({"restore": "never"}, "", True),
-        ({"signal": "nodefs.available"}, "manual restore required: it was not stopped", True),
-    ],
-)
-def test_uninstall_starts_only_automatic_restores(
-    fields: dict[str, object], obstacle: str, *, stays: bool
-) -> None:
-    assert bool(explain_staying(build_record(**fields), obstacle)) == stays
+@pytest.mark.parametrize("policy", ["auto", "manual", "never"])
+def test_uninstall_starts_only_automatic_restores(policy: str) -> None:
+    assert bool(explain_staying(build_record(restore=policy))) == (policy != "auto")
+
+
+@pytest.mark.parametrize(("code", "shortage"), [("Headroom", "why"), ("Wait", "")])
+def test_older_release_shows_a_shortage_by_its_code(code: str, shortage: str) -> None:
+    assert explain_shortage(SimpleNamespace(code=code, why="why")) == shortage
+
+
+def test_script_that_older_releases_run_imports_only_the_public_api() -> None:
+    source = Path(finish_restores.__file__).read_text()
+    modules = re.findall(r"^ *(?:from|import) (evictd\S*)", source, re.MULTILINE)
+    assert set(modules) == {"evictd.client", "evictd_schemas"}
 
 
 def test_dependency_is_started_first() -> None:

@@ -128,6 +128,7 @@ def _export_stopped(rules: Rules, restores: RestoreState, name: str) -> PendingR
         why=workload.why,
         code=workload.blocker.kind if workload.blocker else "",
         obstacle=workload.blocker.reason if workload.blocker else "",
+        shortage=workload.shortage,
         next_try_time=max(times, default=None),
         falls=restores.history_of(name).count,
     )

@@ -203,3 +203,22 @@ def test_restore_waits_for_the_address_of_a_victim_that_has_just_exited() -> Non
     assert not harness.observe_healthy(after=1).orders
     harness.record_stop("web", addresses={"shop": "172.18.0.2"})
     assert restored_names(harness.observe_healthy(after=1)) == ["web"]
+
+
+@pytest.mark.parametrize(("memory", "is_short"), [("1500Mi", True), ("8Gi", False)])
+def test_back_off_does_not_hide_a_shortage(memory: str, *, is_short: bool) -> None:
+    harness = restore_harness()
+    harness.record_stop("web", attempts=5)
+    harness.observe(memory)
+    (row,) = harness.state.decision.absent
+    assert (row.code, "not enough headroom" in row.shortage) == ("Wait", is_short)
+
+
+def test_requested_restore_shows_the_error_of_its_last_start() -> None:
+    harness = restore_harness()
+    harness.record_stop("web", restore="manual")
+    orders = [*harness.command("Restore", "shop/web").orders, *harness.observe_healthy().orders]
+    harness.record_stop("web", restore="manual", attempts=1, start_error="the port is in use")
+    harness.status(orders[0], "Failed")
+    harness.observe_healthy(after=1)
+    assert harness.state.decision.absent[0].why.endswith("a failed start: the port is in use")

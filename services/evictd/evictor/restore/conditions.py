@@ -233,15 +233,15 @@ def is_cause(rules: Rules, restores: RestoreState, name: str) -> bool:
 
 def _find_pacing_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
     """Yield the reasons why a restore must wait for the previous one."""
-    restores, last, pause = (
-        context.restores,
-        context.restores.last,
-        f"pausing for {PAUSE_SECONDS:g} s",
-    )
+    restores = context.restores
+    last = restores.last
+    pause = f"pausing for {PAUSE_SECONDS:g} s"
     if (pending := restores.returning) is not None:
         yield Blocker(BlockerKind.PACING, f"{pending.name} is being started")
     retry = restores.absent[name].retry_boot_seconds
-    yield Blocker(BlockerKind.PACING, f"{pause} after an unsuccessful attempt to restore it", retry)
+    error = restores.absent[name].stopped.start_error
+    attempt = f"a failed start: {error}" if error else "an unsuccessful attempt to restore it"
+    yield Blocker(BlockerKind.PACING, f"{pause} after {attempt}", retry)
     is_urgent = context.overrides.is_requested(name) or is_cause(context.rules, restores, name)
     if last is None or is_urgent or _follows_directly(context, name):
         return

@@ -44,6 +44,7 @@ from evictd.evictor.restore.headroom import (
 from evictd.evictor.restore.start_order import choose_starts
 from evictd.evictor.restore.waits import USELESS_RUN
 from evictd.evictor.state.restores import (
+    SHORTAGES,
     Blocker,
     BlockerKind,
     LastRestore,
@@ -276,6 +277,7 @@ def _note_blockers(workload: StoppedWorkload, blockers: list[Blocker], now: Now)
         workload,
         blocker=blockers[0] if blockers else None,
         why=blockers[0].describe(now) if blockers else "",
+        shortage=next((item.reason for item in blockers if item.kind in SHORTAGES), ""),
         due_boot_seconds=next(ends, ended),
         awaiting_boot_seconds=math.inf if BlockerKind.DEPENDENCY in kinds else awaiting,
     )

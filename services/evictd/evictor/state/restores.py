@@ -54,6 +54,9 @@ class BlockerKind(StrEnum):
     PACING = "Pacing"
 
 
+SHORTAGES = (BlockerKind.PRESSURE, BlockerKind.HEADROOM, BlockerKind.MEMORY)
+
+
 class Blocker(Struct, frozen=True):
     """One reason why a workload cannot start, and when it ends at the latest."""
 
@@ -81,6 +84,7 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     - `overtaken_boot_seconds`: when another workload was last started first to keep its address.
     - `record_cleared`: its `Stopped` record is gone; the next observation shows whether it runs.
     - `blocker`: what blocked its restore in the last pass, if anything; `why` puts it into words.
+    - `shortage`: why there was no room for it in the last pass; empty if there was.
     - `refusal`: why its runtime cannot start it, if known. A new Restore command tries again.
     """
 
@@ -98,6 +102,7 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     record_cleared: bool = False
     blocker: Blocker | None = None
     why: str = ""
+    shortage: str = ""
     refusal: str = ""
 
 
