@@ -70,6 +70,7 @@ class FixedSituation:
     """The UID of each running workload."""
     waits: dict[str, str] = field(default_factory=dict)
     """By name, why a restore is not wanted."""
+    unready: set[str] = field(default_factory=set)
     relieved: set[str] = field(default_factory=set)
     alarms: NodeAlarms | None = None
 
@@ -86,6 +87,9 @@ class FixedSituation:
 
     def is_running_again(self, node: str, stopped: dict[str, str]) -> bool:
         return node == NODE and all(self.running.get(n, uid) != uid for n, uid in stopped.items())
+
+    def is_unready(self, node: str, name: str) -> bool:
+        return node == NODE and name in self.unready
 
     def explain_wait(self, node: str, stopped: dict[str, str]) -> str:
         return next(

@@ -4,12 +4,16 @@ import asyncio
 from contextlib import asynccontextmanager
 
 import pytest
+from tests.problems.examples import REFUSAL, node
 
 from evictd.gateway.notifications import apprise_process, delivery, saved_notices
+from evictd.gateway.notifications.alarms import NodeAlarms
 from evictd.gateway.notifications.attempts import BODY_BYTES_MAX
 from evictd.gateway.notifications.delivery import Deliveries
 from evictd.gateway.notifications.notices import Notice, Wording
 from evictd.infra.concurrency import cancel_and_wait, inline
+from evictd.problems import find_problems
+from evictd_schemas.integrations import Notifications
 from lab.incidents.notifications import FixedSituation
 
 pytestmark = pytest.mark.looptime
@@ -138,3 +142,15 @@ async def test_reload_accounts_for_messages_that_it_cannot_move(service, urls, r
     async with service.run(*urls or [VALID]):
         await asyncio.sleep(60)
     assert [url for url, _, _ in service.received] == [OTHER]
+
+
+async def test_url_that_works_again_gets_no_alarm_about_itself(service):
+    alarms = NodeAlarms("vps", service.situation)
+    async with service.run(VALID, OTHER) as deliveries:
+        for notice in alarms.review(
+            find_problems(node(delivery_failures=(REFUSAL,))), Notifications()
+        ):
+            deliveries.add(notice)
+        await asyncio.sleep(60)
+    assert REFUSAL.target == apprise_process.describe_target(1, OTHER)
+    assert [url for url, _, _ in service.received] == [VALID]

@@ -4,9 +4,11 @@ from datetime import UTC, datetime
 from unittest.mock import Mock
 
 import pytest
+from tests.gateway.notifications.events import API, reference
 
 from evictd.gateway.notifications.live_situation import LiveSituation
 from evictd_schemas import Observation, Pod
+from evictd_schemas.events import UnreadyRestart
 
 
 @pytest.mark.parametrize(
@@ -26,3 +28,13 @@ def test_only_a_new_instance_counts_as_running_again(fields, is_running):
         node="edge", time=datetime.now(UTC), signals={}, pods=pods
     )
     assert LiveSituation(state).is_running_again("edge", {"shop/web": "stopped"}) is is_running
+
+
+@pytest.mark.parametrize("is_recovering", [False, True])
+def test_readiness_comes_from_the_responder(is_recovering):
+    restart = UnreadyRestart(pod=reference(API), time=datetime.now(UTC), recovering=is_recovering)
+    state = Mock()
+    status = Mock(worker="responder", epoch=1, unready_restarts=(restart,))
+    state.cache.objects.return_value = [Mock(message=status)]
+    assert LiveSituation(state).is_unready("edge", API) is not is_recovering
+    assert not LiveSituation(state).is_unready("edge", "shop/db")

@@ -14,6 +14,7 @@ import structlog
 
 from evictd.core import structs
 from evictd.gateway.notifications import apprise_process
+from evictd.gateway.notifications.alarm_rules import DELIVERY
 from evictd.gateway.notifications.messages import Message
 from evictd.gateway.notifications.notices import Notice
 from evictd.gateway.notifications.outbox import Backlog, Outbox
@@ -52,8 +53,10 @@ class Deliveries:
         return bool(self._outboxes)
 
     def add(self, notice: Notice) -> None:
+        """The alarm about a URL's failure skips that URL, where it would be false on arrival."""
         for outbox in self._outboxes.values():
-            outbox.add(notice)
+            if not (notice.wording.is_alarm and notice.topic == DELIVERY.key.format(outbox.name)):
+                outbox.add(notice)
 
     def list_failures(self) -> tuple[DeliveryFailure, ...]:
         """Return the URLs whose latest delivery has failed."""

@@ -4,11 +4,13 @@ from datetime import datetime
 
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.workloads.identity import index_by_name
+from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.core.workloads.restore_waits import is_left_by_operator
 from evictd.gateway.notifications.alarms import NodeAlarms
 from evictd.gateway.state import GatewayState
 from evictd.problems import Problem
+from evictd.views.health.outages import find_responder
 from evictd_schemas import topics
 
 
@@ -38,6 +40,11 @@ class LiveSituation:
         return all(
             any(pod.uid != uid for pod in running.get(name, ())) for name, uid in stopped.items()
         )
+
+    def is_unready(self, node: str, name: str) -> bool:
+        responder = find_responder(self._state.cache, node)
+        restarts = responder.unready_restarts if responder else ()
+        return any(qualified_name(item.pod) == name and not item.recovering for item in restarts)
 
     def explain_wait(self, node: str, stopped: dict[str, str]) -> str:
         for cached in self._state.cache.objects(topics.STOPPED, node):

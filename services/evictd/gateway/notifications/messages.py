@@ -1,6 +1,6 @@
 """Combine notices into incidents, and incidents into one message. Does no I/O."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -13,6 +13,7 @@ from evictd_schemas.integrations import NotificationKind
 
 LATE_SECONDS = 60.0
 """An incident that is older than this when its message is sent gives its own time."""
+UNREADY = "evictd has started it again; `evictd status` shows whether it becomes ready."
 WORK_LOST = "; work may be lost"
 SEVERITIES: dict[NotificationKind, str] = {
     "unrelieved": "failure",
@@ -85,11 +86,24 @@ class Incident:
             or (status.signal and situation.has_pressure_ended(node, status.signal))
         )
 
+    def is_unready(self, situation: Situation) -> bool:
+        """Whether its stop has been followed by a start that has not succeeded so far."""
+        leader = self.leader
+        return bool(self.status.stopped) and situation.is_unready(leader.node, leader.topic)
+
+    def list_advice(self) -> Iterator[str]:
+        """A loop's advice is about the stop before it, so a later stop makes it outdated."""
+        wordings = [notice.wording for notice in self.current]
+        for index, wording in enumerate(wordings):
+            has_later_stop = any(item.role is Role.STOP for item in wordings[index:])
+            if not (wording.role is Role.LOOP and has_later_stop):
+                yield wording.advice
+
     def is_unsettled(self, situation: Situation) -> bool:
         """Whether a short wait would probably show how it ends."""
         if self.leader.was_saved:
             return not situation.is_known(self.leader.node)
-        return self.status.may_return and not self.has_ended(situation)
+        return self.is_unready(situation) if self.has_ended(situation) else self.status.may_return
 
 
 def is_worth_waiting(incidents: Sequence[Incident], situation: Situation) -> bool:
@@ -163,7 +177,7 @@ def compose(incidents: Sequence[Incident], situation: Situation, omitted: int = 
         lines.append(": ".join(filter(None, (lead, entry.text))))
         notices = entry.incident.current
         notes = () if entry.incident.is_urgent else (item.note for item in notices)
-        for line in (*(item.wording.advice for item in notices), *notes):
+        for line in (*entry.incident.list_advice(), *notes):
             if line not in lines:
                 lines.append(line)
     if omitted:
@@ -212,6 +226,9 @@ def _describe(incident: Incident, situation: Situation) -> _Entry:
     ):
         alarm = describe_alarm(problem)  # The good news is no longer the whole truth.
         title, state, has_ended = alarm.title, alarm.state, False
+    elif has_ended and incident.is_unready(situation):
+        title = f"{incident.leader.topic} is not ready after its restart"
+        state, has_ended = f"{UNREADY} {status.past_note}".strip(), False
     elif has_ended:
         state = leader.state if leader is end else (end or status).past_state
         if end is None or end.stopped or not status.stopped:  # A removed workload stays stopped.

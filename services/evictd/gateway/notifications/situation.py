@@ -19,6 +19,9 @@ class Situation(Protocol):
     def is_running_again(self, node: str, stopped: dict[str, str]) -> bool:
         """Whether each of the workloads runs, with another UID than the given one."""
 
+    def is_unready(self, node: str, name: str) -> bool:
+        """Whether a workload that evictd has started is not ready yet, or has exited again."""
+
     def explain_wait(self, node: str, stopped: dict[str, str]) -> str:
         """Say which operator's action keeps one of these instances stopped; empty if none does."""
 
