@@ -2202,7 +2202,10 @@ components:
         `Stopping`, `Pressure`, `Headroom`, `Memory`, `Wait`, `Recovery`, `Dependency`,
         `Readiness`,
 
-        `Pacing` or `Unwanted`.'
+        `Pacing` or `Unwanted`. `shortage` says why the node has no room for the workload,
+        even if
+
+        another obstacle comes first; it is empty if there is room.'
       type: object
       properties:
         pod:
@@ -2223,6 +2226,9 @@ components:
           type: string
           default: ''
         obstacle:
+          type: string
+          default: ''
+        shortage:
           type: string
           default: ''
       required:
@@ -4039,11 +4045,11 @@ components:
         Its `group` is restored only when there is headroom for all members. `labels`
         lets disruption
 
-        budgets keep counting it. `service`, `replicaName`, `aliases`, `addresses`
-        and `attachedTo`
+        budgets keep counting it. `runtime`, `service`, `replicaName`, `aliases`,
+        `addresses` and
 
-        are as in its pod. `startError` says why the last start failed. Its stop began
-        at
+        `attachedTo` are as in its pod. `startError` says why the last start failed.
+        Its stop began at
 
         `stopTime`, and ended at `time`. Its last `wait` ended at `waitEndTime`.'
       type: object
@@ -4153,6 +4159,9 @@ components:
             format: date-time
           - type: 'null'
           default: null
+        runtime:
+          type: string
+          default: ''
         epoch:
           type: integer
           default: 0

@@ -112,8 +112,8 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
 
     `last_usage` (working set plus swap, in bytes) and `last_processes` are its usage when stopped.
     Its `group` is restored only when there is headroom for all members. `labels` lets disruption
-    budgets keep counting it. `service`, `replica_name`, `aliases`, `addresses` and `attached_to`
-    are as in its pod. `start_error` says why the last start failed. Its stop began at
+    budgets keep counting it. `runtime`, `service`, `replica_name`, `aliases`, `addresses` and
+    `attached_to` are as in its pod. `start_error` says why the last start failed. Its stop began at
     `stop_time`, and ended at `time`. Its last `wait` ended at `wait_end_time`.
     """
 
@@ -141,6 +141,7 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
     stop_time: Timestamp | None = None
     wait: RestoreWait | None = None
     wait_end_time: Timestamp | None = None
+    runtime: str = ""
     epoch: int = 0
     rev: int = 0
 

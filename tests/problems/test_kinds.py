@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from tests.evictor.harnesses.restore import restore_harness
 from tests.problems.examples import EARLIER, HOLD, REFUSAL, STATES, node, stopped
 from tests.views.bus import NODE, NOW, FakeBus, ago
 
@@ -94,3 +95,24 @@ def test_doctor_shows_each_problem_but_fails_only_for_the_setup(problem):
     is_setup = problem.code in ("NoCandidates", "DataStoreExposed", "NotificationsFailing")
     assert problem.message in finding.text
     assert finding.state == ("problem" if is_setup else "note")
+
+
+@pytest.mark.parametrize(("time", "is_urgent"), [(START, False), (START.replace(year=2025), True)])
+def test_cgroup_is_left_to_its_supervisor_for_an_hour(time, is_urgent):
+    (problem,) = find_problems(node(stopped=stopped(time, restore="never", runtime="cgroup")))
+    assert problem.is_urgent is is_urgent
+    assert problem.remedy.startswith("start it without evictd")
+
+
+def test_second_shortage_and_its_recovery_have_their_own_start():
+    host = restore_harness()
+    starts = []
+    for available in ("100Mi", "8Gi", "100Mi", "8Gi"):
+        host.observe(available)
+        (problem,) = find_problems(node(pressure=host.pressure))
+        starts.append((problem.code, problem.since, host.pressure.time))
+    first, second = starts[0][2], starts[2][2]
+    assert first < second
+    assert [item[:2] for item in starts] == [
+        (code, time) for time in (first, second) for code in (Code.PRESSURE, Code.RECOVERING)
+    ]

@@ -20,7 +20,7 @@ from evictd.evictor.state.concerns import ConcernKind
 from evictd.evictor.state.forecasts import Obstacle
 from evictd.problems.model import Code, Problem, Severity
 from evictd.problems.node_state import NodeState
-from evictd_schemas import NodeCondition
+from evictd_schemas import NodeCondition, ThresholdStatus
 
 RESOURCE_NAMES: dict[Resource | None, str] = {
     Resource.MEMORY: "memory",
@@ -82,13 +82,15 @@ def find_filling_disks(state: NodeState) -> Iterator[Problem]:
 
 
 def find_pressure(state: NodeState) -> Iterator[Problem]:
-    for condition, signals in _list_conditions(state):
-        for resource in map(name_resource, signals):
+    for condition, met in _list_conditions(state):
+        for resource in dict.fromkeys(name_resource(item.signal) for item in met):
+            moments = (x.first_observed for x in met if name_resource(x.signal) == resource)
+            starts = (moment.time for moment in moments if moment)
             yield Problem(
                 code=Code.PRESSURE,
                 subject=resource,
                 severity=Severity.ROUTINE,
-                since=condition.last_transition_time,
+                since=min(starts, default=condition.last_transition_time),
                 message=f"the host is short of {resource}",
                 detail=condition.message,
                 remedy="`evictd rank` shows what may be evicted",
@@ -96,13 +98,13 @@ def find_pressure(state: NodeState) -> Iterator[Problem]:
 
 
 def find_recovery(state: NodeState) -> Iterator[Problem]:
-    for condition, signals in _list_conditions(state):
-        if not signals:
+    for condition, met in _list_conditions(state):
+        if not met:
             yield Problem(
                 code=Code.RECOVERING,
                 subject=condition.type,
                 severity=Severity.ROUTINE,
-                since=condition.last_transition_time,
+                since=condition.last_observed.time if condition.last_observed else None,
                 message=f"the host is recovering from {condition.type}",
                 remedy="the condition clears after its transition period",
             )
@@ -140,14 +142,14 @@ def find_growth(state: NodeState) -> Iterator[Problem]:
         )
 
 
-def _list_conditions(state: NodeState) -> Iterator[tuple[NodeCondition, list[str]]]:
-    """Yield each condition that is set, with the signals that still meet a threshold."""
+def _list_conditions(state: NodeState) -> Iterator[tuple[NodeCondition, list[ThresholdStatus]]]:
+    """Yield each condition that is set, with the thresholds that are still met."""
     if state.pressure is None:
         return
-    met = [item.signal for item in state.pressure.thresholds if item.met]
+    met = [item for item in state.pressure.thresholds if item.met]
     for condition in state.pressure.conditions:
         if condition.status == ConditionStatus.TRUE:
-            yield condition, [signal for signal in met if condition_of(signal) == condition.type]
+            yield condition, [item for item in met if condition_of(item.signal) == condition.type]
 
 
 def _describe_rest(state: NodeState, signal: str) -> str:

@@ -14,7 +14,7 @@ from evictd.core.protocol.holds import format_hold_expiry, is_covered
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.text.formatting import format_period, quote_for_shell
 from evictd.core.text.reclaim_descriptions import INSPECT_ADVICE
-from evictd.core.text.restore_outlook import suggest_restore
+from evictd.core.text.restore_outlook import UNSTARTABLE_RUNTIMES, suggest_restore
 from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import OutageCause
@@ -186,12 +186,15 @@ def _describe_stop(state: NodeState, name: str, record: Stopped) -> tuple[Proble
     if hold := next((item for item in state.holds if is_covered(item.command, pod)), None):
         detail = f"a hold pauses its restore {format_hold_expiry(hold.command)}"
         remedy = hold.release
+    elif record.runtime in UNSTARTABLE_RUNTIMES:  # Whatever started it may do so again.
+        detail = "evictd cannot start it"
+        remedy, needs_operator = _suggest_own_start(name), False
     elif record.restore != RestorePolicy.AUTO or not is_auto_restorable(record.signal):
         detail = record.wait.message if record.wait else "evictd does not start it by itself"
     elif blocker == BlockerKind.HEADROOM and has_left_files:
         remedy = f"its files remain, so free some space; {INSPECT_ADVICE}"
     elif blocker == BlockerKind.RUNTIME:
-        remedy, needs_operator = f"start it without evictd; {_suggest_forget(name)}", False
+        remedy, needs_operator = _suggest_own_start(name), False
     elif blocker != BlockerKind.OPERATOR:
         remedy, needs_operator = f"evictd restores it when it can; {remedy}", False
     stop = Problem(
@@ -223,6 +226,10 @@ def _suggest_command(outage: Outage, verb: str) -> str:
 
 def _suggest_start(name: str) -> str:
     return f"{suggest_restore(name)}; {_suggest_forget(name)}"
+
+
+def _suggest_own_start(name: str) -> str:
+    return f"start it without evictd; {_suggest_forget(name)}"
 
 
 def _suggest_forget(name: str) -> str:

@@ -239,6 +239,7 @@ def build_record(state: StopState, eviction: Eviction, pod: Pod, now: Now) -> St
     """Describe the stop that has just ended."""
     return Stopped(
         uid=pod.uid,
+        runtime=pod.runtime,
         runtime_id=pod.runtime_id,
         runtime_name=pod.runtime_name,
         time=truncate_to_second(now.utc),
