@@ -19,7 +19,9 @@ from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
 from evictd.core.events.envelope import read_data
 from evictd.core.events.warnings import LeakSuspected
-from evictd.core.text.causes import CAUSE_ANNOTATION, cause_annotations
+from evictd.core.protocol.annotations import (
+    read_annotations,
+)
 from evictd.core.time import Now
 from evictd.core.workloads.host_processes import PROCESS_NAMESPACE
 from evictd.core.workloads.names import qualified_name
@@ -259,7 +261,7 @@ class ProfileRunner:
 
     def _report_stop(self, pod: Pod) -> None:
         spec = self._requests.pop(pod.uid)
-        if cause_annotations(spec.reason).get(CAUSE_ANNOTATION) == qualified_name(pod):
+        if read_annotations(spec.reason).cause == qualified_name(pod):
             self._outcome.blamed[pod.name] += 1
         self._events += report_stop(self._pipeline.rules, spec, pod, self._time.now)
 

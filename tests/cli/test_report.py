@@ -16,7 +16,8 @@ from evictd.app import event_log
 from evictd.app.pressure_log import CONDITIONS, PressureLog
 from evictd.collector.oom_kills.reports import KillReporter
 from evictd.core.errors import NotFoundError
-from evictd.core.text.advice import Excess, build_disk_offender, build_offender
+from evictd.core.protocol.offender import Excess
+from evictd.core.text.advice import build_disk_offender, build_offender
 from evictd.infra.bus import Delivery
 from evictd_schemas import Event, NodeCondition, OomKill, Pod, PodReference, Pressure, topics
 

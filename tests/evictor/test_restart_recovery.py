@@ -16,7 +16,6 @@ from tests.evictor.harnesses.evictor import (
 from tests.evictor.harnesses.restore import HARD, RestoreHarness, restore_harness
 
 from evictd.core.time import Now
-from evictd.core.workloads.policy import ACTION_ANNOTATION
 from evictd.evictor.inputs import RecoveredState
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.failures import (
@@ -126,7 +125,7 @@ def test_restart_action_becomes_stop_on_third_eviction_across_restarts() -> None
         harness.restart()
     (request,) = harness.observe("900Mi").requests
     assert request.spec.reason is not None
-    assert request.spec.reason.annotations[ACTION_ANNOTATION] == "stop"
+    assert request.spec.reason.annotations["action"] == "stop"
 
 
 def test_status_redelivered_after_restart_counts_once() -> None:

@@ -30,8 +30,8 @@ from evictd.core.events.kernel import SystemOOM
 from evictd.core.events.pressure import ThresholdEvent, WouldEvict
 from evictd.core.events.warnings import DiskFilling
 from evictd.core.protocol.constants import ConditionStatus
+from evictd.core.protocol.offender import Offender
 from evictd.core.signals.names import ConditionType, condition_of
-from evictd.core.text.advice import Offender
 from evictd.core.time import in_utc
 from evictd.core.workloads.names import qualified_name
 from evictd.infra.bus import Delivery, RetainedSnapshot

@@ -27,8 +27,11 @@ from evictd.config import rules_of
 from evictd.core import structs
 from evictd.core.compiled_config import Candidates, Rules
 from evictd.core.errors import EvictdError, HostError, NotFoundError
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+)
 from evictd.core.protocol.constants import CENTRAL_NODE, RequestType
-from evictd.core.protocol.drains import DRAIN_ANNOTATION, format_names, format_restore_command
+from evictd.core.protocol.drains import format_names, format_restore_command
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.redaction import redact
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME, pod_reference
@@ -190,11 +193,12 @@ async def _drain(
             _print_steps(node, steps, output, dry_run=False)
             raise HostError(f"cannot drain {node}, so nothing was evicted: {refusal}")
         _warn_about_losses(steps)
+        annotations = RequestAnnotations(drain_boot_id=observation.boot_id or "")
         drain = Drain(
             cache=cache,
             node=node,
             steps=steps,
-            options=replace(options, annotations={DRAIN_ANNOTATION: observation.boot_id or ""}),
+            options=replace(options, annotations=annotations),
             retries_refusals=bus.timeout is not None,
             on_progress=partial(_print_progress, planned),
         )

@@ -28,7 +28,10 @@ from evictd.core.events.evictions import (
     find_failure_event,
 )
 from evictd.core.protocol import responders
-from evictd.core.protocol.cause_growth import find_annotated_growth
+from evictd.core.protocol.annotations import (
+    read_annotations,
+    truncate_annotations,
+)
 from evictd.core.protocol.conditions import (
     failure_reason,
     find_condition,
@@ -46,7 +49,6 @@ from evictd.core.protocol.constants import (
     ResponderState,
 )
 from evictd.core.protocol.drains import REASON_LENGTH_MAX, record_drain
-from evictd.core.protocol.following import parse_following
 from evictd.core.protocol.metadata import eviction_topic, report_topic
 from evictd.core.protocol.outcomes import (
     WarningKind,
@@ -56,14 +58,6 @@ from evictd.core.protocol.outcomes import (
 )
 from evictd.core.protocol.responders import responder_status
 from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
-from evictd.core.text.advice import find_annotated_offender
-from evictd.core.text.causes import (
-    CAUSE_ANNOTATION,
-    FALLBACK_ANNOTATION,
-    GROWTH_ANNOTATION,
-    NOTE_ANNOTATION,
-    cause_annotations,
-)
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.plain_words import (
     describe_evicted,
@@ -74,8 +68,6 @@ from evictd.core.text.plain_words import (
     name_participants,
 )
 from evictd.core.text.restore_outlook import (
-    BACK_OFF_ANNOTATION,
-    FREES_SPACE_ANNOTATION,
     Outlook,
     describe_outlook,
     describe_own_exit,
@@ -86,8 +78,6 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.core.workloads.policy import EvictionAction
 from evictd.core.workloads.processes import (
-    PROGRAM_ANNOTATION,
-    SERVICE_ANNOTATION,
     find_process_workload,
 )
 from evictd.core.workloads.restart_level import RESTART_SIGNAL
@@ -251,7 +241,7 @@ def _has_eviction_intent(tracked: ReceivedRequest) -> bool:
 
 def _requested_event(rules: ControllerRules, tracked: ReceivedRequest, now: Now) -> Emit:
     spec, metadata = tracked.request.spec, tracked.request.metadata
-    annotations = (spec.reason or Reason()).annotations
+    annotations = read_annotations(spec.reason)
     data = EvictionRequested(
         message=_describe_request(tracked.request),
         node=rules.node,
@@ -260,8 +250,8 @@ def _requested_event(rules: ControllerRules, tracked: ReceivedRequest, now: Now)
         type=spec.type,
         dry_run=spec.dry_run,
         signal=spec.reason.signal if spec.reason is not None else None,
-        offender=find_annotated_offender(spec.reason) if spec.dry_run else None,
-        growth=find_annotated_growth(annotations) if spec.dry_run else None,
+        offender=annotations.offender if spec.dry_run else None,
+        growth=annotations.growth if spec.dry_run else None,
     )
     return _event(
         rules,
@@ -345,9 +335,9 @@ def _evicted_event(
     duration = gone_time - (eviction.metadata.creation_timestamp or gone_time)
     requesters = _list_active_requesters(eviction)
     restarting, warnings = is_restarting(status), list_warnings(status)
-    cause = cause_annotations(status.reason).get(CAUSE_ANNOTATION, "")
+    unabridged = read_annotations(status.reason)
     own_reason, explanation = _split_reason(eviction)
-    annotations = own_reason.annotations
+    annotations = read_annotations(own_reason)
     message = _describe_eviction(eviction, requesters, is_restart=restarting)
     listed = [item for item in warnings if item.kind is not WarningKind.OOM_KILLED]
     details = f" ({'; '.join(map(str, listed))})" if listed else ""
@@ -373,13 +363,13 @@ def _evicted_event(
         pod=PodReference(namespace=eviction.metadata.namespace, name=pod.name, uid=pod.uid),
         signal=status.reason.signal if status.reason is not None else None,
         service="" if service == _subject(eviction) else service,
-        cause=cause[:EXPLANATION_LENGTH_MAX],
-        offender=find_annotated_offender(status.reason),
-        growth=find_annotated_growth(annotations),
-        note=annotations.get(NOTE_ANNOTATION, ""),
-        process_failure=annotations.get(FALLBACK_ANNOTATION, ""),
+        cause=unabridged.cause[:EXPLANATION_LENGTH_MAX],
+        offender=unabridged.offender,
+        growth=annotations.growth,
+        note=annotations.note,
+        process_failure=annotations.process_failure,
         request_reason=explanation,
-        followers=tuple(map(qualified_name, parse_following(own_reason))),
+        followers=tuple(map(qualified_name, annotations.following)),
         requesters=tuple(requesters),
         responder=last_started_responder(eviction),
         failed_responders=list_responders(WarningKind.FAILED),
@@ -390,8 +380,8 @@ def _evicted_event(
         restarting=restarting,
         restore=outlook,
         outlook=text[:EXPLANATION_LENGTH_MAX],
-        back_off=annotations.get(BACK_OFF_ANNOTATION, ""),
-        frees_space=FREES_SPACE_ANNOTATION in annotations,
+        back_off=annotations.back_off,
+        frees_space=annotations.frees_space,
         oom_killed=was_oom_killed(eviction),
         forced=status.forced,
         took_seconds=max(0.0, duration.total_seconds()),
@@ -435,8 +425,8 @@ def _process_evicted_event(
 ) -> Emit:
     """Build the `ProcessEvicted` event. `Evicted` would make subscribers give up the workload."""
     reason = eviction.status.reason or Reason()
-    annotations = {key: text[:EXPLANATION_LENGTH_MAX] for key, text in reason.annotations.items()}
-    growth = annotations.get(GROWTH_ANNOTATION, _subject(eviction))
+    annotations = read_annotations(truncate_annotations(reason, EXPLANATION_LENGTH_MAX))
+    growth = annotations.growth_text or _subject(eviction)
     shortage = "" if reason.signal == PSI_STARVED else ", and memory ran low"
     data = ProcessEvicted(
         message=f"{growth}{shortage}; only that process was ended",
@@ -444,10 +434,10 @@ def _process_evicted_event(
         eviction=eviction.metadata.name,
         target=_subject(eviction),
         signal=reason.signal,
-        service=annotations.get(SERVICE_ANNOTATION),
-        program=annotations.get(PROGRAM_ANNOTATION),
-        offender=find_annotated_offender(reason),
-        growth=find_annotated_growth(annotations),
+        service=annotations.process_service,
+        program=annotations.process_program,
+        offender=read_annotations(reason).offender,
+        growth=annotations.growth,
     )
     subject = workload[:EXPLANATION_LENGTH_MAX]
     return _event(
@@ -462,14 +452,14 @@ def _split_reason(eviction: Eviction) -> tuple[Reason, str]:
     if not is_own and has_custom_message(reason):
         # Its signal and annotations need not mean what the evictor's do.
         return Reason(), sanitize_text(reason.message.strip()[:REASON_LENGTH_MAX])
-    annotations = {key: text[:EXPLANATION_LENGTH_MAX] for key, text in reason.annotations.items()}
-    return structs.replace(reason, annotations=annotations), ""
+    return truncate_annotations(reason, EXPLANATION_LENGTH_MAX), ""
 
 
 def _describe_eviction(eviction: Eviction, requesters: list[str], *, is_restart: bool) -> str:
     """Say what happened and why: the growth, or else the resource, or else the requesters."""
-    subject, (reason, explanation) = _subject(eviction), _split_reason(eviction)
-    annotations = reason.annotations
+    subject = _subject(eviction)
+    reason, explanation = _split_reason(eviction)
+    annotations = read_annotations(reason)
     note = f', with the reason "{explanation}"' if explanation else ""
     is_oom_killed = was_oom_killed(eviction)
     if text := describe_evicted(
@@ -479,8 +469,8 @@ def _describe_eviction(eviction: Eviction, requesters: list[str], *, is_restart:
     action = f"{'Restarting' if is_restart else 'Evicted'} {subject}"
     if is_oom_killed:
         action = f"The kernel's OOM killer ended {subject} during its eviction"
-    if reason.signal == RESTART_SIGNAL and GROWTH_ANNOTATION in annotations:
-        clauses = (annotations[GROWTH_ANNOTATION], annotations.get(NOTE_ANNOTATION))
+    if reason.signal == RESTART_SIGNAL and annotations.growth_text:
+        clauses = (annotations.growth_text, annotations.note)
         return f"{action}: {'; '.join(filter(None, clauses))}"
     if (resource := resource_of(reason.signal or "")) is not None:
         return f"{action}: {PRESSURE_CAUSES[resource]}"

@@ -15,10 +15,12 @@ from evictd.core import structs
 from evictd.core.bounded import drop_oldest
 from evictd.core.errors import EvictdError
 from evictd.core.events.definition import event_title, find_definition
+from evictd.core.protocol.annotations import (
+    read_annotations,
+)
 from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import RequestConditionType
 from evictd.core.protocol.outcomes import WarningKind, is_restarting, list_warnings
-from evictd.core.text.causes import CAUSE_ANNOTATION, cause_annotations
 from evictd.core.text.plain_words import describe_interruption, growth_seconds, name_participants
 from evictd.core.workloads.processes import find_process_workload
 from evictd.gateway.models import FinishedEviction, LastEviction, NodeEvent, ResponderResult
@@ -78,7 +80,7 @@ class NodeHistory:
         if (ended := end_time(eviction.status)) is None:
             return
         reason, pod = eviction.status.reason, eviction.spec.target.pod
-        cause = cause_annotations(reason).get(CAUSE_ANNOTATION)
+        cause = read_annotations(reason).cause or None
         row = FinishedEviction(
             uid=eviction.metadata.uid,
             time=ended,

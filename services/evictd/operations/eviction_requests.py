@@ -14,6 +14,9 @@ from evictd.core.errors import InputError
 from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import read_data
 from evictd.core.events.workers import MessageRejected
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+)
 from evictd.core.protocol.conditions import (
     failure_reason,
     find_condition,
@@ -313,7 +316,7 @@ class RequestOptions:
     requester: str = CLI_PARTICIPANT
     expiration_time: datetime | None = None
     restart: bool = False
-    annotations: dict[str, str] = field(default_factory=dict)
+    annotations: RequestAnnotations = field(default_factory=RequestAnnotations)
 
     def build_request(self, target: PodReference) -> EvictionRequest:
         """Build the request message for the resolved workload."""
@@ -329,7 +332,7 @@ class RequestOptions:
                 expiration_time=self.expiration_time,
                 reason=None
                 if self.reason is None
-                else Reason(message=self.reason, annotations=self.annotations),
+                else Reason(message=self.reason, annotations=self.annotations.encode()),
                 restart=self.restart,
             )
         )

@@ -14,7 +14,8 @@ from evictd.core.events.kernel import SystemOOM
 from evictd.core.events.pressure import WouldEvict
 from evictd.core.events.warnings import StuckAtLimit
 from evictd.core.events.workers import ProtectionDegraded
-from evictd.core.text.advice import Excess, Offender, advise
+from evictd.core.protocol.offender import Excess, Offender
+from evictd.core.text.advice import advise
 from evictd.core.text.restore_outlook import Outlook
 from evictd_schemas import Event, PodReference
 from evictd_schemas.topics import Role

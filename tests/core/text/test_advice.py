@@ -7,14 +7,16 @@ import pytest
 from hypothesis import given, strategies
 from msgspec import structs
 
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+    read_annotations,
+)
+from evictd.core.protocol.offender import Excess
 from evictd.core.text.advice import (
-    Excess,
     advise,
     build_offender,
     compute_ceiling,
-    find_annotated_offender,
     measure_spare,
-    offender_annotations,
     suggest_setting,
 )
 from evictd_schemas import Pod, Reason, ThresholdStatus
@@ -151,11 +153,13 @@ def test_replicas_share_what_the_host_can_spare() -> None:
 
 def test_offender_passes_through_a_request() -> None:
     offender = build_offender(APP, Excess.MEMORY, normal=MI, peak=9 * MI)
-    found = find_annotated_offender(Reason(annotations=offender_annotations(offender)))
+    found = read_annotations(
+        Reason(annotations=RequestAnnotations(offender=offender).encode())
+    ).offender
     assert found == offender
     assert offender.workload == "shop/app"
 
 
 @pytest.mark.parametrize("value", [1, "{", {"workload": "a", "excess": "pids", "peak": 10**400}])
 def test_malformed_offender_is_ignored(value: object) -> None:
-    assert find_annotated_offender(Reason(annotations={"offender": str(value)})) is None
+    assert read_annotations(Reason(annotations={"offender": str(value)})).offender is None

@@ -47,7 +47,7 @@ def test_every_interruption_is_explained() -> None:
 def test_reason_has_the_cause_first_and_rounded_amounts(
     signal: str, available: float, quantity: int, text: str
 ) -> None:
-    figures = threshold_annotations(threshold(signal, available, quantity))
+    figures = threshold_annotations(threshold(signal, available, quantity)).encode()
     reason = Reason(signal=signal, message=KUBELET, annotations={"cause_growth": GROWTH, **figures})
     assert describe_reason(reason).startswith(f"{GROWTH}, and ")
     assert text in describe_reason(reason)

@@ -13,7 +13,9 @@ from tests.evictor.harnesses.default_host import (
     ramp,
 )
 
-from evictd.core.text.advice import find_annotated_offender
+from evictd.core.protocol.annotations import (
+    read_annotations,
+)
 
 START, MODEL, HEADROOM = 200, 6_000, 500
 LOADED_AT = DAY
@@ -68,7 +70,7 @@ def test_without_another_growing_candidate_it_stays_the_cause_but_gets_no_lower_
     for _ in range(3):
         assert restart(host, "model", MODEL, 20) == "model"
         assert host.harness.state.decision.shortfall.cause.before == START * MIB
-        offender = find_annotated_offender(host.requests[-1].spec.reason)
+        offender = read_annotations(host.requests[-1].spec.reason).offender
         assert offender.normal == pytest.approx((START + MODEL) * MIB, rel=0.01)
 
 

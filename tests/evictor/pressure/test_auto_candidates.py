@@ -4,7 +4,9 @@ import pytest
 from tests.evictor.harnesses.default_host import HARD, DefaultHost, flat, leak
 from tests.evictor.harnesses.pool_host import PoolHost
 
-from evictd.core.protocol.cause_growth import find_annotated_growth
+from evictd.core.protocol.annotations import (
+    read_annotations,
+)
 from evictd.core.workloads.processes import Scope, find_scope
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.inputs import CommandUpdate
@@ -38,7 +40,7 @@ def test_service_is_stopped_as_the_cause_at_the_hard_threshold(fields, last_reso
     assert host.free < HARD
     reason = host.requests[0].spec.reason
     assert "(covered automatically)" in reason.message
-    assert find_annotated_growth(reason.annotations).is_automatic
+    assert read_annotations(reason).growth.is_automatic
 
 
 @pytest.mark.parametrize(

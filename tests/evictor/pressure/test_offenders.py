@@ -15,13 +15,16 @@ from tests.evictor.harnesses.default_host import (
 )
 from tests.evictor.harnesses.pool_host import PoolHost
 
-from evictd.core.text.advice import advise, find_annotated_offender
+from evictd.core.protocol.annotations import (
+    read_annotations,
+)
+from evictd.core.text.advice import advise
 from evictd.core.usage.history import Series, UsageHistory
 from evictd.evictor.attribution.growth import Timeline
 
 
 def find_offender(host):
-    return find_annotated_offender(host.requests[-1].spec.reason)
+    return read_annotations(host.requests[-1].spec.reason).offender
 
 
 def step_then_leak(seconds):

@@ -9,7 +9,7 @@ from evictd.core.events.kernel import SystemOOM
 from evictd.core.events.restores import Restored
 from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.protocol.constants import CLI_PARTICIPANT, NODE_PRESSURE
-from evictd.core.text.advice import Excess, Offender
+from evictd.core.protocol.offender import Excess, Offender
 from evictd.core.text.restore_outlook import Outlook
 from evictd.simulation.clock import START
 from evictd_schemas import Event, PodReference

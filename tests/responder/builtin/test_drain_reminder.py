@@ -7,7 +7,6 @@ import pytest
 from msgspec import structs
 from tests.responder.builtin.fake_node import NODE, START, WEB, FakeNode, eviction
 
-from evictd.core.protocol.drains import DRAIN_ANNOTATION
 from evictd_schemas import Observation, Reason, topics
 
 pytestmark = pytest.mark.looptime
@@ -17,7 +16,7 @@ async def test_reboot_reminds_once_and_a_restart_does_not():
     node = FakeNode()
     async with node.run_responder():
         base = eviction(node.runtime.begin(WEB))
-        reason = Reason(message="new kernel", annotations={DRAIN_ANNOTATION: "first"})
+        reason = Reason(message="new kernel", annotations={"drain_boot_id": "first"})
         node.publish(structs.replace(base, status=structs.replace(base.status, reason=reason)))
         await asyncio.sleep(1)
     for boot_id, count in (("first", 0), ("second", 1), ("second", 1), ("third", 2)):

@@ -11,8 +11,9 @@ from evictd.core.effects import Emit
 from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import emit
 from evictd.core.events.kernel import OOMKillLoop, SystemOOM
+from evictd.core.protocol.offender import Excess
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.text.advice import Excess, advise, build_offender, suggest_setting
+from evictd.core.text.advice import advise, build_offender, suggest_setting
 from evictd.core.text.causes import format_amount
 from evictd.core.text.formatting import format_period
 from evictd.core.workloads.host_processes import is_host_process

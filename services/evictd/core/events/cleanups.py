@@ -1,8 +1,8 @@
 """Events about data that evictd has deleted to free disk space, or would delete."""
 
 from evictd.core.events.definition import SignalEvent
+from evictd.core.protocol.offender import NAME_LENGTH_MAX, Excess, Offender
 from evictd.core.protocol.orders import TRUNCATE_LOGS
-from evictd.core.text.advice import NAME_LENGTH_MAX, Excess, Offender
 from evictd_schemas import Number, StepOutcome
 from evictd_schemas.integrations import NotificationKind
 

@@ -5,7 +5,7 @@ from typing import Annotated, ClassVar, TypeAlias, TypeVar
 
 from msgspec import Struct
 
-from evictd.core.text.advice import Offender
+from evictd.core.protocol.offender import Offender
 from evictd_schemas.integrations import NotificationKind
 
 T = TypeVar("T")

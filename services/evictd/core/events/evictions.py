@@ -5,7 +5,7 @@ from typing import ClassVar
 from evictd.core.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
 from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionReason
-from evictd.core.text.advice import Offender
+from evictd.core.protocol.offender import Offender
 from evictd.core.text.restore_outlook import Outlook
 from evictd.core.workloads.processes import ProcessOutcome
 from evictd_schemas import PodReference

@@ -1,7 +1,7 @@
 """Events about the kernel's OOM killer, and about the OOM scores that direct it."""
 
 from evictd.core.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
-from evictd.core.text.advice import Offender
+from evictd.core.protocol.offender import Offender
 from evictd_schemas import Cause, PodReference
 from evictd_schemas.integrations import NotificationKind
 

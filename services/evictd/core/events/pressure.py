@@ -4,7 +4,7 @@ from msgspec import Struct
 
 from evictd.core.events.definition import EventData, IfSet, Level, SignalEvent
 from evictd.core.protocol.cause_growth import CauseGrowth
-from evictd.core.text.advice import Offender
+from evictd.core.protocol.offender import Offender
 from evictd.core.workloads.names import qualified_name
 from evictd_schemas import Number, PodReference
 from evictd_schemas.common import Timestamp

@@ -2,7 +2,7 @@
 
 from evictd.core.events.definition import IfSet, Level, SignalEvent
 from evictd.core.protocol.cause_growth import CauseGrowth
-from evictd.core.text.advice import Offender
+from evictd.core.protocol.offender import Offender
 from evictd_schemas import Number, PodReference
 from evictd_schemas.common import Timestamp
 

@@ -12,6 +12,7 @@ The Kubernetes EvictionRequest API:
 evictd's additions:
 
 - `orders`, `holds` and `drains`: what the evictor and the operator ask for besides one eviction.
-- `following`, `cause_growth` and `victim_rules`: what messages say about the choice of victim.
+- `annotations`: the facts that a request carries besides its terms.
+- `offender`, `cause_growth` and `victim_rules`: what messages say about the choice of victim.
 - `topic_templates`: the topics on which a workload is asked to prepare.
 """

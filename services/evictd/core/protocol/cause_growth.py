@@ -3,14 +3,11 @@
 The annotation `cause_growth` has the same facts as a sentence.
 """
 
-from collections.abc import Mapping
 from typing import Annotated
 
-import msgspec
 from msgspec import Meta, Struct
 
-from evictd.core.text.advice import Amount, Name
-from evictd.core.text.causes import GROWTH_DATA_ANNOTATION
+from evictd.core.protocol.offender import Amount, Name
 from evictd.core.workloads.names import qualified_name
 from evictd_schemas import Cause, Shortfall
 
@@ -53,15 +50,3 @@ def summarize_cause(cause: Cause, shortfall: Shortfall | None = None) -> CauseGr
         service_growth=max(0, cause.service_growth),
         starved="" if starved is None else qualified_name(starved),
     )
-
-
-def annotate_growth(growth: CauseGrowth) -> dict[str, str]:
-    return {GROWTH_DATA_ANNOTATION: msgspec.json.encode(growth).decode()}
-
-
-def find_annotated_growth(annotations: Mapping[str, str]) -> CauseGrowth | None:
-    """Return the growth in a request's annotations, or None. Any requester can write those."""
-    try:
-        return msgspec.json.decode(annotations.get(GROWTH_DATA_ANNOTATION, ""), type=CauseGrowth)
-    except (msgspec.DecodeError, RecursionError):
-        return None

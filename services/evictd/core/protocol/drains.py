@@ -1,21 +1,22 @@
-"""Mark the requests of a drain, and describe the workloads that it has left stopped."""
+"""Recognize the requests of a drain, and describe the workloads that it has left stopped."""
 
 import shlex
 from collections.abc import Iterable, Mapping
 
+from evictd.core.protocol.annotations import (
+    read_annotations,
+)
 from evictd.core.text.formatting import sanitize_text
 from evictd_schemas import Reason, Stopped
 from evictd_schemas.orders import DrainRecord
 
-DRAIN_ANNOTATION = "drain_boot_id"
-"""In a request's reason: it is part of a drain, which began in the boot with this ID."""
 REASON_LENGTH_MAX = 200
 NAMES_MAX = 10
 
 
 def record_drain(reason: Reason | None) -> DrainRecord | None:
     """Return the drain that an eviction with this reason belongs to, if any."""
-    if reason is None or (boot_id := reason.annotations.get(DRAIN_ANNOTATION)) is None:
+    if reason is None or (boot_id := read_annotations(reason).drain_boot_id) is None:
         return None
     text = sanitize_text(reason.message[:REASON_LENGTH_MAX])
     return DrainRecord(reason=text, boot_id=boot_id[:REASON_LENGTH_MAX])

@@ -6,13 +6,9 @@ workload that was evicted for another's growth is no offender, so no limit is su
 
 import math
 from collections.abc import Iterable, Mapping
-from enum import StrEnum
-from typing import Annotated
-
-import msgspec
-from msgspec import Meta, Struct
 
 from evictd.core import structs
+from evictd.core.protocol.offender import Excess, Offender
 from evictd.core.signals.data_disks import mount_point_of
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.signals.quantities import MEBIBYTE
@@ -24,10 +20,8 @@ from evictd.core.workloads.kinds import BUILD_RUNTIME, Kind, is_build
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME, MEMORY
 from evictd.core.workloads.policy import RestorePolicy
 from evictd.core.workloads.restart_level import has_restart_level
-from evictd_schemas import Pod, Reason, ThresholdStatus
+from evictd_schemas import Pod, ThresholdStatus
 
-OFFENDER_KEY = "offender"
-"""The key of an `Offender`'s JSON in a request's annotations."""
 GROWTH_FACTOR_MIN = 2
 """A limit is suggested if the peak is this many times the normal usage. It would be tight below."""
 LIMIT_FACTOR_MIN = 1.25
@@ -38,19 +32,6 @@ RESTART_PERCENTS = (80, 90)
 """The suggested `restartAbove` is the first of these that is clear of the normal usage."""
 STEPS = (1, 1.2, 1.5, 2, 2.5, 3, 4, 5, 6, 7, 8, 10)
 """A suggested limit is one of these times a power of ten, which is at most 15% off."""
-NAME_LENGTH_MAX = 1_000
-
-Amount = Annotated[int, Meta(ge=0, le=2**63 - 1)]
-Name = Annotated[str, Meta(max_length=NAME_LENGTH_MAX)]
-
-
-class Excess(StrEnum):
-    """What an offender uses too much of."""
-
-    MEMORY = "memory"
-    PIDS = "pids"
-    LOGS = "logs"
-    FILES = "files"
 
 
 COMPOSE_LIMITS = {
@@ -80,34 +61,6 @@ LIMITS: Mapping[str, Mapping[Excess, str]] = {
     },
 }
 """How the runtimes other than Docker and Podman spell a limit in mebibytes or PIDs, and where."""
-
-
-class Offender(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """The service that caused an incident. Amounts are bytes or PIDs, and None if unknown.
-
-    - `workload`: empty if a disk is filling, and no workload explains that.
-    - `normal`: the highest usage that it has held steadily.
-    - `at_limit`: `peak` is its own limit, so the host was not short.
-    - `restartable`: it has no `restartAbove`, and that setting would work for it.
-    - `program`: the process of the workload that grew, if any.
-    - `image`: set for a job whose name changes with each run.
-    - `ceiling`: the most that it can use without putting the host under pressure.
-    - `is_pool`: the number of processes of `program` has grown, not their size.
-    - `disk`: the mount point of the data disk that it fills.
-    """
-
-    workload: Name
-    excess: Excess
-    normal: Amount | None = None
-    peak: Amount | None = None
-    at_limit: bool = False
-    runtime: Name = ""
-    restartable: bool = False
-    program: Name = ""
-    image: Name = ""
-    ceiling: Amount | None = None
-    is_pool: bool = False
-    disk: Name = ""
 
 
 def build_offender(
@@ -162,20 +115,6 @@ def measure_spare(thresholds: Iterable[ThresholdStatus], signal: str, available:
 def compute_ceiling(usage: float, spare: float, replicas: int = 1) -> int:
     """Return the most that a workload can use. A service's `replicas` all get the same limit."""
     return max(0, int(usage + min(spare, spare / max(1, replicas))))
-
-
-def offender_annotations(offender: Offender | None) -> dict[str, str]:
-    """Return the annotations that carry the offender from a request to the controller's events."""
-    return {} if offender is None else {OFFENDER_KEY: msgspec.json.encode(offender).decode()}
-
-
-def find_annotated_offender(reason: Reason | None) -> Offender | None:
-    """Return the offender in a request's reason, or None. Any requester can write annotations."""
-    text = "" if reason is None else reason.annotations.get(OFFENDER_KEY, "")
-    try:
-        return msgspec.json.decode(text, type=Offender)
-    except (msgspec.DecodeError, RecursionError):
-        return None
 
 
 def advise(offender: Offender) -> str:

@@ -6,28 +6,9 @@ from evictd.core.signals.names import PID_AVAILABLE, STALL_SIGNALS
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.text.formatting import format_period
 from evictd.core.workloads.names import qualified_name
-from evictd_schemas import Cause, Reason, Shortfall, SuspectedLeak
+from evictd_schemas import Cause, Shortfall, SuspectedLeak
 
-CAUSE_ANNOTATION = "cause"
-"""In a request's reason: the `namespace/name` of the workload whose growth caused the pressure."""
-GROWTH_ANNOTATION = "cause_growth"
-"""In a request's reason: the cause's growth in words, also if the cause is not a workload."""
-GROWTH_DATA_ANNOTATION = "cause_growth_data"
-"""In a request's reason: the same growth as the JSON of a `CauseGrowth`."""
-SECONDS_ANNOTATION = "cause_seconds"
-"""In a request's reason: how long that growth took."""
-NOTE_ANNOTATION = "note"
-"""In a request's reason: a clause to add, such as why the victim is not the cause itself."""
-FALLBACK_ANNOTATION = "process_failure"
-"""In a request's reason: how the eviction of one of the cause's processes has failed."""
 OUTSIDE_NAME = "usage outside all workloads"
-
-
-def cause_annotations(reason: Reason | None) -> dict[str, str]:
-    """Return those of a request's annotations that name the cause of the pressure."""
-    annotations = {} if reason is None else reason.annotations
-    keys = (CAUSE_ANNOTATION, GROWTH_ANNOTATION, GROWTH_DATA_ANNOTATION, SECONDS_ANNOTATION)
-    return {key: annotations[key] for key in keys if key in annotations}
 
 
 def describe_cause(signal: str, cause: Cause | SuspectedLeak) -> str:

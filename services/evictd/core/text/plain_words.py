@@ -4,9 +4,9 @@ The text is built from structured fields, starts with the cause, and has rounded
 that only programs need, such as `evictd.io/node-pressure`, get plain ones.
 """
 
-import math
 from collections.abc import Iterable
 
+from evictd.core.protocol.annotations import RequestAnnotations, read_annotations
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     LOCAL_STORAGE,
@@ -18,23 +18,9 @@ from evictd.core.protocol.constants import (
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS, Resource, find_signal, resource_of
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.text.causes import (
-    FALLBACK_ANNOTATION,
-    GROWTH_ANNOTATION,
-    NOTE_ANNOTATION,
-    SECONDS_ANNOTATION,
-)
 from evictd.core.text.formatting import describe_comparison, describe_conditions, threshold_kind
 from evictd_schemas import Number, Reason, ThresholdStatus
 
-AVAILABLE_ANNOTATION, THRESHOLD_ANNOTATION, KIND_ANNOTATION = (
-    "available",
-    "threshold",
-    "threshold_kind",
-)
-"""In a request's reason: the signal's reading, the threshold's amount, and `hard` or `soft`."""
-CONDITION_ANNOTATION = "threshold_condition"
-"""In a request's reason: the readings of other signals that the threshold needed, in words."""
 KUBELET_OPENING = "The node was low on resource: "
 FOLLOWER_OPENING = "Evicted together with "
 
@@ -85,15 +71,16 @@ def describe_interruption(reason: str) -> str:
     return INTERRUPTIONS.get(reason, reason)
 
 
-def threshold_annotations(threshold: ThresholdStatus) -> dict[str, str]:
+def threshold_annotations(threshold: ThresholdStatus) -> RequestAnnotations:
     """Return the annotations from which `describe_reason` describes a met threshold."""
     if threshold.available is None or threshold.quantity is None:
-        return {}
-    return {
-        AVAILABLE_ANNOTATION: str(threshold.available),
-        THRESHOLD_ANNOTATION: str(threshold.quantity),
-        KIND_ANNOTATION: threshold_kind(threshold),
-    } | ({CONDITION_ANNOTATION: text} if (text := describe_conditions(threshold)) else {})
+        return RequestAnnotations()
+    return RequestAnnotations(
+        available=threshold.available,
+        threshold=threshold.quantity,
+        threshold_kind=threshold_kind(threshold),
+        threshold_condition=describe_conditions(threshold),
+    )
 
 
 def describe_reason(reason: Reason | None) -> str:
@@ -119,16 +106,15 @@ def describe_pressure(reason: Reason) -> str:
     The text replaces the evictor's message, so it is also empty if the message is another one.
     Requests of earlier releases have only the growth, and those of `profile: kubelet` have nothing.
     """
-    signal, annotations = reason.signal or "", reason.annotations
+    signal = reason.signal or ""
     if (resource := resource_of(signal)) is None or has_custom_message(reason):
         return ""
-    growth, note = annotations.get(GROWTH_ANNOTATION), annotations.get(NOTE_ANNOTATION)
-    available, threshold = (
-        _read_number(reason, key) for key in (AVAILABLE_ANNOTATION, THRESHOLD_ANNOTATION)
-    )
+    annotations = read_annotations(reason)
+    growth, note = annotations.growth_text, annotations.note
+    available, threshold = annotations.available, annotations.threshold
     if available is not None and threshold is not None:
-        kind = "soft" if annotations.get(KIND_ANNOTATION) == "soft" else "hard"
-        state = _describe_level(signal, available, threshold, kind) + _read_conditions(reason)
+        kind = "soft" if annotations.threshold_kind == "soft" else "hard"
+        state = _describe_level(signal, available, threshold, kind) + _format_condition(annotations)
     elif note or (growth and reason.message.startswith(KUBELET_OPENING)):
         state = SHORTAGES[resource]
     else:
@@ -150,21 +136,23 @@ def describe_evicted(
     name: str, reason: Reason, *, is_restart: bool, is_oom_killed: bool = False
 ) -> str:
     """Say that a workload was stopped because of some growth; empty if no growth is known."""
-    resource, growth = resource_of(reason.signal or ""), reason.annotations.get(GROWTH_ANNOTATION)
+    resource = resource_of(reason.signal or "")
+    annotations = read_annotations(reason)
+    growth = annotations.growth_text
     if resource is None or not growth:
         return ""
     outcome = "is being restarted" if is_restart else "was evicted"
     if is_oom_killed:
         outcome = "was killed by the kernel's OOM killer before evictd could stop it"
     shortage = "" if reason.signal == PSI_STARVED else f", and {SHORTAGES[resource]}"
-    shortage += _read_conditions(reason)
-    failure = reason.annotations.get(FALLBACK_ANNOTATION)
+    shortage += _format_condition(annotations)
+    failure = annotations.process_failure
     return f"{growth}{shortage}; {f'{failure}, so ' if failure else ''}{name} {outcome}"
 
 
 def growth_seconds(reason: Reason | None) -> float | None:
     """Return how long the cause of an eviction had been growing, or None if that is unknown."""
-    return None if reason is None else _read_number(reason, SECONDS_ANNOTATION)
+    return read_annotations(reason).growth_seconds
 
 
 def _describe_level(signal: str, available: Number, threshold: Number, kind: str) -> str:
@@ -183,14 +171,5 @@ def _describe_level(signal: str, available: Number, threshold: Number, kind: str
     )
 
 
-def _read_conditions(reason: Reason) -> str:
-    return f", while {text}" if (text := reason.annotations.get(CONDITION_ANNOTATION)) else ""
-
-
-def _read_number(reason: Reason, key: str) -> float | None:
-    """Return an annotation's number, or None. Any requester can write annotations."""
-    try:
-        number = float(reason.annotations.get(key, ""))
-    except ValueError:
-        return None
-    return number if math.isfinite(number) else None
+def _format_condition(annotations: RequestAnnotations) -> str:
+    return f", while {text}" if (text := annotations.threshold_condition) else ""

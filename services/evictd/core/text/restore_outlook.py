@@ -7,13 +7,16 @@ The evictor writes its plan into the request's annotations, from which the contr
 import shlex
 from enum import StrEnum
 
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+    read_annotations,
+)
 from evictd.core.text.formatting import format_period
 from evictd.core.workloads.host_processes import PROCESS_RUNTIME
 from evictd.core.workloads.kinds import Kind
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME
 from evictd.core.workloads.policy import (
-    RESTORE_ANNOTATION,
     EvictionAction,
     RestorePolicy,
     allows_restore,
@@ -23,12 +26,8 @@ from evictd.core.workloads.restore_waits import FOREGROUND_RUN
 from evictd_schemas import Pod, Reason
 from evictd_schemas.decision import RestorePlan
 
-BACK_OFF_ANNOTATION = "back_off"
-"""In a request's reason: why the cause backs off. Absent if it does not, or only briefly."""
 NOTABLE_WAIT_SECONDS = 10.0
 """A shorter wait is over before an operator could act, and is not reported as a back-off."""
-FREES_SPACE_ANNOTATION = "frees_space"
-"""In a request's reason: present if the stop closes deleted files, and so frees disk space."""
 UNSTARTABLE_RUNTIMES = ("cgroup", PROCESS_RUNTIME)
 
 
@@ -43,23 +42,27 @@ class Outlook(StrEnum):
     """Its next instance is up to an orchestrator or to whatever stopped it."""
 
 
-def annotate_plan(plan: RestorePlan) -> dict[str, str]:
+def annotate_plan(plan: RestorePlan) -> RequestAnnotations:
     """Return the annotations that put a plan into words."""
     period = format_period(plan.wait_seconds)
     if plan.yielded_to is not None:
-        return {RESTORE_ANNOTATION: "once there is room for it"}
+        return RequestAnnotations(restore="once there is room for it")
     if not plan.is_cause:
-        return {RESTORE_ANNOTATION: f"once there has been room for it for {period}"}
+        return RequestAnnotations(restore=f"once there has been room for it for {period}")
     if plan.pod != plan.leader:
-        return {RESTORE_ANNOTATION: f"together with {qualified_name(plan.leader)}"}
+        return RequestAnnotations(restore=f"together with {qualified_name(plan.leader)}")
     if plan.wait_seconds >= NOTABLE_WAIT_SECONDS:
-        return {RESTORE_ANNOTATION: f"in {period}", BACK_OFF_ANNOTATION: plan.why}
+        return RequestAnnotations(restore=f"in {period}", back_off=plan.why)
     if plan.starved is not None:
-        return {RESTORE_ANNOTATION: f"as soon as {qualified_name(plan.starved)} has recovered"}
-    return {RESTORE_ANNOTATION: f"in {period}" if plan.wait_seconds >= 1 else "as soon as it fits"}
+        return RequestAnnotations(
+            restore=f"as soon as {qualified_name(plan.starved)} has recovered"
+        )
+    return RequestAnnotations(
+        restore=f"in {period}" if plan.wait_seconds >= 1 else "as soon as it fits"
+    )
 
 
-def annotate_disk_plan(plan: RestorePlan, files: str, *, frees_space: bool) -> dict[str, str]:
+def annotate_disk_plan(plan: RestorePlan, files: str, *, frees_space: bool) -> RequestAnnotations:
     """Like `annotate_plan`, for a stop under disk pressure.
 
     `files` describes what the workload stores. The stop `frees_space` if it closes deleted files.
@@ -70,12 +73,13 @@ def annotate_disk_plan(plan: RestorePlan, files: str, *, frees_space: bool) -> d
     when = f"once there is room and free space has been steady for {period}"
     if frees_space:
         when = f"right away if the stop has freed enough, or else {when}"
-    return {
-        RESTORE_ANNOTATION: (
+    return RequestAnnotations(
+        restore=(
             f"{when}. `evictd get disk` shows {files}, and `evictd hold 2h {name}` keeps it "
             "stopped while you work on them"
-        )
-    } | ({FREES_SPACE_ANNOTATION: "true"} if frees_space else {})
+        ),
+        frees_space=frees_space,
+    )
 
 
 def describe_outlook(
@@ -100,8 +104,9 @@ def describe_outlook(
         return Outlook.MANUAL, f"it stays stopped, because {FOREGROUND_RUN.message}; {remedy}"
     if pod.restore != RestorePolicy.AUTO or not allows_restore(reason):
         return Outlook.MANUAL, f"it stays stopped; {remedy}"
-    when = reason.annotations.get(RESTORE_ANNOTATION, "once the pressure has ended and it fits")
-    if why := reason.annotations.get(BACK_OFF_ANNOTATION):
+    annotations = read_annotations(reason)
+    when = annotations.restore or "once the pressure has ended and it fits"
+    if why := annotations.back_off:
         return Outlook.BACK_OFF, f"it starts again {when}, because {why}"
     return Outlook.AUTOMATIC, f"it starts again {when}"
 

@@ -6,6 +6,9 @@ Labels and the configuration file share these parsers.
 from collections.abc import Iterable
 from enum import StrEnum
 
+from evictd.core.protocol.annotations import (
+    read_annotations,
+)
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd_schemas import Pod, Reason
@@ -15,10 +18,6 @@ RESOURCES_FREED_BY_STOP = frozenset({Resource.MEMORY, Resource.PIDS})
 would resume if the workload were restarted.
 """
 
-ACTION_ANNOTATION = "action"
-"""The request annotation that overrides the workload's eviction action for one eviction."""
-RESTORE_ANNOTATION = "restore"
-"""In a request's reason: when the workload starts again, such as `as soon as it fits`."""
 
 PRIORITIES = {"low": -1000, "normal": 0, "high": 1000}
 """Named priority levels. Workloads with a higher priority are evicted later."""
@@ -41,7 +40,7 @@ def allows_restore(reason: Reason | None) -> bool:
     """
     if reason is None or not is_auto_restorable(reason.signal):
         return False
-    return is_freed_by_stop(reason.signal) or RESTORE_ANNOTATION in reason.annotations
+    return is_freed_by_stop(reason.signal) or read_annotations(reason).restore is not None
 
 
 class RestorePolicy(StrEnum):
@@ -73,7 +72,7 @@ def allows_restart(reason: Reason | None) -> bool:
     A restart must free the starved resource, and the request must not demand a stop because the
     workload has to wait.
     """
-    if reason is None or reason.annotations.get(ACTION_ANNOTATION) == EvictionAction.STOP:
+    if reason is None or read_annotations(reason).action == EvictionAction.STOP:
         return False
     return is_freed_by_stop(reason.signal)
 

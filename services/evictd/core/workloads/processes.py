@@ -7,6 +7,9 @@ eviction and checks the result, and the responder signals it like a host process
 from enum import StrEnum
 
 from evictd.core.compiled_config import Candidates, Rules
+from evictd.core.protocol.annotations import (
+    read_annotations,
+)
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.workloads.auto_coverage import AutoCoverage, find_auto_coverage, is_excluded
@@ -26,10 +29,6 @@ from evictd_schemas.processes import WorkloadProcess
 
 WORKLOAD_PROCESS_RUNTIME = "workload-process"
 """The `Pod.runtime` of a process inside a workload."""
-WORKLOAD_ANNOTATION = "process_workload"
-SERVICE_ANNOTATION = "process_service"
-PROGRAM_ANNOTATION = "process_program"
-"""In the reason of a request for one process. The first two have the form `namespace/name`."""
 RUNTIME_TIMEOUTS_SECONDS = {"systemd": 90, KUBERNETES_RUNTIME: 30}
 """Stop timeouts that a runtime gives every workload, and that therefore say nothing about one."""
 PREFIX_BYTES_MAX = topics.SEGMENT_BYTES_MAX - 40
@@ -174,8 +173,8 @@ def list_targets(observation: Observation) -> list[Pod]:
 
 def find_process_workload(eviction: Eviction) -> str | None:
     """Return the workload's `namespace/name` if an Eviction targets just one of its processes."""
-    reason, target = eviction.status.reason, eviction.spec.target.pod
-    workload = reason.annotations.get(WORKLOAD_ANNOTATION, "") if reason else ""
+    target = eviction.spec.target.pod
+    workload = read_annotations(eviction.status.reason).process_workload
     # Any requester can write annotations, so the target's name has to agree.
     prefix = _name_prefix(workload.partition("/")[2])
     return workload if workload and target and target.name.startswith(prefix) else None

@@ -15,8 +15,11 @@ from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import BusEffect, WakeAt
 from evictd.core.observations import active_conditions
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+    add_annotations,
+)
 from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
-from evictd.core.text.advice import offender_annotations
 from evictd.core.text.formatting import describe_breach
 from evictd.core.text.plain_words import threshold_annotations
 from evictd.core.workloads.names import qualified_name
@@ -506,14 +509,14 @@ def build_request(
     resource = resource_of(threshold.signal)
     assert resource is not None  # noqa: S101 - an acting threshold has a resource
     reason = pressure_reason(threshold.signal, resource, context.fresh, pod)
-    annotations = {**reason.annotations, **choice.annotations}
+    annotations = choice.annotations
     if context.rules.profile.plain_words or context.rules.simulated:
         annotations |= threshold_annotations(threshold)
-    annotations |= offender_annotations(find_offender(context, state, threshold.signal, choice))
+    offender = find_offender(context, state, threshold.signal, choice)
+    annotations |= RequestAnnotations(offender=offender)
     annotations |= restore_annotations(context.rules, state, pod, threshold.signal, context.now)
-    reason = structs.replace(
-        reason, message=reason.message + choice.message, annotations=annotations
-    )
+    reason = structs.replace(reason, message=reason.message + choice.message)
+    reason = add_annotations(reason, annotations)
     following = tuple(pod_reference(member) for member in members)
     return build_pressure_request(
         context.rules,

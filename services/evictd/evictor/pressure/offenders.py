@@ -1,8 +1,9 @@
 """Describe the cause of pressure, so that reports and notifications can advise on it."""
 
 from evictd.core import structs
+from evictd.core.protocol.offender import Offender
 from evictd.core.signals.names import PID_AVAILABLE, Resource, resource_of
-from evictd.core.text.advice import Offender, build_disk_offender
+from evictd.core.text.advice import build_disk_offender
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.processes import is_growing_in_number, pair_with_workloads
 from evictd.evictor.disk.selection import victim_growth

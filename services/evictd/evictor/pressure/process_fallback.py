@@ -8,7 +8,6 @@ from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
-from evictd.core.text.causes import FALLBACK_ANNOTATION, NOTE_ANNOTATION
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.processes import ProcessOutcome, describe_process
@@ -137,7 +136,7 @@ def _evict_workload(
         choice,
         unit=tuple(_limit_grace_period(context.rules, pod, attempt) for pod in choice.unit),
         cause=f"{choice.cause}; {note}",
-        annotations={**choice.annotations, NOTE_ANNOTATION: note, FALLBACK_ANNOTATION: note},
+        annotations=structs.replace(choice.annotations, note=note, process_failure=note),
     )
     return eviction_pass.evict(context, state, attempt.threshold, choice)
 

@@ -1,6 +1,6 @@
 """Build the events that the evictor publishes, each with a message and supporting data."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import TypeVar
 
 from evictd.core import structs
@@ -20,13 +20,11 @@ from evictd.core.events.pressure import (
 from evictd.core.events.restores import Forgotten, Restored, StillStopped, StoppedEvent
 from evictd.core.events.warnings import LeakSuspected
 from evictd.core.events.workers import WishAnswered
-from evictd.core.protocol.cause_growth import find_annotated_growth
+from evictd.core.protocol.annotations import RequestAnnotations
+from evictd.core.protocol.offender import Offender
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import DISK_RESOURCES, PID_AVAILABLE, PSI_STARVED, resource_of
-from evictd.core.text.advice import Offender
 from evictd.core.text.causes import (
-    GROWTH_ANNOTATION,
-    NOTE_ANNOTATION,
     describe_cause,
     describe_leak,
 )
@@ -138,7 +136,7 @@ def would_evict(
     unit: Sequence[Pod],
     *,
     running: Sequence[Pod],
-    annotations: Mapping[str, str],
+    annotations: RequestAnnotations,
     offender: Offender | None,
     now: Now,
 ) -> tuple[EvictorState, tuple[Emit, ...]]:
@@ -154,15 +152,15 @@ def would_evict(
         names += f" and {len(unit) - CONSUMERS_MAX} more"
     began = now.utc if threshold.first_observed is None else threshold.first_observed.time
     message = f"Would evict {names}: {describe_breach(threshold)}"
-    if cause := annotations.get(GROWTH_ANNOTATION):
-        note = annotations.get(NOTE_ANNOTATION)
+    if cause := annotations.growth_text:
+        note = annotations.note
         clauses = (describe_cause_first(cause, threshold), f"{names} would be evicted", note)
         message = "; ".join(filter(None, clauses))
     data = WouldEvict(
         message=message,
         pod=pod_reference(unit[0]),
         offender=offender,
-        growth=find_annotated_growth(annotations),
+        growth=annotations.growth,
     )
     data = _add_threshold(data, threshold)
     event = build_workload_event(rules, now, data, unit[0], transition=f"{key}|{began.isoformat()}")

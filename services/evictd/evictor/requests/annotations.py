@@ -1,6 +1,9 @@
 """Write a workload's restore plan into its request, for the responder and the controller."""
 
 from evictd.core.compiled_config import Rules
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+)
 from evictd.core.protocol.holds import format_hold_expiry
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
@@ -8,8 +11,6 @@ from evictd.core.text.restore_outlook import annotate_disk_plan, annotate_plan
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import (
-    ACTION_ANNOTATION,
-    RESTORE_ANNOTATION,
     EvictionAction,
     RestorePolicy,
     is_freed_by_stop,
@@ -25,19 +26,20 @@ from evictd_schemas.decision import RestorePlan
 
 def restore_annotations(
     rules: Rules, state: EvictorState, pod: Pod, signal: str, now: Now
-) -> dict[str, str]:
+) -> RequestAnnotations:
     """Say when the workload starts again, and turn its restart into a stop if it has to wait.
 
     A restart gets one chance to help if the workload is not the cause. Where the restore rule does
     not apply, a stop lasts long, so only the third eviction within an hour becomes one.
     """
-    record, annotations = state.restores.record_of(qualified_name(pod)), {}
+    annotations = RequestAnnotations()
+    record = state.restores.record_of(qualified_name(pod))
     plan, must_wait = record.plan, len(record.list_evictions(now)) >= LOOP_EVICTIONS - 1
     if plan is not None and plan.pod.uid != pod.uid:
         plan = None
     if not is_freed_by_stop(signal):
         if plan is None or pod.restore != RestorePolicy.AUTO:
-            return {}
+            return annotations
         annotations = _annotate_writer(state, plan, pod, signal)
     elif plan is not None and rules.restores_early(signal):
         is_repeat = plan.previous_wait_seconds is not None
@@ -47,17 +49,17 @@ def restore_annotations(
         elif signal == RESTART_SIGNAL:
             must_wait &= is_repeat
     if (hold := state.hold(pod, hard=False, now=now)) is not None:
-        annotations = {
-            RESTORE_ANNOTATION: f"after its hold, which lasts {format_hold_expiry(hold)}"
-        }
+        annotations = RequestAnnotations(
+            restore=f"after its hold, which lasts {format_hold_expiry(hold)}"
+        )
     if must_wait and is_restarted(pod, Reason(signal=signal)):
-        annotations[ACTION_ANNOTATION] = EvictionAction.STOP
+        annotations |= RequestAnnotations(action=EvictionAction.STOP)
     return annotations
 
 
 def _annotate_writer(
     state: EvictorState, plan: RestorePlan, pod: Pod, signal: str
-) -> dict[str, str]:
+) -> RequestAnnotations:
     held = measure_locations(pod, state.last_pass.layout or Layout(), signal)
     usage, files = sum(held.values()), "its files"
     if usage and resource_of(signal) is not Resource.INODES:

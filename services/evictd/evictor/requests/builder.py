@@ -11,6 +11,11 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Publish
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+    add_annotations,
+    read_annotations,
+)
 from evictd.core.protocol.conditions import failure_reason, is_condition_true
 from evictd.core.protocol.constants import (
     LOCAL_STORAGE,
@@ -21,7 +26,6 @@ from evictd.core.protocol.constants import (
     RequestConditionType,
     RequestType,
 )
-from evictd.core.protocol.following import FOLLOWING_ANNOTATION, format_following, parse_following
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import format_bytes, format_exact
 from evictd.core.text.formatting import format_kubelet_threshold
@@ -46,12 +50,6 @@ from evictd_schemas import (
     ThresholdStatus,
     topics,
 )
-
-OFFENDING_CONTAINERS = "offending_containers"
-OFFENDING_CONTAINERS_USAGE = "offending_containers_usage"
-OFFENDING_POD = "offending_pod"
-OFFENDING_POD_USAGE = "offending_pod_usage"
-STARVED_RESOURCE = "starved_resource"
 
 UID_CHARACTERS = 8
 """Length of the UID prefix in a request name, enough to distinguish instances of one pod."""
@@ -93,7 +91,7 @@ def pressure_reason(
         message="".join(sentences),
         annotations={}
         if pod.stats is None
-        else _build_annotations(resource, pod_usage, containers),
+        else _build_annotations(resource, pod_usage, containers).encode(),
     )
 
 
@@ -151,18 +149,14 @@ def _describe_consumer(resource: Resource, consumer: Consumer) -> str:
 
 def _build_annotations(
     resource: Resource, pod_usage: Consumer | None, containers: Sequence[Consumer]
-) -> dict[str, str]:
-    annotations = {
-        OFFENDING_CONTAINERS: ",".join(consumer.name for consumer in containers),
-        OFFENDING_CONTAINERS_USAGE: ",".join(
-            format_bytes(consumer.used) for consumer in containers
-        ),
-        STARVED_RESOURCE: resource.value,
-    }
-    if pod_usage is not None:
-        annotations[OFFENDING_POD] = pod_usage.name
-        annotations[OFFENDING_POD_USAGE] = format_bytes(pod_usage.used)
-    return annotations
+) -> RequestAnnotations:
+    return RequestAnnotations(
+        offending_containers=",".join(item.name for item in containers),
+        offending_containers_usage=",".join(format_bytes(item.used) for item in containers),
+        starved_resource=resource.value,
+        offending_pod="" if pod_usage is None else pod_usage.name,
+        offending_pod_usage="" if pod_usage is None else format_bytes(pod_usage.used),
+    )
 
 
 class RequestOutcome(StrEnum):
@@ -198,8 +192,7 @@ def build_pressure_request(
     """
     following = following[:FOLLOWING_MAX]
     if following:
-        annotations = {**reason.annotations, FOLLOWING_ANNOTATION: format_following(following)}
-        reason = structs.replace(reason, annotations=annotations)
+        reason = add_annotations(reason, RequestAnnotations(following=following))
     grace_seconds = pressure_grace_seconds(rules, pod, hard=hard)
     kind = RequestType.HARD if hard else RequestType.SOFT
     spec = _build_spec(
@@ -267,7 +260,7 @@ def recover_request(retained: RetainedRequest, now: Now) -> TrackedRequest | Non
         ),
         pod=PodReference(namespace=namespace, name=target.name, uid=target.uid),
         asked_boot_seconds=now.boot_seconds,
-        following=parse_following(spec.reason),
+        following=read_annotations(spec.reason).following,
     )
 
 

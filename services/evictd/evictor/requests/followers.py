@@ -8,7 +8,10 @@ from collections.abc import Mapping
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
-from evictd.core.text.causes import GROWTH_ANNOTATION, NOTE_ANNOTATION, cause_annotations
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+    read_annotations,
+)
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
@@ -45,7 +48,7 @@ def queue_followers(state: EvictorState, request: TrackedRequest) -> EvictorStat
         after=request.pod,
         signal=request.signal,
         hard=request.hard,
-        cause=cause_annotations(request.request.spec.reason),
+        cause=read_annotations(request.request.spec.reason).select_cause(),
     )
     return state.with_evictions(follower_queues=(*state.evictions.follower_queues, followers))
 
@@ -123,12 +126,12 @@ def _follower_reason(
     message = prefix + (f", group {pod.group}. " if pod.group else ". ")
     if (growth := victim_growth(rules, layout, state, following.signal, pod)) is not None:
         message += f"{describe_disk_victim(following.signal, pod, growth)} "
-    if GROWTH_ANNOTATION in following.cause:
-        message += f"Cause: {following.cause[GROWTH_ANNOTATION]}. "
+    if following.cause.growth_text:
+        message += f"Cause: {following.cause.growth_text}. "
     note = f"it is evicted together with {qualified_name(following.after)}"
-    annotations = {**following.cause, NOTE_ANNOTATION: note}
+    annotations = following.cause | RequestAnnotations(note=note)
     annotations |= restore_annotations(rules, state, pod, following.signal, now)
-    return Reason(signal=following.signal, message=message, annotations=annotations)
+    return Reason(signal=following.signal, message=message, annotations=annotations.encode())
 
 
 def _can_evict(

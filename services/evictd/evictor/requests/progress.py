@@ -13,6 +13,9 @@ from evictd.core.backoff import back_off_seconds
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
+from evictd.core.protocol.annotations import (
+    read_annotations,
+)
 from evictd.core.protocol.conditions import is_condition_true, is_eviction_finished
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
@@ -23,7 +26,6 @@ from evictd.core.protocol.constants import (
     RetryCause,
 )
 from evictd.core.signals.names import DISK_RESOURCES, condition_of, resource_of
-from evictd.core.text.causes import CAUSE_ANNOTATION, cause_annotations
 from evictd.core.time import Now, elapsed_seconds, has_rebooted, observation_moment
 from evictd.core.workloads.host_processes import process_uids
 from evictd.core.workloads.names import qualified_name
@@ -152,7 +154,7 @@ def _watch_for_restart(
         pod=request.pod,
         boot_seconds=now.boot_seconds,
         for_good=not allows_restart(reason),
-        was_cause=cause_annotations(reason).get(CAUSE_ANNOTATION) == name,
+        was_cause=read_annotations(reason).cause == name,
     )
     victims = add_victim(state.evictions.recent_victims, name, victim)
     return state.with_evictions(recent_victims=victims)

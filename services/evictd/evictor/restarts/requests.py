@@ -15,17 +15,20 @@ from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
 from evictd.core.events.pressure import WouldEvict
 from evictd.core.events.warnings import RestartAboveIgnored
-from evictd.core.protocol.cause_growth import CauseGrowth, annotate_growth
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+)
+from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.protocol.constants import RESTART_ABOVE
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.text.causes import GROWTH_ANNOTATION, format_amount
+from evictd.core.text.causes import format_amount
 from evictd.core.text.formatting import format_period
 from evictd.core.time import Now, add_seconds
 from evictd.core.workloads.identity import group_by_service, service_key
 from evictd.core.workloads.kinds import Kind
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, is_active, pod_reference, usage_of
-from evictd.core.workloads.policy import ACTION_ANNOTATION, RestorePolicy
+from evictd.core.workloads.policy import RestorePolicy
 from evictd.core.workloads.restart_level import (
     RESTART_SIGNAL,
     MemoryUse,
@@ -45,7 +48,7 @@ from evictd.evictor.restore.plans import plan_restores
 from evictd.evictor.restore.waits import HEALTHY_SECONDS
 from evictd.evictor.selection.policies.common import Selection
 from evictd.evictor.state import EvictorState, Step
-from evictd.evictor.state.evictions import OWNER_ANNOTATION, TrackedRequest
+from evictd.evictor.state.evictions import TrackedRequest
 from evictd.evictor.state.excess import SUSTAINED_SECONDS, Excess
 from evictd.evictor.state.failures import find_failure
 from evictd.evictor.state.records import record_key
@@ -202,13 +205,13 @@ def _plan_restart(
     outcome = "The workload is restarted"
     if pod.kind == Kind.SWARM_TASK:
         outcome = "The task is stopped, and Swarm replaces it"
-    elif pod.restore == RestorePolicy.NEVER or ACTION_ANNOTATION in annotations:
+    elif pod.restore == RestorePolicy.NEVER or annotations.action:
         outcome = "The workload is stopped"
-    annotations |= {GROWTH_ANNOTATION: growth, **annotate_growth(_summarize_excess(instance))}
-    if pod.owner:
-        annotations[OWNER_ANNOTATION] = pod.owner
+    annotations |= RequestAnnotations(
+        growth_text=growth, growth=_summarize_excess(instance), owner=pod.owner
+    )
     message = f"{outcome}: {growth}. "
-    return state, Reason(signal=RESTART_SIGNAL, message=message, annotations=annotations)
+    return state, Reason(signal=RESTART_SIGNAL, message=message, annotations=annotations.encode())
 
 
 def _summarize_excess(instance: _Instance) -> CauseGrowth:

@@ -4,6 +4,10 @@ import math
 
 from msgspec import Struct
 
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+    read_annotations,
+)
 from evictd.core.protocol.constants import Intent, RequestType
 from evictd.core.signals.names import Resource, resource_of
 from evictd.evictor.state.failures import Failure, Victim
@@ -15,8 +19,6 @@ from evictd_schemas import (
 )
 from evictd_schemas.relief import ProcessEviction
 
-OWNER_ANNOTATION = "owner"
-"""Annotation of a request with the target's controller, under which its eviction is counted."""
 PROCESS_OWNER_PREFIX = "Process/"
 """With a service's name, the owner under which the evictions of its processes are counted."""
 
@@ -54,8 +56,7 @@ class TrackedRequest(Struct, frozen=True, kw_only=True):
     @property
     def owner(self) -> str:
         """The target's controller as `Kind/name`; empty if evictions are counted by pod name."""
-        reason = self.request.spec.reason
-        return "" if reason is None else reason.annotations.get(OWNER_ANNOTATION, "")
+        return read_annotations(self.request.spec.reason).owner
 
     @property
     def hard(self) -> bool:
@@ -100,7 +101,7 @@ class FollowerQueue(Struct, frozen=True, kw_only=True):
     after: PodReference
     signal: str
     hard: bool
-    cause: dict[str, str] = {}
+    cause: RequestAnnotations = RequestAnnotations()
 
 
 class Instant(Struct, frozen=True, kw_only=True):

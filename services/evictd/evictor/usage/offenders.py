@@ -2,8 +2,9 @@
 
 from math import inf
 
+from evictd.core.protocol.offender import Excess, Offender
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
-from evictd.core.text.advice import Excess, Offender, build_offender, compute_ceiling, measure_spare
+from evictd.core.text.advice import build_offender, compute_ceiling, measure_spare
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import usage_of

@@ -22,9 +22,10 @@ from evictd.core.events.restores import (
     StillDrained,
 )
 from evictd.core.events.warnings import DiskFilling, LeakSuspected
+from evictd.core.protocol.offender import Excess, Offender
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.signals.quantities import parse_duration
-from evictd.core.text.advice import Excess, Offender, advise
+from evictd.core.text.advice import advise
 from evictd.core.text.formatting import format_period
 from evictd.core.usage.history import DAY_SECONDS
 from evictd.core.workloads.identity import is_unnamed_job

@@ -22,11 +22,14 @@ from evictd.core.errors import HostError, NotFoundError
 from evictd.core.events.definition import event_title
 from evictd.core.events.envelope import read_data
 from evictd.core.events.evictions import EvictionResult, ProcessEvicted, ResponderEvent
+from evictd.core.protocol.annotations import (
+    read_annotations,
+)
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
 from evictd.core.protocol.outcomes import is_restarting, summarize_warnings
 from evictd.core.text.plain_words import describe_reason, name_participant, name_participants
 from evictd.core.workloads.policy import RestorePolicy
-from evictd.core.workloads.processes import SERVICE_ANNOTATION, find_process_workload, is_process
+from evictd.core.workloads.processes import find_process_workload, is_process
 from evictd.infra.files import find_quarantined
 from evictd.infra.journal.store import read_events as read_journal_events
 from evictd.infra.journal.store import read_history, read_states
@@ -203,7 +206,7 @@ def list_target_names(eviction: Eviction) -> tuple[str, ...]:
     name, workload = qualified_target(eviction), find_process_workload(eviction)
     if workload is None or (reason := eviction.status.reason) is None:
         return (name,)
-    return name, workload, reason.annotations.get(SERVICE_ANNOTATION, workload)
+    return name, workload, read_annotations(reason).process_service or workload
 
 
 def format_outcome(eviction: Eviction) -> str:

@@ -8,7 +8,8 @@ from msgspec import Struct
 
 from evictd.app.pressure_log import Activity
 from evictd.core.events.definition import find_definition
-from evictd.core.text.advice import Offender, advise
+from evictd.core.protocol.offender import Offender
+from evictd.core.text.advice import advise
 from evictd.core.text.formatting import sanitize_text
 from evictd.views.text.formatting import format_timestamp
 

@@ -8,6 +8,9 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.events.pressure import NothingLeftToEvict
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+)
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.text.causes import describe_shortfall
 from evictd.core.text.reclaim_descriptions import describe_kept, list_releasable
@@ -70,7 +73,7 @@ class Selection(Struct, frozen=True, kw_only=True):
     skipped: str = ""
     cause: str = ""
     message: str = ""
-    annotations: dict[str, str] = {}
+    annotations: RequestAnnotations = RequestAnnotations()
     is_writer: bool = False
 
     @property

@@ -11,6 +11,9 @@ from itertools import takewhile
 from msgspec import Struct
 
 from evictd.core import structs
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+)
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import resource_of
 from evictd.core.text.causes import format_amount
@@ -30,7 +33,6 @@ from evictd.evictor.selection.policies.common import (
 )
 from evictd.evictor.selection.ranking import RankingEntry
 from evictd.evictor.state import EvictorState
-from evictd.evictor.state.evictions import OWNER_ANNOTATION
 from evictd_schemas import RankedPod, Shortfall, ThresholdStatus
 
 EVICTIONS_MAX = 10
@@ -48,7 +50,7 @@ def select(subject: Subject) -> Selection:
         ranking=rows,
         unit=() if pod is None else (pod,),
         shortfall=shortfall if subject.threshold.met else None,
-        annotations={OWNER_ANNOTATION: pod.owner} if pod and pod.owner else {},
+        annotations=RequestAnnotations(owner=pod.owner if pod else ""),
     )
     return name_protected(subject, selection)
 

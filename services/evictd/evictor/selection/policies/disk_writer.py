@@ -1,9 +1,11 @@
 """Stop the workloads that are filling a disk, whatever their rank, since a stop frees no space."""
 
 from evictd.core import structs
-from evictd.core.protocol.cause_growth import CauseGrowth, annotate_growth
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+)
+from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.signals.filesystems import signals_on_same_disk
-from evictd.core.text.causes import GROWTH_ANNOTATION
 from evictd.core.text.formatting import format_period
 from evictd.core.workloads.names import qualified_name
 from evictd.evictor.attribution.disk.cycles import find_remaining, list_cycles
@@ -42,14 +44,14 @@ def select(subject: Subject) -> Selection:
     if not unit:
         return Selection(ranking=rows)
     growth = writers.victim_growth(context.rules, context.layout, state, threshold.signal, unit[0])
-    annotations = {}
+    annotations = RequestAnnotations()
     if growth:
         writes = descriptions.format_writes(threshold.signal, growth)
         name = qualified_name(unit[0])
         figures = CauseGrowth(
             workload=name, amount=max(0, int(growth.grown)), seconds=round(growth.seconds)
         )
-        annotations = {GROWTH_ANNOTATION: f"{name} {writes}", **annotate_growth(figures)}
+        annotations = RequestAnnotations(growth_text=f"{name} {writes}", growth=figures)
     return Selection(
         ranking=mark_victim(rows, unit[0].uid),
         unit=unit,

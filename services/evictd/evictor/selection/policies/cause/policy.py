@@ -7,14 +7,13 @@ from collections.abc import Mapping
 from functools import partial
 
 from evictd.core import structs
-from evictd.core.protocol.cause_growth import annotate_growth, summarize_cause
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+)
+from evictd.core.protocol.cause_growth import summarize_cause
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.text.causes import (
-    CAUSE_ANNOTATION,
-    GROWTH_ANNOTATION,
-    NOTE_ANNOTATION,
-    SECONDS_ANNOTATION,
     describe_cause,
 )
 from evictd.core.time import elapsed_seconds
@@ -229,13 +228,13 @@ def _name_cause(subject: Subject, selection: Selection) -> Selection:
     growth = "; ".join(filter(None, (growth, shortfall.starved)))
     relation = _describe_relation(shortfall, cause, selection.unit)
     text = "; ".join(filter(None, (growth, relation)))
-    annotations = {GROWTH_ANNOTATION: growth, SECONDS_ANNOTATION: f"{cause.seconds:.0f}"}
-    figures = structs.replace(summarize_cause(cause, shortfall), is_automatic=is_automatic)
-    annotations |= annotate_growth(figures)
-    if relation:
-        annotations[NOTE_ANNOTATION] = relation
-    if cause.pod is not None:
-        annotations[CAUSE_ANNOTATION] = qualified_name(cause.pod)
+    annotations = RequestAnnotations(
+        cause="" if cause.pod is None else qualified_name(cause.pod),
+        growth_text=growth,
+        growth=structs.replace(summarize_cause(cause, shortfall), is_automatic=is_automatic),
+        growth_seconds=cause.seconds,
+        note=relation,
+    )
     message = f"Cause: {text}. "
     return structs.replace(selection, cause=text, message=message, annotations=annotations)
 

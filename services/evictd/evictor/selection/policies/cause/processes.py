@@ -3,16 +3,13 @@
 from collections.abc import Sequence
 
 from evictd.core import structs
-from evictd.core.protocol.cause_growth import annotate_growth, summarize_cause
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+)
+from evictd.core.protocol.cause_growth import summarize_cause
 from evictd.core.protocol.responders import handles_pod
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import Resource, resource_of
-from evictd.core.text.causes import (
-    CAUSE_ANNOTATION,
-    GROWTH_ANNOTATION,
-    NOTE_ANNOTATION,
-    SECONDS_ANNOTATION,
-)
 from evictd.core.workloads.auto_coverage import (
     COVERED_AUTOMATICALLY,
     AutoCoverage,
@@ -21,9 +18,6 @@ from evictd.core.workloads.auto_coverage import (
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.processes import (
-    PROGRAM_ANNOTATION,
-    SERVICE_ANNOTATION,
-    WORKLOAD_ANNOTATION,
     ProcessOutcome,
     ProcessRole,
     Scope,
@@ -38,7 +32,7 @@ from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import is_hard_threshold
 from evictd.evictor.selection.policies.cause.breach import Breach
 from evictd.evictor.selection.policies.common import Selection
-from evictd.evictor.state.evictions import OWNER_ANNOTATION, PROCESS_OWNER_PREFIX
+from evictd.evictor.state.evictions import PROCESS_OWNER_PREFIX
 from evictd_schemas import Cause, Pod, RankedPod, Shortfall
 from evictd_schemas.processes import WorkloadProcess
 
@@ -159,15 +153,15 @@ def _build_selection(
         shortfall=structs.replace(shortfall, rule=Rule.CAUSE, cause=cause, process=process),
         cause=f"{growth}; {note}",
         message=f"Cause: {growth}. ",
-        annotations={
-            GROWTH_ANNOTATION: growth,
-            **annotate_growth(figures),
-            SECONDS_ANNOTATION: f"{cause.seconds:.0f}",
-            NOTE_ANNOTATION: note,
-            CAUSE_ANNOTATION: name,
-            WORKLOAD_ANNOTATION: name,
-            SERVICE_ANNOTATION: service_key(workload),
-            PROGRAM_ANNOTATION: process.name,
-            OWNER_ANNOTATION: PROCESS_OWNER_PREFIX + service_key(workload).partition("/")[2],
-        },
+        annotations=RequestAnnotations(
+            cause=name,
+            growth_text=growth,
+            growth=figures,
+            growth_seconds=cause.seconds,
+            note=note,
+            process_workload=name,
+            process_service=service_key(workload),
+            process_program=process.name,
+            owner=PROCESS_OWNER_PREFIX + service_key(workload).partition("/")[2],
+        ),
     )
