@@ -20,7 +20,7 @@ from evictd.cli import evictd, watch
 from evictd.cli.commands import GROUPS
 from evictd.cli.connection import BusOptions
 from evictd.cli.parameter_types import Duration
-from evictd.cli.resource_selection import KINDS, Selection
+from evictd.cli.resource_selection import KINDS, ResourceSelection
 from evictd.client import Cache
 from evictd.core.errors import NotFoundError
 from evictd.operations import eviction_requests
@@ -218,7 +218,9 @@ def test_request_accepts_durations_and_prints_only_json(
 
 
 async def test_watch_by_target_reports_the_deletion(bus: FakeBus) -> None:
-    items = watch.watch_selection(bus.cache, Selection(kind="evictions", names=("shop/web",)))
+    items = watch.watch_selection(
+        bus.cache, ResourceSelection(kind="evictions", names=("shop/web",))
+    )
     assert (await anext(items)).name == "shop/pod-1-web"
     deletion = asyncio.ensure_future(anext(items))
     await asyncio.sleep(0)

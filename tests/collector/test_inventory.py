@@ -15,7 +15,7 @@ from msgspec import structs
 from structlog.testing import capture_logs
 
 from evictd.collector.disk_usage import DiskScanner
-from evictd.collector.inventory.accounting import Accountant, Consumer, Survey
+from evictd.collector.inventory.accounting import Accountant, DiskConsumer, Survey
 from evictd.collector.inventory.consumers import Surveyor
 from evictd.collector.inventory.pods import survey_pods
 from evictd.collector.inventory.remedies import add_remedy
@@ -269,15 +269,17 @@ def test_data_root_on_another_disk_is_left_out(disk_host: Host) -> None:
     assert "set sources.fileSystems.imagefs" in inventory.problems[0]
 
 
-def consumer(name: str, used_bytes: int, seconds: float, path: str = "", **fields: Any) -> Consumer:
+def consumer(
+    name: str, used_bytes: int, seconds: float, path: str = "", **fields: Any
+) -> DiskConsumer:
     time = TIME + timedelta(seconds=seconds)
     item = DiskItem(kind="Volume", name=name, used_bytes=used_bytes, time=time, **fields)
-    return Consumer(
+    return DiskConsumer(
         file_system="nodefs", item=item, places=((path, used_bytes, 0),) if path else ()
     )
 
 
-def build(accountant: Accountant, seconds: float, *consumers: Consumer) -> dict[str, DiskItem]:
+def build(accountant: Accountant, seconds: float, *consumers: DiskConsumer) -> dict[str, DiskItem]:
     moment = Moment(time=TIME + timedelta(seconds=seconds))
     survey = Survey(moment=moment, file_systems={"nodefs": DISK}, consumers=consumers)
     return {item.name or item.kind: item for item in accountant.build(survey).file_systems[0].items}

@@ -8,7 +8,7 @@ import pytest
 from tests.compat.conftest import for_releases_with
 from tests.infra.test_journal_upgrade import find_lost_fields
 
-from evictd.collector.inventory.accounting import Accountant, Consumer, Survey
+from evictd.collector.inventory.accounting import Accountant, DiskConsumer, Survey
 from evictd.collector.inventory.service import FILE_NAME
 from evictd.collector.sources.disk import FileSystem
 from evictd.core.usage import history as usage_history
@@ -41,7 +41,7 @@ def test_trend_continues_from_the_stored_history(release, inventory):
     survey = Survey(
         moment=Moment(time=inventory.time + timedelta(seconds=60)),
         file_systems={"nodefs": DISK},
-        consumers=[Consumer(file_system="nodefs", item=volume)],
+        consumers=[DiskConsumer(file_system="nodefs", item=volume)],
     )
     expected = msgspec.structs.replace(volume.trend, seconds=volume.trend.seconds + 60)
     assert find_volume(accountant.build(survey)).trend == expected

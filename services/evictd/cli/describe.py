@@ -16,7 +16,7 @@ from evictd.cli.resource_selection import (
     GROUPED,
     KINDS,
     KindArgument,
-    Selection,
+    ResourceSelection,
     parse_selections,
     select_events,
     selector_option,
@@ -74,7 +74,7 @@ def describe_command(
         click.echo(text)
 
 
-async def describe(bus: BusOptions, selections: Sequence[Selection], output: str) -> str:
+async def describe(bus: BusOptions, selections: Sequence[ResourceSelection], output: str) -> str:
     """Format the selected resources. Raises `NotFoundError` for unknown or ambiguous names."""
     async with bus.connect(bus.connect_seconds) as cache:
         results = []
@@ -96,7 +96,7 @@ async def describe(bus: BusOptions, selections: Sequence[Selection], output: str
         )
 
 
-def find_resource(cache: Cache, selection: Selection, name: str) -> Item:
+def find_resource(cache: Cache, selection: ResourceSelection, name: str) -> Item:
     """Return the resource called `name`; a workload must be running. Raises `NotFoundError`."""
     if selection.kind == "workloads":
         node, pod = find_running_pod(cache, name)
@@ -107,7 +107,7 @@ def find_resource(cache: Cache, selection: Selection, name: str) -> Item:
 
 
 async def describe_resource(
-    bus: BusOptions, cache: Cache, selection: Selection, item: Item
+    bus: BusOptions, cache: Cache, selection: ResourceSelection, item: Item
 ) -> list[str]:
     """Return the `evictd describe` lines for one resource, such as a node, workload or Eviction.
 
@@ -139,7 +139,7 @@ async def describe_resource(
             rows = [row for row in KINDS[name].items(cache, now) if row.cells[0] == node]
             lines += _format_node_section(name, rows)
         with suppress(HostError):  # The event log belongs to the user that runs evictd.
-            rows = await select_events(replace(bus, node=node), Selection(kind=EVENTS))
+            rows = await select_events(replace(bus, node=node), ResourceSelection(kind=EVENTS))
             lines += _format_node_section(EVENTS, rows[-NODE_EVENTS_MAX:])
     return lines
 

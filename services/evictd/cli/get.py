@@ -12,7 +12,7 @@ from evictd.cli.resource_selection import (
     EVENTS,
     GROUPED,
     KINDS,
-    Selection,
+    ResourceSelection,
     parse_selections,
     resource_arguments,
     select_events,
@@ -28,7 +28,7 @@ UNREADABLE_SHOWN_MAX = 5
 """How many invalid messages are listed individually; the rest are only counted."""
 NO_EVENTS = " in this host's event log; `evictd watch events` streams new events from any node"
 
-Results = Sequence[tuple[Selection, Sequence[Item]]]
+Results = Sequence[tuple[ResourceSelection, Sequence[Item]]]
 
 
 @click.command("get")
@@ -77,13 +77,15 @@ def get_command(
             report_empty(bus, selection)
 
 
-def _format(selection: Selection, items: Sequence[Item], output: str, no_headers: bool) -> str:
+def _format(
+    selection: ResourceSelection, items: Sequence[Item], output: str, no_headers: bool
+) -> str:
     kind = KINDS[selection.kind]
     lines = list(format_items(items, kind.columns, kind.wide_columns, output))
     return "\n".join(lines[1:] if no_headers and output != Output.NAME else lines)
 
 
-def report_empty(bus: BusOptions, selection: Selection) -> None:
+def report_empty(bus: BusOptions, selection: ResourceSelection) -> None:
     """Print to stderr that no resource matches the requested type, node and namespace."""
     node = f" of node {bus.node}" if bus.node else ""
     namespace = f" in namespace {selection.namespace}" if selection.namespace else ""
@@ -104,7 +106,7 @@ def build_document(results: Results) -> object:
     return [item.document for _, items in results for item in items]
 
 
-async def fetch(bus: BusOptions, selections: Sequence[Selection]) -> Results:
+async def fetch(bus: BusOptions, selections: Sequence[ResourceSelection]) -> Results:
     """Read the selected resources. Events can be listed while the broker is down."""
     try:
         async with bus.connect(bus.connect_seconds) as cache:
@@ -124,7 +126,7 @@ async def fetch(bus: BusOptions, selections: Sequence[Selection]) -> Results:
         return [(selections[0], events)]
 
 
-async def select(bus: BusOptions, cache: Cache, selection: Selection) -> list[Item]:
+async def select(bus: BusOptions, cache: Cache, selection: ResourceSelection) -> list[Item]:
     """Return a table row for each resource that matches the command's names and filters.
 
     Raises `NotFoundError` if a name matches nothing.

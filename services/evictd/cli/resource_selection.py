@@ -61,7 +61,7 @@ _LABEL_TERM = re.compile(
 
 
 @dataclass(frozen=True, kw_only=True)
-class Selection:
+class ResourceSelection:
     """A filter on one resource type, such as workloads, by name, namespace and labels.
 
     With no `names`, `labels` or `namespace`, it selects every resource of that type.
@@ -76,7 +76,7 @@ class Selection:
     def singular(self) -> str:
         return self.kind.removesuffix("s")
 
-    def resolve(self, cache: Cache) -> "Selection":
+    def resolve(self, cache: Cache) -> "ResourceSelection":
         """Replace container names and IDs with workload names."""
         if self.kind not in NAMESPACED:
             return self
@@ -121,7 +121,7 @@ class Selection:
                 yield from (pod.get("name", ""), f"{namespace}/{pod.get('name')}")
 
 
-async def select_events(bus: BusOptions, selection: Selection) -> list[Item]:
+async def select_events(bus: BusOptions, selection: ResourceSelection) -> list[Item]:
     """Read the selected events from the log beside this host's controller journal."""
     items = await in_thread(
         lambda: read_event_items(find_controller_journal(bus.configuration()).parent, bus.node)
@@ -161,7 +161,7 @@ def resource_arguments(command: Command) -> Command:
 
 def parse_selections(
     kind: str, names: Sequence[str], namespace: str | None, selector: str | None
-) -> list[Selection]:
+) -> list[ResourceSelection]:
     """Parse kubectl-style resource arguments into one filter per resource type.
 
     Accepts `KIND[,KIND]... [NAME]...` or `KIND/NAME...`. Raises `click.UsageError`.
@@ -186,7 +186,9 @@ def parse_selections(
             if resource in GROUPED
             else tuple(qualify(name, scope) for name in kind_names)
         )
-        selections.append(Selection(kind=resource, names=full, namespace=scope, labels=labels))
+        selections.append(
+            ResourceSelection(kind=resource, names=full, namespace=scope, labels=labels)
+        )
     return selections
 
 

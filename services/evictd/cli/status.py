@@ -60,9 +60,9 @@ from evictd.views.text.formatting import (
     Output,
     fit_to_terminal,
     format_age,
-    format_amount,
     format_deadline,
     format_list,
+    format_optional_reading,
 )
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
@@ -146,8 +146,8 @@ def _format_conditions(status: NodeStatus, now: datetime) -> Iterator[str]:
 def _format_resources(status: NodeStatus) -> Iterator[str]:
     amounts = [
         f"{DISK_NAMES.get(item.signal) or describe_file_system(item.signal)} "
-        f"{format_amount(item.signal, item.available)} of "
-        f"{format_amount(item.signal, item.capacity)}"
+        f"{format_optional_reading(item.signal, item.available)} of "
+        f"{format_optional_reading(item.signal, item.capacity)}"
         for item in status.resources
     ]
     if amounts and not status.unreachable:

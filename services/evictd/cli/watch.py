@@ -12,7 +12,7 @@ from evictd.cli.output import output_option, print_notice
 from evictd.cli.resource_selection import (
     EVENTS,
     KINDS,
-    Selection,
+    ResourceSelection,
     parse_selections,
     resource_arguments,
     select_events,
@@ -92,7 +92,7 @@ def watch_command(
 
 async def watch(
     bus: BusOptions,
-    selections: Sequence[Selection],
+    selections: Sequence[ResourceSelection],
     output: str,
     *,
     headers: bool = True,
@@ -128,7 +128,7 @@ def format_change(item: Item, kind: str, output: str) -> str:
     return format_row(sanitize_cells(cells), widths[: len(cells)])
 
 
-async def watch_selection(cache: Cache, selection: Selection) -> AsyncIterator[Item]:
+async def watch_selection(cache: Cache, selection: ResourceSelection) -> AsyncIterator[Item]:
     """Yield a row for each resource change that matches the command's names and filters.
 
     A deletion has no target or labels, so it is yielded if that resource was shown earlier.

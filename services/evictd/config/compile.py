@@ -178,7 +178,7 @@ def supports_last_resort(configuration: Configuration, settings: NodeSettings) -
     The kubelet profile does not look for a cause, and on Kubernetes the kubelet sets OOM scores.
     """
     is_kubernetes = configuration.sources.runtimes.kubernetes.enabled
-    return profile_of(settings).switches.checks_relief and not is_kubernetes
+    return profile_of(settings).switches.attributes_growth and not is_kubernetes
 
 
 def _compile_reclaim_steps(
@@ -218,7 +218,7 @@ def _compile_log_truncation(
 
 def _skips_unhelpful(settings: NodeSettings) -> bool:
     """Return whether `skipUnhelpfulEvictions` applies. The host profile has its own rules."""
-    has_own_rules = profile_of(settings).switches.checks_relief
+    has_own_rules = profile_of(settings).switches.attributes_growth
     return bool(settings.skip_unhelpful_evictions) and not has_own_rules
 
 

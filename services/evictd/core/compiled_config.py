@@ -85,7 +85,7 @@ class Profile(Struct, frozen=True, kw_only=True):
     (`settleSeconds`). The kernel frees memory with a delay, so an immediate sample would cause a
     needless second eviction.
     """
-    checks_relief: bool = False
+    attributes_growth: bool = False
     """Under memory or PID pressure, evict the workload whose growth causes it, and verify that this
     helped. The kubelet's victims are rescheduled, but on a single host a wrong stop is an outage.
     """
@@ -153,7 +153,7 @@ HOST = Profile(
     grace_ends_when_worse=True,
     negative_soft_cap_is_own=True,
     settle_seconds=1,
-    checks_relief=True,
+    attributes_growth=True,
     failed_victim_moves_on=True,
     goes_together=True,
     reclaim_pause_seconds=5,
@@ -264,7 +264,7 @@ class Rules(Struct, frozen=True, kw_only=True):
 
     def restores_early(self, signal: str | None) -> bool:
         """Whether a stop for this signal follows the restore rule, not the transition period."""
-        knows_causes = self.restores_causes_early and self.profile.checks_relief
+        knows_causes = self.restores_causes_early and self.profile.attributes_growth
         return knows_causes or signal == RESTART_SIGNAL
 
     @property

@@ -153,7 +153,7 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
             responder=responder_rights,
         ),
         process_eviction=ProcessEvictionFacts(
-            is_enabled=rules.evict_processes and rules.profile.checks_relief,
+            is_enabled=rules.evict_processes and rules.profile.attributes_growth,
             workloads=config_probe.process_coverage,
             collector=processes.read_rights(running, proc, "collector"),
             responder=responder_rights,

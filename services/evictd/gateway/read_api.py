@@ -110,7 +110,7 @@ async def get_node(call: Call) -> NodeDetail:
         stop_signals=[entry.signal for entry in status.down],
         has_disk_pressure=ConditionType.DISK in summary.conditions,
     )
-    cause_goes_first = state.get_rules(node).profile.checks_relief
+    cause_goes_first = state.get_rules(node).profile.attributes_growth
     rows = [
         Eligibility(qualified_name(row.pod), row.evictable, row.reason) for row in ranking.items
     ]

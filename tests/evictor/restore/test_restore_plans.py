@@ -10,7 +10,7 @@ from evictd.config import load_text, rules_of
 from evictd.core.workloads.pods import pod_reference
 from evictd.evictor.inputs import build_context
 from evictd.evictor.restore.plans import plan_restores
-from evictd.evictor.selection.policies.common import Selection
+from evictd.evictor.selection.policies.common import VictimChoice
 from evictd_schemas import Cause, PodReference, Shortfall, TrackedProcess
 from evictd_schemas.oom_kills import OomKill
 
@@ -235,7 +235,7 @@ def test_stalling_the_host_is_harm_if_the_cause_is_evicted_again(healthy_seconds
     harness, (pod,) = host.harness, host.harness.pods
     cause = Cause(pod=pod_reference(pod), before=1, usage=9, seconds=60)
     shortfall = Shortfall(deficit=1, evictable=9, rule="Cause", cause=cause)
-    choice = Selection(unit=(pod,), shortfall=shortfall)
+    choice = VictimChoice(unit=(pod,), shortfall=shortfall)
     context = build_context(harness.rules, harness.evaluate("3Gi"), harness.layout, {}, harness.now)
     state = plan_restores(context, harness.state, choice, "psi.memory.full.avg10")
     assert state.restores.plans["shop/app"].wait_seconds == back_off

@@ -6,7 +6,7 @@ import pytest
 from tests.views.bus import DRAIN, NODE, NOW, REFERENCE, WEB, FakeBus, ago, condition, pod
 
 from evictd.cli import describe
-from evictd.cli.resource_selection import Selection
+from evictd.cli.resource_selection import ResourceSelection
 from evictd.operations.name_lookup import find_running_pod
 from evictd.views.predictions import eviction_plan
 from evictd.views.resources import describe_output, responders
@@ -115,22 +115,28 @@ def test_responder_shows_active_evictions() -> None:
     assert found["Idle timeout"] == "20m"
     assert found["Target"].startswith("shop/web")
     assert any(item.startswith(f"  {DRAIN}") and "Active" in item for item in lines)
-    assert DRAIN in Selection(kind="responders").names_of(responder)
+    assert DRAIN in ResourceSelection(kind="responders").names_of(responder)
 
 
 def test_resources_have_json_and_yaml_documents() -> None:
     bus = FakeBus()
     bus.observe(pod("web"))
     bus.evict()
-    eviction = describe.find_resource(bus.cache, Selection(kind="evictions"), "web").document
+    eviction = describe.find_resource(
+        bus.cache, ResourceSelection(kind="evictions"), "web"
+    ).document
     assert eviction["metadata"]["name"] == "pod-1-web"
     assert eviction["node"] == NODE
-    workload = describe.find_resource(bus.cache, Selection(kind="workloads"), "shop/web").document
+    workload = describe.find_resource(
+        bus.cache, ResourceSelection(kind="workloads"), "shop/web"
+    ).document
     assert (workload["node"], workload["name"]) == (NODE, "web")
     domain, _, key = DRAIN.partition("/")
     bus.publish(topics.REGISTRATION, {"status": "ready"}, domain=domain, key=key)
     assert (
-        describe.find_resource(bus.cache, Selection(kind="responders"), DRAIN).document["status"]
+        describe.find_resource(bus.cache, ResourceSelection(kind="responders"), DRAIN).document[
+            "status"
+        ]
         == "ready"
     )
     assert '"node": "edge-7"' in formatting.format_document(workload, "json")

@@ -235,8 +235,8 @@ def test_worker_shows_loop_lag() -> None:
 
 
 def test_stall_percentages_are_not_formatted_as_bytes() -> None:
-    assert formatting.format_amount("psi.memory.full.avg10", 99.5) == "99.5"
-    assert formatting.format_amount("nodefs.available", 10 * MIB) == "10Mi"
+    assert formatting.format_optional_reading("psi.memory.full.avg10", 99.5) == "99.5"
+    assert formatting.format_optional_reading("nodefs.available", 10 * MIB) == "10Mi"
 
 
 def test_invalid_messages_are_reported_without_hiding_rows() -> None:

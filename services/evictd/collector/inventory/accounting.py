@@ -27,7 +27,7 @@ EXCESS_FRACTION = 0.02
 PROBLEMS_MAX = 10
 
 
-class Consumer(Struct, frozen=True, kw_only=True):
+class DiskConsumer(Struct, frozen=True, kw_only=True):
     """A measured item, which may overlap others.
 
     - `places`: the inner paths (see `Location`) that it covers, with the bytes and inodes of each.
@@ -55,7 +55,7 @@ class Survey(Struct, frozen=True, kw_only=True):
 
     moment: Moment
     file_systems: Mapping[str, FileSystem]
-    consumers: Sequence[Consumer]
+    consumers: Sequence[DiskConsumer]
     problems: Sequence[str] = ()
     mount_points: Mapping[str, str] = {}
     is_settled: bool = True
@@ -108,7 +108,7 @@ class Accountant:
         )
 
     def _add_recent(
-        self, consumer: Consumer, previous: Mapping[str, DiskItem], survey: Survey
+        self, consumer: DiskConsumer, previous: Mapping[str, DiskItem], survey: Survey
     ) -> DiskItem:
         key, item = consumer.key, consumer.item
         kept = self._previous[key] = growth.add_recent(item, previous.get(key))
@@ -125,7 +125,7 @@ class Accountant:
             for key, item in sorted(items.items(), key=lambda entry: -entry[1].used_bytes)
         )
 
-    def _deduct_nested(self, consumers: Sequence[Consumer]) -> list[Consumer]:
+    def _deduct_nested(self, consumers: Sequence[DiskConsumer]) -> list[DiskConsumer]:
         """Take out of each mount what other items count.
 
         A deduction lasts until the mount is measured again. Otherwise a large, rarely measured
@@ -190,7 +190,7 @@ def _summarize(names: Sequence[str], system: FileSystem) -> FileSystemInventory:
     )
 
 
-def _free_scanned(system: FileSystem, consumers: Iterable[Consumer]) -> FileSystem:
+def _free_scanned(system: FileSystem, consumers: Iterable[DiskConsumer]) -> FileSystem:
     used_bytes, inodes = _add_up(one.item for one in consumers if one.is_scanned)
     return structs.replace(
         system,
@@ -200,8 +200,8 @@ def _free_scanned(system: FileSystem, consumers: Iterable[Consumer]) -> FileSyst
 
 
 def _build_rest(
-    inventory: FileSystemInventory, consumers: Iterable[Consumer], survey: Survey
-) -> Consumer:
+    inventory: FileSystemInventory, consumers: Iterable[DiskConsumer], survey: Survey
+) -> DiskConsumer:
     name = inventory.names[0]
     everything = DiskItem(
         kind=ItemKind.REST,
@@ -211,7 +211,7 @@ def _build_rest(
         time=survey.moment.time if survey.is_settled and name not in survey.unmeasured else None,
     )
     rest = deduct(everything, *_add_up(consumer.item for consumer in consumers))
-    return Consumer(file_system=name, item=add_remedy(rest))
+    return DiskConsumer(file_system=name, item=add_remedy(rest))
 
 
 def _select(items: Mapping[str, DiskItem]) -> dict[str, DiskItem]:

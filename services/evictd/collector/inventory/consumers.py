@@ -14,7 +14,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from evictd.collector.disk_usage import Scan
-from evictd.collector.inventory.accounting import LISTED_BYTES_MIN, Consumer, Survey, deduct
+from evictd.collector.inventory.accounting import LISTED_BYTES_MIN, DiskConsumer, Survey, deduct
 from evictd.collector.inventory.remedies import add_remedy
 from evictd.collector.sources import disk
 from evictd.collector.sources.disk import DiskUsage
@@ -74,7 +74,7 @@ class Surveyor:
         self._trees = trees
         self._storage, self._usage = storage, usage
         self._owners = list(_list_owners(scan, storage, stopped))
-        self._consumers: list[Consumer] = []
+        self._consumers: list[DiskConsumer] = []
         self._unknown: dict[str, list[str]] = {}
         self._linked: dict[str, list[str]] = {}
         self._idle: set[str] = set()
@@ -261,7 +261,7 @@ class Surveyor:
             if not index:
                 images = self._split_cache(deduct(images, included), cache, file_system)
             item = add_remedy(images, self._get_engine(), storage=self._storage)
-            self._consumers.append(Consumer(file_system=file_system, item=item, places=places))
+            self._consumers.append(DiskConsumer(file_system=file_system, item=item, places=places))
 
     def _split_cache(
         self, store: DiskItem, cache: FileSystemStatistics | str | None, file_system: str
@@ -342,7 +342,7 @@ class Surveyor:
         default = self._host.file_systems.get(self._host.devices.get(role, ""), role)
         place = (location.inner_path, item.used_bytes, size.inodes_used or 0) if location else None
         self._consumers.append(
-            Consumer(
+            DiskConsumer(
                 file_system=file_system or (location.file_system if location else default),
                 item=add_remedy(item, runtime, container, self._storage),
                 places=() if place is None else (place,),

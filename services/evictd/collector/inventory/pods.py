@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from evictd.collector.inventory.accounting import Consumer, Survey
+from evictd.collector.inventory.accounting import DiskConsumer, Survey
 from evictd.collector.inventory.remedies import add_remedy
 from evictd.collector.observation import Readings
 from evictd.collector.sources.disk import FileSystem
@@ -40,7 +40,7 @@ def survey_pods(readings: Readings) -> Survey:
     )
 
 
-def _list_consumers(pod: Pod, layers: str) -> Iterator[Consumer]:
+def _list_consumers(pod: Pod, layers: str) -> Iterator[DiskConsumer]:
     if pod.stats is None:
         return
     name, containers = qualified_name(pod), pod.stats.containers
@@ -57,7 +57,7 @@ def _sum(
     name: str,
     file_system: str,
     parts: Iterable[FileSystemStatistics | VolumeStatistics | None],
-) -> Iterator[Consumer]:
+) -> Iterator[DiskConsumer]:
     if known := [part for part in parts if part is not None]:
         item = DiskItem(
             kind=kind,
@@ -68,4 +68,4 @@ def _sum(
             state=ItemState.RUNNING,
             time=max((part.time for part in known if part.time is not None), default=None),
         )
-        yield Consumer(file_system=file_system, item=add_remedy(item))
+        yield DiskConsumer(file_system=file_system, item=add_remedy(item))

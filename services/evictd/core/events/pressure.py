@@ -98,7 +98,7 @@ class WouldEvict(ThresholdEvent, frozen=True, kw_only=True):
         return ("resource", "available", "threshold", "value", "hard") if is_restart else ()
 
 
-class Consumer(Struct, frozen=True, kw_only=True):
+class RankedConsumer(Struct, frozen=True, kw_only=True):
     """A workload's `namespace/name`, its usage, and its verdict in the ranking."""
 
     pod: str
@@ -124,7 +124,7 @@ class NothingLeftToEvict(ThresholdEvent, frozen=True, kw_only=True):
     incident_nouns = ("unrelieved shortage", "unrelieved shortages")
     in_home_assistant = True
 
-    consumers: tuple[Consumer, ...] = ()
+    consumers: tuple[RankedConsumer, ...] = ()
     """The largest workloads."""
     shortfall: IfSet[Shortfall | None] = None
     processes: IfSet[tuple[HostProcess, ...] | None] = None

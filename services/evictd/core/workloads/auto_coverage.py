@@ -28,7 +28,7 @@ class AutoCoverage(Enum):
 
 def find_auto_coverage(rules: Rules, pod: Pod) -> AutoCoverage:
     # The kubelet's rules look for no cause.
-    is_enabled = rules.candidates is Candidates.AUTO and rules.profile.checks_relief
+    is_enabled = rules.candidates is Candidates.AUTO and rules.profile.attributes_growth
     if not is_enabled or pod.runtime not in CONTAINER_RUNTIMES or is_build(pod):
         return AutoCoverage.NONE
     if pod.labelled or pod.protected or is_critical(pod):

@@ -94,7 +94,7 @@ def unwrap_program(name: str) -> str:
 def find_scope(rules: Rules, pod: Pod) -> Scope:
     """Apply the node's and the workload's `evictProcesses`."""
     is_enabled = rules.evict_processes if pod.evict_processes is None else pod.evict_processes
-    if not is_enabled or not rules.profile.checks_relief or pod.runtime == KUBERNETES_RUNTIME:
+    if not is_enabled or not rules.profile.attributes_growth or pod.runtime == KUBERNETES_RUNTIME:
         return Scope.NONE
     if is_critical(pod) or has_built_in_protection(pod) or is_build(pod):
         return Scope.NONE

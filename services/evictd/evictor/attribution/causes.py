@@ -53,7 +53,7 @@ class Exemption(IntEnum):
     PROTECTED = 2
 
 
-class Consumer(Struct, frozen=True):
+class GrowingConsumer(Struct, frozen=True):
     """A growing service, group or host process, or (without `pod`) the remainder outside them.
 
     For a service or group, the first three fields are those of its heaviest member, and the next
@@ -67,10 +67,10 @@ class Consumer(Struct, frozen=True):
     amount: float
     unsettled: float
     per_second: float
-    replicas: tuple["Consumer", ...] = ()
+    replicas: tuple["GrowingConsumer", ...] = ()
 
     @classmethod
-    def of(cls, pod: Pod | None, growth: Growth, exemption: Exemption) -> "Consumer":
+    def of(cls, pod: Pod | None, growth: Growth, exemption: Exemption) -> "GrowingConsumer":
         return cls(pod, growth, exemption, growth.amount, growth.unsettled, growth.per_second)
 
     @property
@@ -88,7 +88,7 @@ class Consumer(Struct, frozen=True):
         settled = self.amount - self.unsettled if is_stoppable else 0
         return self.unsettled + settled * SETTLED_WEIGHT
 
-    def list_stand_ins(self) -> list["Consumer"]:
+    def list_stand_ins(self) -> list["GrowingConsumer"]:
         """Return this consumer once for each replica that shares its growth, heaviest first."""
         return [
             structs.replace(self, pod=item.pod, growth=item.growth, exemption=item.exemption)
@@ -102,12 +102,12 @@ def reserve_of(amount: int, capacity: int) -> int:
 
 
 def find_causes(
-    workloads: Iterable[Consumer],
-    processes: Sequence[Consumer],
+    workloads: Iterable[GrowingConsumer],
+    processes: Sequence[GrowingConsumer],
     outside: Growth | None,
     reserve: float,
     unreleased: float = 0,
-) -> list[Consumer]:
+) -> list[GrowingConsumer]:
     """Return the consumers whose weight is notable and near the largest one, heaviest first.
 
     `outside` is the growth outside all workloads. It includes the host `processes`, which are
@@ -117,7 +117,7 @@ def find_causes(
     consumers = [*_combine_groups(workloads), *([pool] if pool else [])]
     if outside is not None and not is_single_step(outside, unreleased):
         unsettled = max(0, outside.unsettled - unreleased - (pool.unsettled if pool else 0))
-        remainder = Consumer.of(None, outside, Exemption.UNLISTED)
+        remainder = GrowingConsumer.of(None, outside, Exemption.UNLISTED)
         consumers.append(structs.replace(remainder, unsettled=unsettled))
     if not consumers or _is_growing_together(consumers):
         return []
@@ -138,7 +138,7 @@ def is_released(before: float, peak: float, usage: float | None) -> bool:
     return usage is not None and usage - before <= (peak - before) * NOTABLE_FRACTION
 
 
-def _combine(members: Sequence[Consumer]) -> Consumer:
+def _combine(members: Sequence[GrowingConsumer]) -> GrowingConsumer:
     return structs.replace(
         max(members, key=attrgetter("weight")),
         amount=sum(member.amount for member in members),
@@ -147,12 +147,12 @@ def _combine(members: Sequence[Consumer]) -> Consumer:
     )
 
 
-def _combine_groups(workloads: Iterable[Consumer]) -> Iterable[Consumer]:
+def _combine_groups(workloads: Iterable[GrowingConsumer]) -> Iterable[GrowingConsumer]:
     """Combine the replicas of each service, and then the services of each group."""
-    services: defaultdict[Hashable, list[Consumer]] = defaultdict(list)
+    services: defaultdict[Hashable, list[GrowingConsumer]] = defaultdict(list)
     for item in workloads:
         services[item.pod and (service_key(item.pod), item.pod.group)].append(item)
-    groups: defaultdict[Hashable, list[Consumer]] = defaultdict(list)
+    groups: defaultdict[Hashable, list[GrowingConsumer]] = defaultdict(list)
     for key, replicas in services.items():
         item = _combine(replicas)
         if len(replicas) > 1:
@@ -164,18 +164,18 @@ def _combine_groups(workloads: Iterable[Consumer]) -> Iterable[Consumer]:
     return map(_combine, groups.values())
 
 
-def _list_rivals(consumers: Iterable[Consumer], least: float = 0) -> list[Consumer]:
+def _list_rivals(consumers: Iterable[GrowingConsumer], least: float = 0) -> list[GrowingConsumer]:
     """Return those near the largest weight. A less exempt consumer need not come as near."""
     ordered = sorted(consumers, key=attrgetter("weight"), reverse=True)
 
-    def is_rival(item: Consumer) -> bool:
+    def is_rival(item: GrowingConsumer) -> bool:
         fraction = NOTABLE_FRACTION if item.exemption < ordered[0].exemption else RIVAL_FRACTION
         return item.weight >= max(least, ordered[0].weight * fraction)
 
     return list(filter(is_rival, ordered))
 
 
-def _is_growing_together(consumers: Iterable[Consumer]) -> bool:
+def _is_growing_together(consumers: Iterable[GrowingConsumer]) -> bool:
     """Return whether many services share the growth."""
     weights = [item.weight for item in consumers]
     largest = max(weights)
@@ -183,7 +183,7 @@ def _is_growing_together(consumers: Iterable[Consumer]) -> bool:
     return notable >= TOGETHER_COUNT and largest < sum(weights) * RIVAL_FRACTION
 
 
-def publish_cause(consumer: Consumer) -> Cause:
+def publish_cause(consumer: GrowingConsumer) -> Cause:
     """Return a consumer's growth in its published form, with that of the replicas that share it."""
     least = consumer.growth.amount * NOTABLE_FRACTION
     amounts = [item.amount for item in consumer.replicas if item.amount >= least]

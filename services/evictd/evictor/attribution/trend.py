@@ -22,7 +22,7 @@ WINDOW_SECONDS_MIN = 15.0
 """Longer than the default sampling interval, so that one flat sample does not end a trend."""
 
 
-class Trend(Struct, frozen=True):
+class SteadyTrend(Struct, frozen=True):
     """Steady growth. Its rate is measured over the last `window_seconds`."""
 
     per_second: float
@@ -50,20 +50,20 @@ def select_run(history: UsageHistory, name: str, start_time: datetime | None) ->
     return structs.replace(history, series={name: run})
 
 
-def find_trend(history: UsageHistory, name: str, least_per_second: float) -> Trend | None:
+def find_trend(history: UsageHistory, name: str, least_per_second: float) -> SteadyTrend | None:
     """Return a new trend if consecutive intervals, and the last few seconds, rose at this rate."""
     if measure_rate(history, name, SPACINGS_SECONDS[0]) <= least_per_second:
         return None
     for spacing in reversed(SPACINGS_SECONDS):
         if measure_rate(history, name, spacing, INTERVALS) > least_per_second:
-            trend = Trend(0, max(WINDOW_SECONDS_MIN, 2 * spacing))
+            trend = SteadyTrend(0, max(WINDOW_SECONDS_MIN, 2 * spacing))
             return continue_trend(history, name, trend, least_per_second)
     return None
 
 
 def continue_trend(
-    history: UsageHistory, name: str, trend: Trend, least_per_second: float
-) -> Trend | None:
+    history: UsageHistory, name: str, trend: SteadyTrend, least_per_second: float
+) -> SteadyTrend | None:
     """Return a known trend with its present rate, or None if that is no longer high enough.
 
     The short intervals show at once that growth has become faster. The average over several
@@ -76,7 +76,7 @@ def continue_trend(
     if rate <= least_per_second:
         return None
     average = measure_rate(history, name, INTERVALS * trend.window_seconds)
-    return Trend(max(rate, average), trend.window_seconds)
+    return SteadyTrend(max(rate, average), trend.window_seconds)
 
 
 def measure_rate(

@@ -54,7 +54,7 @@ from evictd.evictor.requests.storage_limits import LimitViolation, find_violatio
 from evictd.evictor.restore.plans import plan_restores
 from evictd.evictor.selection import timing
 from evictd.evictor.selection.candidates import next_victim
-from evictd.evictor.selection.policies.common import NoVictim, Selection
+from evictd.evictor.selection.policies.common import NoVictim, VictimChoice
 from evictd.evictor.selection.victim import explain_no_victim, select_victim
 from evictd.evictor.state import ENTRIES_MAX, EvictorState, Step
 from evictd.evictor.state.disk import PendingReclaim
@@ -63,7 +63,7 @@ from evictd.evictor.state.failures import clear_failures, find_failure
 from evictd.evictor.usage import verification
 from evictd_schemas import Pod, RankedPod, ThresholdStatus
 
-Select = Callable[[ThresholdStatus], Selection]
+Select = Callable[[ThresholdStatus], VictimChoice]
 
 
 def synchronize(context: PassContext, state: EvictorState) -> Step:
@@ -95,7 +95,7 @@ def synchronize(context: PassContext, state: EvictorState) -> Step:
 
     if (reason := _find_postponement(context, state, threshold)) is not None:
         # 5. Wait if pods cannot be ranked, or if act mode has only just begun.
-        choice = select(threshold) if context.rankable else Selection()
+        choice = select(threshold) if context.rankable else VictimChoice()
         state, effects = _wait(context, state, threshold, reason, choice)
     elif steps := _available_reclaim_steps(context, state, threshold, select):
         # 6. Reclaim disk space first. `reclaim_recheck` runs step 7 if that is not enough.
@@ -235,7 +235,7 @@ def _report_idle(context: PassContext, state: EvictorState, select: Select) -> S
     busy = active_conditions(pressure) or any(
         not request.withdrawn for request in state.evictions.requests
     )
-    choice = Selection()
+    choice = VictimChoice()
     met = acting_threshold(sort_by_urgency(item for item in pressure.thresholds if item.met))
     if met is not None and context.rankable:
         choice = select(met)
@@ -266,7 +266,7 @@ def _report_idle(context: PassContext, state: EvictorState, select: Select) -> S
 
 
 def evict(
-    context: PassContext, state: EvictorState, threshold: ThresholdStatus, choice: Selection
+    context: PassContext, state: EvictorState, threshold: ThresholdStatus, choice: VictimChoice
 ) -> Step:
     """Request the eviction of the selected victim, or report why there is none."""
     if (row := next_victim(choice.ranking)) is None and not choice.process:
@@ -348,7 +348,7 @@ def _start_reclaim(
     state: EvictorState,
     threshold: ThresholdStatus,
     steps: tuple[str, ...],
-    choice: Selection,
+    choice: VictimChoice,
 ) -> Step:
     """Ask the responder to clean up disk space, and postpone eviction until the result is known.
 
@@ -411,7 +411,7 @@ def _wait(
     state: EvictorState,
     threshold: ThresholdStatus,
     reason: str,
-    choice: Selection,
+    choice: VictimChoice,
 ) -> Step:
     return _publish_decision(context, state, threshold, Action.WAIT, reason=reason, choice=choice)
 
@@ -423,7 +423,7 @@ def _publish_decision(
     action: Action,
     *,
     reason: str,
-    choice: Selection,
+    choice: VictimChoice,
     order: str | None = None,
 ) -> Step:
     """Record and publish what the evictor does about a breached threshold, and why."""
@@ -461,7 +461,7 @@ def _report_nothing_left(
     context: PassContext,
     state: EvictorState,
     threshold: ThresholdStatus,
-    choice: Selection,
+    choice: VictimChoice,
     result: NoVictim,
 ) -> Step:
     """Report that no pod can be evicted, or that no eviction would help.
@@ -501,7 +501,7 @@ def _report_nothing_left(
 def build_request(
     context: PassContext,
     state: EvictorState,
-    choice: Selection,
+    choice: VictimChoice,
     threshold: ThresholdStatus,
 ) -> TrackedRequest:
     """Build the request to evict the first pod of a group, listing the others to evict after it."""

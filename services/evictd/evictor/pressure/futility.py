@@ -17,7 +17,7 @@ from evictd.evictor.inputs import PassContext
 from evictd.evictor.reporting import events
 from evictd.evictor.restore.plans import KILL_SECONDS
 from evictd.evictor.restore.waits import HARMFUL_RUN, HEALTHY_SECONDS
-from evictd.evictor.selection.policies.common import Selection
+from evictd.evictor.selection.policies.common import VictimChoice
 from evictd.evictor.state import EvictorState, Step
 from evictd.evictor.state.records import EXPIRY_SECONDS, Fate, beneficiary_key
 from evictd.evictor.usage.lookup import has_cause_ended
@@ -27,7 +27,7 @@ from evictd_schemas.relief import Beneficiary
 
 
 def record_beneficiary(
-    context: PassContext, state: EvictorState, choice: Selection, signal: str
+    context: PassContext, state: EvictorState, choice: VictimChoice, signal: str
 ) -> EvictorState:
     """Start to watch the workload that an eviction should help, if there is one."""
     shortfall, now = choice.shortfall, context.now.utc

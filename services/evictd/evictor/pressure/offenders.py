@@ -8,7 +8,7 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.processes import is_growing_in_number, pair_with_workloads
 from evictd.evictor.disk.selection import victim_growth
 from evictd.evictor.inputs import PassContext
-from evictd.evictor.selection.policies.common import Selection
+from evictd.evictor.selection.policies.common import VictimChoice
 from evictd.evictor.state import EvictorState
 from evictd.evictor.usage.offenders import measure_offender
 from evictd_schemas import Cause, DiskGrowth, Pod
@@ -16,7 +16,7 @@ from evictd_schemas.processes import WorkloadProcess
 
 
 def find_offender(
-    context: PassContext, state: EvictorState, signal: str, choice: Selection, writer: str = ""
+    context: PassContext, state: EvictorState, signal: str, choice: VictimChoice, writer: str = ""
 ) -> Offender | None:
     """Return the running cause of the pressure, or None if there is none.
 

@@ -12,7 +12,7 @@ from evictd.core.workloads.processes import EXIT_SECONDS, ProcessOutcome, may_ki
 from evictd.evictor.attribution.samples import UsageSample, gauge_of
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.selection.policies.cause.processes import RELIEF_SECONDS
-from evictd.evictor.selection.policies.common import Selection
+from evictd.evictor.selection.policies.common import VictimChoice
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.records import EXPIRY_SECONDS
 from evictd_schemas import ThresholdStatus
@@ -39,7 +39,7 @@ LASTING_OUTCOMES = (ProcessOutcome.NOT_REPLACED, ProcessOutcome.WORKLOAD_EXITED)
 
 
 def record_attempt(
-    context: PassContext, state: EvictorState, choice: Selection, threshold: ThresholdStatus
+    context: PassContext, state: EvictorState, choice: VictimChoice, threshold: ThresholdStatus
 ) -> EvictorState:
     """Start to follow the selected process, if the selection is one."""
     process, cause = choice.process, choice.shortfall and choice.shortfall.cause
@@ -77,7 +77,7 @@ def advance_attempt(
 ) -> ProcessEviction | None:
     """Apply the pass's sample. Return None once the attempt has succeeded or expired."""
     if (sample := state.usage.samples.get(gauge_of(attempt.threshold.signal))) is None:
-        return attempt if context.rules.profile.checks_relief else None
+        return attempt if context.rules.profile.attributes_growth else None
     seconds = elapsed_seconds(attempt.requested, sample.moment)
     if attempt.outcome != ProcessOutcome.PENDING:
         lifetime = EXPIRY_SECONDS if attempt.outcome in LASTING_OUTCOMES else RETRY_SECONDS

@@ -12,7 +12,7 @@ from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import LastResort
 from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_STARVED, Resource, resource_of
 from evictd.core.time import elapsed_seconds
-from evictd.evictor.attribution.causes import Consumer
+from evictd.evictor.attribution.causes import GrowingConsumer
 from evictd.evictor.attribution.samples import UsageSample
 from evictd.evictor.inputs import PassContext, is_hard_threshold, sort_by_urgency
 from evictd.evictor.reporting.decision import Action
@@ -81,7 +81,7 @@ def _keep_causes(
     sample: UsageSample,
     *,
     is_met: bool,
-) -> tuple[Consumer, ...]:
+) -> tuple[GrowingConsumer, ...]:
     """Drop the causes that may not be touched, and those that have freed their growth.
 
     While a threshold is met, a cause also shrinks because the kernel takes its pages. One that has
@@ -99,7 +99,7 @@ def _keep_causes(
 
 
 def _note_releases(
-    steering: SteeringState, earlier: Sequence[Consumer], now_seconds: float
+    steering: SteeringState, earlier: Sequence[GrowingConsumer], now_seconds: float
 ) -> SteeringState:
     """Remember a released cause for `HOVER_SECONDS`, and for as long as it is steered again."""
     uids = {cause.uid for cause in steering.steered}
@@ -154,7 +154,7 @@ def _follow_causes(breach: Breach) -> SteeringState:
     return structs.replace(steering, steered=named or steering.steered)
 
 
-def _has_kept_growth(sample: UsageSample, cause: Consumer) -> bool:
+def _has_kept_growth(sample: UsageSample, cause: GrowingConsumer) -> bool:
     """Return whether a cause has kept half of its growth, or cannot be measured at present."""
     usage = sample.usage_by(cause.uid)
     return usage is None or usage >= cause.growth.levels[0] + cause.growth.amount / 2

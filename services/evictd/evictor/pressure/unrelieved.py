@@ -9,7 +9,7 @@ from evictd.core.text.causes import describe_cause
 from evictd.core.workloads.names import qualified_name
 from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import PassContext, is_hard_threshold
-from evictd.evictor.selection.policies.common import NoVictim, Selection
+from evictd.evictor.selection.policies.common import NoVictim, VictimChoice
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.concerns import ConcernKind, continue_concerns
 from evictd_schemas import ThresholdStatus
@@ -20,7 +20,7 @@ def record_unrelieved(
     context: PassContext,
     state: EvictorState,
     threshold: ThresholdStatus,
-    choice: Selection,
+    choice: VictimChoice,
     result: NoVictim,
 ) -> EvictorState:
     """Record why a due threshold has no victim."""

@@ -11,10 +11,10 @@ from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import emit
 from evictd.core.events.evictions import EvictionLoop, ProcessEvictionFailed
 from evictd.core.events.pressure import (
-    Consumer,
     EvictionDidNotHelp,
     EvictionThresholdMet,
     NothingLeftToEvict,
+    RankedConsumer,
     WouldEvict,
 )
 from evictd.core.events.restores import Forgotten, Restored, StillStopped, StoppedEvent
@@ -216,7 +216,7 @@ def nothing_left_to_evict(
     """
     largest = sorted(ranking, key=lambda row: -(row.usage or 0))[:CONSUMERS_MAX]
     consumers = tuple(
-        Consumer(pod=qualified_name(row.pod), usage=row.usage, verdict=row.verdict)
+        RankedConsumer(pod=qualified_name(row.pod), usage=row.usage, verdict=row.verdict)
         for row in largest
     )
     message = f"{describe_breach(threshold)}, and {why}"

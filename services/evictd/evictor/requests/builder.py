@@ -60,7 +60,7 @@ FOLLOWING_MAX = 100
 NAME_BYTES_MAX = topics.SEGMENT_BYTES_MAX - UID_CHARACTERS - 1
 
 
-class Consumer(Struct, frozen=True, kw_only=True):
+class UsageAndRequest(Struct, frozen=True, kw_only=True):
     """A pod or container named in an eviction message, with its usage and request in bytes."""
 
     kind: str
@@ -105,7 +105,7 @@ def _describe_threshold(resource: Resource, fresh: Sequence[ThresholdStatus]) ->
     return ""
 
 
-def _pod_consumer(resource: Resource, pod: Pod) -> Consumer | None:
+def _pod_consumer(resource: Resource, pod: Pod) -> UsageAndRequest | None:
     """Return the pod's memory usage and pod-level request.
 
     Returns None if either is missing, or for another resource.
@@ -116,10 +116,10 @@ def _pod_consumer(resource: Resource, pod: Pod) -> Consumer | None:
     if pod.stats is None or pod.stats.memory is None:
         return None
     used = memory_bytes(pod.stats)
-    return Consumer(kind="Pod", name=pod.name, used=used, requested=level.requests[MEMORY])
+    return UsageAndRequest(kind="Pod", name=pod.name, used=used, requested=level.requests[MEMORY])
 
 
-def _containers_over_request(resource: Resource, pod: Pod) -> Iterator[Consumer]:
+def _containers_over_request(resource: Resource, pod: Pod) -> Iterator[UsageAndRequest]:
     """Yield the pod's containers that exceed their request, excluding ephemeral containers."""
     for entry in () if pod.stats is None else pod.stats.containers:
         used, requested = (
@@ -127,7 +127,7 @@ def _containers_over_request(resource: Resource, pod: Pod) -> Iterator[Consumer]
             container_request(pod, entry.name, resource.value),
         )
         if used is not None and requested is not None and used > requested:
-            yield Consumer(kind="Container", name=entry.name, used=used, requested=requested)
+            yield UsageAndRequest(kind="Container", name=entry.name, used=used, requested=requested)
 
 
 def _container_usage(resource: Resource, entry: ContainerStatistics) -> Number | None:
@@ -140,7 +140,7 @@ def _container_usage(resource: Resource, entry: ContainerStatistics) -> Number |
     return None if layer is None or logs is None else layer + logs
 
 
-def _describe_consumer(resource: Resource, consumer: Consumer) -> str:
+def _describe_consumer(resource: Resource, consumer: UsageAndRequest) -> str:
     return (
         f"{consumer.kind} {consumer.name} was using {format_bytes(consumer.used)}, request is"
         f" {format_bytes(consumer.requested)}, has larger consumption of {resource}. "
@@ -148,7 +148,7 @@ def _describe_consumer(resource: Resource, consumer: Consumer) -> str:
 
 
 def _build_annotations(
-    resource: Resource, pod_usage: Consumer | None, containers: Sequence[Consumer]
+    resource: Resource, pod_usage: UsageAndRequest | None, containers: Sequence[UsageAndRequest]
 ) -> RequestAnnotations:
     return RequestAnnotations(
         offending_containers=",".join(item.name for item in containers),

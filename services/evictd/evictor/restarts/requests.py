@@ -46,7 +46,7 @@ from evictd.evictor.requests.builder import (
 from evictd.evictor.restarts import turns
 from evictd.evictor.restore.plans import plan_restores
 from evictd.evictor.restore.waits import HEALTHY_SECONDS
-from evictd.evictor.selection.policies.common import Selection
+from evictd.evictor.selection.policies.common import VictimChoice
 from evictd.evictor.state import EvictorState, Step
 from evictd.evictor.state.evictions import TrackedRequest
 from evictd.evictor.state.excess import SUSTAINED_SECONDS, Excess
@@ -200,7 +200,7 @@ def _plan_restart(
 ) -> tuple[EvictorState, Reason]:
     """Apply the restore rule to the instance, and build the reason of its request."""
     pod, growth = instance.pod, _describe_excess(instance)
-    state = plan_restores(context, state, Selection(unit=(pod,)), RESTART_SIGNAL)
+    state = plan_restores(context, state, VictimChoice(unit=(pod,)), RESTART_SIGNAL)
     annotations = restore_annotations(context.rules, state, pod, RESTART_SIGNAL, context.now)
     outcome = "The workload is restarted"
     if pod.kind == Kind.SWARM_TASK:

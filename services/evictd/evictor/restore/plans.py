@@ -26,7 +26,7 @@ from evictd.evictor.inputs import PassContext
 from evictd.evictor.restore import waits
 from evictd.evictor.restore.headroom import WARM_UP_SECONDS
 from evictd.evictor.selection.groups import list_leaders
-from evictd.evictor.selection.policies.common import Selection
+from evictd.evictor.selection.policies.common import VictimChoice
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.restores import RestoreState
 from evictd.evictor.usage.lookup import find_cause_measurement, find_measurement, has_cause_ended
@@ -38,11 +38,13 @@ KILL_SECONDS = 60.0
 
 
 def plan_restores(
-    context: PassContext, state: EvictorState, choice: Selection, signal: str
+    context: PassContext, state: EvictorState, choice: VictimChoice, signal: str
 ) -> EvictorState:
     """Plan the restore of each selected workload, unless its eviction is already requested."""
     rules = context.rules
-    is_planned = (rules.profile.checks_relief or signal == RESTART_SIGNAL) and not choice.process
+    is_planned = (
+        rules.profile.attributes_growth or signal == RESTART_SIGNAL
+    ) and not choice.process
     if not (is_planned and is_auto_restorable(signal)) or rules.mode is not Mode.ACT:
         return state
     restores, requested = state.restores, _list_requested(state)
@@ -86,7 +88,7 @@ def age_plans(state: EvictorState, now: Now) -> EvictorState:
 
 
 def _plan_unit(
-    context: PassContext, state: EvictorState, choice: Selection, signal: str
+    context: PassContext, state: EvictorState, choice: VictimChoice, signal: str
 ) -> Iterator[RestorePlan]:
     """Yield the plans of workloads that are evicted together, which share their leader's wait."""
     shortfall, leader = choice.shortfall, choice.chosen or choice.unit[0]

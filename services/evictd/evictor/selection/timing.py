@@ -12,13 +12,13 @@ from evictd.core.signals.names import SWAP_AVAILABLE
 from evictd.core.workloads.policy import EvictionAction
 from evictd.core.workloads.processes import RUNTIME_TIMEOUTS_SECONDS
 from evictd.evictor.requests.grace import pressure_grace_seconds
-from evictd.evictor.selection.policies.common import Selection
+from evictd.evictor.selection.policies.common import VictimChoice
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Pod, ThresholdStatus
 
 
 def is_premature(
-    rules: Rules, state: EvictorState, threshold: ThresholdStatus, choice: Selection
+    rules: Rules, state: EvictorState, threshold: ThresholdStatus, choice: VictimChoice
 ) -> bool:
     """Return whether the eviction for a due forecast threshold can still wait."""
     if threshold.lead_seconds is None:
@@ -28,7 +28,7 @@ def is_premature(
 
 
 def find_lead_seconds(
-    rules: Rules, state: EvictorState, threshold: ThresholdStatus, choice: Selection
+    rules: Rules, state: EvictorState, threshold: ThresholdStatus, choice: VictimChoice
 ) -> float:
     """Return how long before the hard threshold a forecast threshold evicts; 0 if it does not."""
     if not choice.unit or choice.shortfall is None:

@@ -8,7 +8,7 @@ from evictd.evictor.reporting.decision import ROWS_MAX
 from evictd.evictor.selection.candidates import next_victim
 from evictd.evictor.selection.policies import covering, disk_writer, kubelet
 from evictd.evictor.selection.policies.cause import policy as cause
-from evictd.evictor.selection.policies.common import NoVictim, Selection, Selector, Subject
+from evictd.evictor.selection.policies.common import NoVictim, Selector, Subject, VictimChoice
 from evictd.evictor.state import EvictorState
 from evictd_schemas import ThresholdStatus
 
@@ -18,7 +18,7 @@ def selector_for(rules: Rules, threshold: ThresholdStatus) -> Selector:
     if resource_of(threshold.rank_by or threshold.signal) in DISK_RESOURCES:
         if rules.profile.stop_one_growing_writer:
             return disk_writer
-    elif rules.profile.checks_relief:
+    elif rules.profile.attributes_growth:
         return cause
     return covering if rules.skips_unhelpful else kubelet
 
@@ -28,7 +28,7 @@ def select_victim(
     state: EvictorState,
     threshold: ThresholdStatus,
     described_max: int | None = ROWS_MAX,
-) -> Selection:
+) -> VictimChoice:
     """Rank the active pods for a threshold and select the ones to evict.
 
     `described_max` limits the rows whose usage is put into words, by default to those that a
@@ -46,7 +46,7 @@ def select_victim(
 
 
 def explain_no_victim(
-    context: PassContext, state: EvictorState, threshold: ThresholdStatus, selection: Selection
+    context: PassContext, state: EvictorState, threshold: ThresholdStatus, selection: VictimChoice
 ) -> NoVictim:
     """Explain why a selection has no victim."""
     subject = Subject(context=context, state=state, threshold=threshold)

@@ -5,7 +5,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from evictd.evictor.attribution.trend import Trend
+from evictd.evictor.attribution.trend import SteadyTrend
 from evictd_schemas import GrowthForecast
 
 
@@ -50,6 +50,6 @@ class ForecastState(Struct, frozen=True, kw_only=True):
     """
 
     published: tuple[GrowthForecast, ...] = ()
-    trends: dict[tuple[str, str], Trend] = {}
+    trends: dict[tuple[str, str], SteadyTrend] = {}
     basis: Hashable = None
     renewal_boot_seconds: float = 0.0

@@ -5,7 +5,7 @@ import math
 from msgspec import Struct
 
 from evictd.core.usage.history import UsageHistories
-from evictd.evictor.attribution.causes import Consumer
+from evictd.evictor.attribution.causes import GrowingConsumer
 from evictd.evictor.attribution.growth import Measurement
 from evictd.evictor.attribution.samples import UsageSample
 from evictd_schemas import Moment, SuspectedLeak
@@ -21,7 +21,7 @@ class SteeringState(Struct, frozen=True, kw_only=True):
     - `released`: by UID, when a cause recently stopped being steered.
     """
 
-    steered: tuple[Consumer, ...] = ()
+    steered: tuple[GrowingConsumer, ...] = ()
     near_boot_seconds: float = -math.inf
     checked_boot_seconds: float = -math.inf
     checked_free: int = 0

@@ -12,8 +12,8 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_critical
 from evictd.evictor.attribution.causes import (
     NOTABLE_FRACTION,
-    Consumer,
     Exemption,
+    GrowingConsumer,
     find_causes,
     is_released,
     is_single_step,
@@ -34,7 +34,7 @@ def attribute(
     pods: Sequence[Pod],
     processes: Sequence[Pod],
     reserve: float,
-) -> list[Consumer]:
+) -> list[GrowingConsumer]:
     """Return the causes of the growth that `gauge` shows."""
     if (measurement := state.usage.growth.get(gauge)) is None:
         return []
@@ -94,10 +94,12 @@ def has_cause_ended(state: EvictorState, signal: str, cause: Cause) -> bool:
     return is_released(cause.before, cause.usage, usage)
 
 
-def list_consumers(rules: Rules, measurement: Measurement, pods: Iterable[Pod]) -> list[Consumer]:
+def list_consumers(
+    rules: Rules, measurement: Measurement, pods: Iterable[Pod]
+) -> list[GrowingConsumer]:
     """Return the workloads or host processes that have grown."""
     return [
-        Consumer.of(pod, growth, _find_exemption(rules, pod))
+        GrowingConsumer.of(pod, growth, _find_exemption(rules, pod))
         for pod in pods
         if measurement.has(qualified_name(pod), pod.uid) and (growth := _measure(measurement, pod))
     ]

@@ -23,7 +23,7 @@ HISTORY_KEYS = {ALLOCATABLE_MEMORY_AVAILABLE: MEMORY_AVAILABLE}
 def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> EvictorState:
     """Record an observation. All later steps of the pass share the resulting measurements."""
     moment, pressure = state.last_pass.observed, update.pressure
-    if not rules.profile.checks_relief or moment is None:
+    if not rules.profile.attributes_growth or moment is None:
         return (
             state.with_usage(samples={}, histories={}, growth={})
             .with_evictions(reliefs=())

@@ -42,7 +42,7 @@ class _Reached(Struct, frozen=True):
 
 def check_own_limits(context: PassContext, state: EvictorState) -> Step:
     """Emit `StuckAtLimit` once for each period in which an instance is stuck."""
-    pods = context.active_pods if context.rules.profile.checks_relief else ()
+    pods = context.active_pods if context.rules.profile.attributes_growth else ()
     found = {(pod.uid, item.signal): item for pod in pods for item in _list_reached(pod)}
     if not found and not state.own_limits:
         return state, ()

@@ -100,7 +100,7 @@ def _group_workloads(snapshot: NodeSnapshot) -> dict[str, list[str]]:
 
 def _describe_auto_coverage(snapshot: NodeSnapshot) -> Iterator[str]:
     rules = snapshot.rules
-    if rules.candidates is Candidates.AUTO and rules.profile.checks_relief:
+    if rules.candidates is Candidates.AUTO and rules.profile.attributes_growth:
         pods = snapshot.update.observation.pods or ()
         covered = (pod for pod in pods if find_auto_coverage(rules, pod) is not AutoCoverage.NONE)
         yield from sorted(map(qualified_name, covered))

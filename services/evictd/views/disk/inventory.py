@@ -34,9 +34,9 @@ from evictd.views.text.formatting import (
     Item,
     ResourceTable,
     format_age,
-    format_amount,
     format_duration,
     format_list,
+    format_optional_reading,
     format_table,
 )
 from evictd_schemas import (
@@ -128,7 +128,7 @@ def format_excerpt(excerpt: DiskExcerpt, indent: int = 0) -> Iterator[str]:
     yield f"{_describe_usage(system, signal)}; `evictd get disk` says how to free it"
     rows = [
         (
-            format_amount(signal, _get_amount(item, signal)),
+            format_optional_reading(signal, _get_amount(item, signal)),
             _describe_item(item),
             _format_rate(item, signal),
         )
@@ -171,8 +171,8 @@ def _build_row(node: str, system: FileSystemInventory, item: DiskItem, now: date
         cells=(
             node,
             describe_file_system(file_system),
-            format_amount(NODEFS_AVAILABLE, item.used_bytes),
-            format_amount(NODEFS_INODES_FREE, item.inodes_used),
+            format_optional_reading(NODEFS_AVAILABLE, item.used_bytes),
+            format_optional_reading(NODEFS_INODES_FREE, item.inodes_used),
             rate or EMPTY_CELL,
             _format_trend(item),
             _describe_item(item),

@@ -159,7 +159,7 @@ def format_ranking(
         explanation.signal, explanation.shortfall, explanation.reliefs, snapshot.now.utc
     )
     is_disk = resource_of(explanation.signal) in DISK_RESOURCES
-    if snapshot.rules.profile.checks_relief and explanation.shortfall is None and not is_disk:
+    if snapshot.rules.profile.attributes_growth and explanation.shortfall is None and not is_disk:
         yield "this is the order on a full host; a workload whose growth causes pressure goes first"
     yield ""
     if not explanation.ranking:

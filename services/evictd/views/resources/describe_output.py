@@ -33,9 +33,9 @@ from evictd.views.text.formatting import (
     EMPTY_CELL,
     Item,
     format_age,
-    format_amount,
     format_deadline,
     format_list,
+    format_optional_reading,
     format_table,
 )
 from evictd_schemas import (
@@ -231,9 +231,9 @@ def format_protection(pod: Pod) -> str:
 
 
 def _format_usage(pod: Pod, losses: Sequence[DiskDecline]) -> Iterator[str]:
-    request = format_amount(MEMORY_AVAILABLE, pod.requests.get("memory"))
-    limit = format_amount(MEMORY_AVAILABLE, pod.limits.get("memory"))
-    usage = format_amount(MEMORY_AVAILABLE, memory_used(pod))
+    request = format_optional_reading(MEMORY_AVAILABLE, pod.requests.get("memory"))
+    limit = format_optional_reading(MEMORY_AVAILABLE, pod.limits.get("memory"))
+    usage = format_optional_reading(MEMORY_AVAILABLE, memory_used(pod))
     restart = f", restartAbove {pod.restart_above}" if pod.restart_above else ""
     yield format_field("Memory", f"usage {usage}, request {request}, limit {limit}{restart}")
     yield format_field(

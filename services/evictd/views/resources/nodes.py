@@ -23,8 +23,8 @@ from evictd.views.text.formatting import (
     Item,
     ResourceTable,
     format_age,
-    format_amount,
     format_list,
+    format_optional_reading,
 )
 from evictd_schemas import (
     Observation,
@@ -57,15 +57,16 @@ def _build_signal_item(
         cells=(
             cached.place.node,
             name,
-            format_amount(name, reading.available),
-            format_amount(name, reading.capacity),
+            format_optional_reading(name, reading.available),
+            format_optional_reading(name, reading.capacity),
             _format_percentage(reading),
             format_list(thresholds),
         ),
         wide=(
             format_age(reading.time or cached.message.time, now),
             format_list(
-                f"{view}={format_amount(name, amount)}" for view, amount in reading.views.items()
+                f"{view}={format_optional_reading(name, amount)}"
+                for view, amount in reading.views.items()
             ),
         ),
         document={"node": cached.place.node, "signal": name, **msgspec.to_builtins(reading)},

@@ -24,9 +24,9 @@ from evictd.views.text.formatting import (
     Item,
     ResourceTable,
     format_age,
-    format_amount,
     format_deadline,
     format_list,
+    format_optional_reading,
 )
 from evictd_schemas import (
     Decision,
@@ -133,8 +133,8 @@ def _build_workload_item(
             qualified_name(pod),
             describe_workload_state(pod, evicting),
             str(pod.priority or 0),
-            format_amount(MEMORY_AVAILABLE, memory_used(pod)),
-            format_amount(MEMORY_AVAILABLE, pod.requests.get(MEMORY)),
+            format_optional_reading(MEMORY_AVAILABLE, memory_used(pod)),
+            format_optional_reading(MEMORY_AVAILABLE, pod.requests.get(MEMORY)),
             format_verdict(pod, row),
             format_age(pod.start_time, now),
         ),

@@ -168,7 +168,7 @@ def format_deadline(time: datetime | None, now: datetime) -> str:
     )
 
 
-def format_amount(signal: str, amount: Number | None) -> str:
+def format_optional_reading(signal: str, amount: Number | None) -> str:
     """Format a resource amount as bytes, a count or a percentage, by signal; `-` for None."""
     return EMPTY_CELL if amount is None else format_reading(signal, amount)
 

@@ -27,7 +27,12 @@ from evictd.evictor.attribution.disk.locations import (
     measure_locations,
     read_file_systems,
 )
-from evictd.evictor.attribution.disk.peaks import STEADY_RATIO, Trend, measure_trend, record_usage
+from evictd.evictor.attribution.disk.peaks import (
+    STEADY_RATIO,
+    PeakComparison,
+    measure_trend,
+    record_usage,
+)
 from evictd_schemas import (
     DiskDecline,
     DiskGrowth,
@@ -106,7 +111,7 @@ class GrowthWindow(Struct, frozen=True, kw_only=True):
     private: dict[str, int] = {}
     shared: dict[str, int] = {}
     foreign: dict[str, int] = {}
-    trends: dict[str, Trend] = {}
+    trends: dict[str, PeakComparison] = {}
     checkpoint: DiskSample | None = None
 
     @property
@@ -523,7 +528,7 @@ def _compute_growth(track: GrowthWindow, signal: str) -> DiskGrowth | None:
     parts, changes = _growth_by_part(since, last, signal), _changes(since, last, signal)
     grown, latest_rate = sum(parts.values()), _growth_rate(previous, last, signal)
     is_still_writing = latest_rate * STEADY_RATIO >= grown / seconds
-    trend = track.trends.get(signal, Trend())
+    trend = track.trends.get(signal, PeakComparison())
     deleted = sum(change for location, change in changes.items() if location.deleted)
     return DiskGrowth(
         pod=track.pod,

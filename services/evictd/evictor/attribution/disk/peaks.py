@@ -29,7 +29,7 @@ RESOLUTION = 0.2
 """Steady growth is measured from samples that are at least this fraction of their age apart."""
 
 
-class Trend(Struct, frozen=True, kw_only=True):
+class PeakComparison(Struct, frozen=True, kw_only=True):
     """A workload's disk usage in relation to its earlier peak. See `evictd_schemas.Growth`."""
 
     sustained: int = 0
@@ -52,7 +52,7 @@ def record_usage(
 
 def measure_trend(
     history: UsageHistory, uid: str, left: float, per_second: float, *, has_paused: bool
-) -> Trend:
+) -> PeakComparison:
     """Assess a workload that is writing `per_second` to a file system with `left` free.
 
     Steady growth takes three rises. Two are enough if scans are far apart, unless the writes had
@@ -67,12 +67,12 @@ def measure_trend(
     sustained = _measure_sustained(times, levels, per_second, parts) if is_at_peak else 0
     below = next((i for i in reversed(range(len(usage))) if usage[i] < levels[i]), None)
     if below is None:
-        return Trend(sustained=sustained)
+        return PeakComparison(sustained=sustained)
     peak = levels[below]
     overshoot = OVERSHOOT_SHARE * (peak - min(usage[levels.index(peak) :]))
     is_bounded = max(usage[-1] - peak, sustained) <= overshoot
     until_peak = round(peak + overshoot - usage[-1]) if is_bounded else None
-    return Trend(sustained=sustained, until_peak=until_peak)
+    return PeakComparison(sustained=sustained, until_peak=until_peak)
 
 
 def _since_oversized_peak(usage: Sequence[float], left: float) -> Sequence[float]:

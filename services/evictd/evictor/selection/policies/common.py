@@ -59,7 +59,7 @@ class Subject(Struct, frozen=True, kw_only=True):
         return max((self.threshold, *peers), key=lambda other: other.quantity or 0)
 
 
-class Selection(Struct, frozen=True, kw_only=True):
+class VictimChoice(Struct, frozen=True, kw_only=True):
     """The ranking with its victim marked, and all pods to evict, victim first (`unit`).
 
     - `skipped`, `cause`: clauses for the Decision's reason, on protected pods and on the growth.
@@ -105,10 +105,10 @@ class NoVictim(Struct, frozen=True, kw_only=True):
 class Selector(Protocol):
     """The functions of each policy's module."""
 
-    def select(self, subject: Subject) -> Selection:
+    def select(self, subject: Subject) -> VictimChoice:
         """Rank the active pods, and select the ones to evict."""
 
-    def explain(self, subject: Subject, selection: Selection) -> NoVictim:
+    def explain(self, subject: Subject, selection: VictimChoice) -> NoVictim:
         """Explain a selection that has no victim."""
 
 
@@ -158,7 +158,7 @@ def build_ranking(
     return Ranking(entries=entries, rows=rows, pods=pods, relations=relations)
 
 
-def name_protected(subject: Subject, selection: Selection) -> Selection:
+def name_protected(subject: Subject, selection: VictimChoice) -> VictimChoice:
     """Name the protected pods ranked ahead of the victim, which operators expect to see evicted."""
     pods = subject.context.active_pods
     protected = {pod.uid for pod in pods if pod.protected or is_critical(pod)}
@@ -179,7 +179,7 @@ def wait_for_list(subject: Subject) -> NoVictim | None:
     return None
 
 
-def explain_ranking(subject: Subject, selection: Selection, why: str = "") -> NoVictim:
+def explain_ranking(subject: Subject, selection: VictimChoice, why: str = "") -> NoVictim:
     """Say `why` there is no victim, or else that no pod is eligible, and what reclaim has kept."""
     if not selection.ranking:
         why = "there is no pod to evict"
@@ -194,7 +194,9 @@ def explain_ranking(subject: Subject, selection: Selection, why: str = "") -> No
     )
 
 
-def explain_shortfall(subject: Subject, selection: Selection, reason: str, advice: str) -> NoVictim:
+def explain_shortfall(
+    subject: Subject, selection: VictimChoice, reason: str, advice: str
+) -> NoVictim:
     """Add a Shortfall's figures to the `reason` why candidates were skipped, and the `advice`."""
     result, shortfall = explain_ranking(subject, selection), selection.shortfall
     if shortfall is None:

@@ -24,8 +24,8 @@ from evictd.evictor.selection.candidates import mark_victim, next_victim
 from evictd.evictor.selection.policies.common import (
     MARGIN_FRACTION,
     NoVictim,
-    Selection,
     Subject,
+    VictimChoice,
     build_ranking,
     explain_shortfall,
     name_protected,
@@ -40,13 +40,13 @@ EVICTIONS_MAX = 10
 NAMES_MAX = 3
 
 
-def select(subject: Subject) -> Selection:
+def select(subject: Subject) -> VictimChoice:
     """Select the victim. A threshold that is not met gets the one that it would have once it is."""
     ranking = build_ranking(subject, subject.context.active_pods)
     rows, shortfall = _cover(subject, ranking.entries, ranking.rows)
     row = next_victim(rows)
     pod = None if row is None else ranking.pods[row.pod.uid]
-    selection = Selection(
+    selection = VictimChoice(
         ranking=rows,
         unit=() if pod is None else (pod,),
         shortfall=shortfall if subject.threshold.met else None,
@@ -55,7 +55,7 @@ def select(subject: Subject) -> Selection:
     return name_protected(subject, selection)
 
 
-def explain(subject: Subject, selection: Selection) -> NoVictim:
+def explain(subject: Subject, selection: VictimChoice) -> NoVictim:
     shortfall = selection.shortfall
     reason, advice = (shortfall.restriction, shortfall.consumer) if shortfall else ("", "")
     return wait_for_list(subject) or explain_shortfall(subject, selection, reason, advice)

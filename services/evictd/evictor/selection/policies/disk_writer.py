@@ -17,15 +17,15 @@ from evictd.evictor.selection import groups
 from evictd.evictor.selection.candidates import mark_victim
 from evictd.evictor.selection.policies.common import (
     NoVictim,
-    Selection,
     Subject,
+    VictimChoice,
     build_ranking,
     explain_ranking,
     wait_for_list,
 )
 
 
-def select(subject: Subject) -> Selection:
+def select(subject: Subject) -> VictimChoice:
     # No other workload can be stopped in a writer's place, so a restarted one is not skipped, and
     # a failed stop is retried.
     failures = subject.state.evictions.failures
@@ -42,7 +42,7 @@ def select(subject: Subject) -> Selection:
     candidates = eligible_uids(rows)
     unit = writers.select_disk_victims(context, state, signal, candidates, ranking.relations.unit)
     if not unit:
-        return Selection(ranking=rows)
+        return VictimChoice(ranking=rows)
     growth = writers.victim_growth(context.rules, context.layout, state, threshold.signal, unit[0])
     annotations = RequestAnnotations()
     if growth:
@@ -52,7 +52,7 @@ def select(subject: Subject) -> Selection:
             workload=name, amount=max(0, int(growth.grown)), seconds=round(growth.seconds)
         )
         annotations = RequestAnnotations(growth_text=f"{name} {writes}", growth=figures)
-    return Selection(
+    return VictimChoice(
         ranking=mark_victim(rows, unit[0].uid),
         unit=unit,
         message=f"{descriptions.describe_disk_victim(threshold.signal, unit[0], growth)} "
@@ -63,7 +63,7 @@ def select(subject: Subject) -> Selection:
     )
 
 
-def explain(subject: Subject, selection: Selection) -> NoVictim:
+def explain(subject: Subject, selection: VictimChoice) -> NoVictim:
     context, state, signal = subject.context, subject.state, subject.threshold.signal
     if eligible_uids(selection.ranking) and writers.is_scan_pending(
         context, state, subject.threshold

@@ -24,7 +24,7 @@ from evictd.evictor.attribution.disk.trend import (
     DiskTrend,
     measure_writers,
 )
-from evictd.evictor.attribution.trend import Trend
+from evictd.evictor.attribution.trend import SteadyTrend
 from evictd.evictor.disk.losses import find_log_track, find_truncation_size
 from evictd.evictor.disk.selection import find_loss
 from evictd.evictor.inputs import PassContext
@@ -126,7 +126,7 @@ def _list_writers(
             pod=pods[name],
             usage=usage,
             growth=growth,
-            trend=Trend(rates[name], trend.seconds),
+            trend=SteadyTrend(rates[name], trend.seconds),
             is_known=False,
             is_logging=is_logging,
             is_truncated=fits and disk.has_threshold,

@@ -12,7 +12,7 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY
 from evictd.core.workloads.restart_level import measure_memory_use
 from evictd.evictor.attribution import trend as trends
-from evictd.evictor.attribution.trend import Trend
+from evictd.evictor.attribution.trend import SteadyTrend
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.state import EvictorState
 from evictd.evictor.usage.lookup import find_measurement, list_consumers
@@ -38,7 +38,7 @@ class Grower(Struct, frozen=True, kw_only=True):
     pod: Pod
     usage: int
     growth: float
-    trend: Trend
+    trend: SteadyTrend
     is_known: bool
 
 
@@ -77,12 +77,12 @@ def find_growers(
         yield Grower(pod=pod, usage=usage, growth=growth, trend=trend, is_known=is_known)
 
 
-def _follow_leak(history: UsageHistory, leak: SuspectedLeak) -> Trend | None:
+def _follow_leak(history: UsageHistory, leak: SuspectedLeak) -> SteadyTrend | None:
     """Return a suspected leak's average rate, unless it has almost stopped."""
     rate = (leak.usage - leak.before) / max(1.0, leak.seconds)
     window_seconds = max(trends.WINDOW_SECONDS_MIN, leak.seconds * LEAK_WINDOW_FRACTION)
     recent = trends.measure_rate(history, qualified_name(leak.pod), window_seconds)
-    return Trend(rate, window_seconds) if 0 < rate * LEAK_WINDOW_FRACTION <= recent else None
+    return SteadyTrend(rate, window_seconds) if 0 < rate * LEAK_WINDOW_FRACTION <= recent else None
 
 
 def measure_own_headroom(state: EvictorState, pod: Pod, usage: int) -> tuple[float, float]:

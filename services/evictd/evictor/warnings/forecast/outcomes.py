@@ -27,7 +27,7 @@ from evictd.evictor.pressure.eviction_pass import build_request
 from evictd.evictor.restarts.requests import preview_restart
 from evictd.evictor.restore.plans import plan_restores
 from evictd.evictor.selection import timing
-from evictd.evictor.selection.policies.common import Selection
+from evictd.evictor.selection.policies.common import VictimChoice
 from evictd.evictor.selection.victim import select_victim
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.forecasts import Boundary, Obstacle, Outcome
@@ -183,7 +183,7 @@ def _returns_soon(context: PassContext, planned: EvictorState, pod: Pod) -> bool
     return plan.is_cause and not is_delayed and not planned.hold(pod, hard=False, now=context.now)
 
 
-def _find_obstacle(context: PassContext, choice: Selection, pod: Pod) -> str:
+def _find_obstacle(context: PassContext, choice: VictimChoice, pod: Pod) -> str:
     """Return why a consumer is not eligible; empty if it is, and another victim was preferred."""
     verdict = next((row.verdict for row in choice.ranking if row.pod.uid == pod.uid), None)
     if verdict in ELIGIBLE_VERDICTS:

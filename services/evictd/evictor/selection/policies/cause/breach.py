@@ -8,7 +8,7 @@ from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.core.workloads.names import qualified_name
-from evictd.evictor.attribution.causes import Consumer, reserve_of
+from evictd.evictor.attribution.causes import GrowingConsumer, reserve_of
 from evictd.evictor.attribution.samples import UsageSample, expected_relief, gauge_of, take_sample
 from evictd.evictor.inputs import PassContext, is_hard_threshold
 from evictd.evictor.selection.policies.cause.starvation import find_sufferer, list_starved
@@ -78,7 +78,7 @@ class Breach:
         return list_starved(self.context.active_pods, self.threshold)
 
     @cached_property
-    def causes(self) -> list[Consumer]:
+    def causes(self) -> list[GrowingConsumer]:
         causes = attribute(
             self.context.rules,
             self.state,
@@ -102,7 +102,7 @@ class Breach:
         return frozenset(item.uid for item in self.named_causes)
 
     @cached_property
-    def named_causes(self) -> list[Consumer]:
+    def named_causes(self) -> list[GrowingConsumer]:
         """The causes that are workloads or host processes, once for each replica."""
         return [item for cause in self.causes for item in cause.list_stand_ins() if item.pod]
 

@@ -1,6 +1,6 @@
 """Evict the workload whose growth causes memory or PID pressure.
 
-This module ranks the workloads, applies the `rules` to them, and builds the Selection.
+This module ranks the workloads, applies the `rules` to them, and builds the VictimChoice.
 """
 
 from collections.abc import Mapping
@@ -47,8 +47,8 @@ from evictd.evictor.selection.policies.cause.wording import describe_skip
 from evictd.evictor.selection.policies.common import (
     NoVictim,
     Ranking,
-    Selection,
     Subject,
+    VictimChoice,
     build_ranking,
     explain_shortfall,
     name_protected,
@@ -61,7 +61,7 @@ from evictd_schemas import Cause, RankedPod, Shortfall
 NOT_RUNNING = "it has exited, and waits for its restart policy"
 
 
-def select(subject: Subject) -> Selection:
+def select(subject: Subject) -> VictimChoice:
     """Select the victim. For a threshold that is not met, the ranking decides.
 
     If a hard threshold finds no victim, pods whose eviction failed recently are tried again,
@@ -82,7 +82,7 @@ def select(subject: Subject) -> Selection:
     return _name_cause(subject, name_protected(subject, selection))
 
 
-def select_workload(subject: Subject, uid: str, cause: Cause) -> Selection:
+def select_workload(subject: Subject, uid: str, cause: Cause) -> VictimChoice:
     """Select a known cause whether or not the threshold is still met, if it may be evicted."""
     detach = partial(groups.detach_causes, cause_uids=(uid,))
     ranking = build_ranking(
@@ -92,11 +92,11 @@ def select_workload(subject: Subject, uid: str, cause: Cause) -> Selection:
     unit = units.get(uid, ())
     shortfall = Shortfall(deficit=0, evictable=0, rule=Rule.CAUSE, cause=cause, growing=(uid,))
     rows = _annotate(subject, ranking, units, unit, {})
-    selection = Selection(ranking=rows, unit=unit, shortfall=shortfall)
+    selection = VictimChoice(ranking=rows, unit=unit, shortfall=shortfall)
     return _name_cause(subject, selection)
 
 
-def explain(subject: Subject, selection: Selection) -> NoVictim:
+def explain(subject: Subject, selection: VictimChoice) -> NoVictim:
     shortfall = selection.shortfall
     if shortfall is not None and shortfall.is_delayed:
         return NoVictim(why=shortfall.restriction, is_waiting=True)
@@ -162,13 +162,13 @@ def _rank(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> Ran
     )
 
 
-def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> Selection:
+def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> VictimChoice:
     ranking = _rank(subject, breach, retry_failed=retry_failed)
     units = ranking.list_units()
     if breach is None:
         exited = {uid: NOT_RUNNING for uid in units if ranking.pods[uid].restarting}
         unit = next((members for uid, members in units.items() if uid not in exited), ())
-        return Selection(ranking=_annotate(subject, ranking, units, unit, exited), unit=unit)
+        return VictimChoice(ranking=_annotate(subject, ranking, units, unit, exited), unit=unit)
     case, shortfall = _assess(breach, ranking)
     if (selection := select_process(breach, shortfall, ranking.rows)) is not None:
         return selection
@@ -182,7 +182,7 @@ def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> S
         for key, skip in choice.skipped.items()
     }
     rows = _annotate(subject, ranking, units, unit, skipped)
-    return Selection(ranking=rows, unit=unit, shortfall=shortfall)
+    return VictimChoice(ranking=rows, unit=unit, shortfall=shortfall)
 
 
 def _assess(breach: Breach, ranking: Ranking) -> tuple[Case, Shortfall]:
@@ -213,7 +213,7 @@ def _annotate(
     return mark_victim((*rows.values(), *ranking.rows[len(rows) :]), unit[0].uid if unit else None)
 
 
-def _name_cause(subject: Subject, selection: Selection) -> Selection:
+def _name_cause(subject: Subject, selection: VictimChoice) -> VictimChoice:
     """Add the growth behind the pressure, if any, to the Decision's and the request's reason."""
     if (shortfall := selection.shortfall) is None or (cause := shortfall.cause) is None:
         return selection

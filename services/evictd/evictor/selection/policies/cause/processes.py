@@ -27,11 +27,11 @@ from evictd.core.workloads.processes import (
     is_growing_in_number,
     pair_with_workloads,
 )
-from evictd.evictor.attribution.causes import NOTABLE_FRACTION, Consumer, publish_cause
+from evictd.evictor.attribution.causes import NOTABLE_FRACTION, GrowingConsumer, publish_cause
 from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import is_hard_threshold
 from evictd.evictor.selection.policies.cause.breach import Breach
-from evictd.evictor.selection.policies.common import Selection
+from evictd.evictor.selection.policies.common import VictimChoice
 from evictd.evictor.state.evictions import PROCESS_OWNER_PREFIX
 from evictd_schemas import Cause, Pod, RankedPod, Shortfall
 from evictd_schemas.processes import WorkloadProcess
@@ -49,7 +49,7 @@ A container's grace period ends at half of the threshold, so the fallback can st
 
 def select_process(
     breach: Breach, shortfall: Shortfall, rows: Sequence[RankedPod]
-) -> Selection | None:
+) -> VictimChoice | None:
     """Select a process of the Shortfall's cause, or of a heavier one; None if there is none."""
     if resource_of(breach.signal) is not Resource.MEMORY or shortfall.cause is None:
         return None
@@ -90,7 +90,7 @@ def _is_allowed(breach: Breach, pod: Pod, rows: Sequence[RankedPod]) -> bool:
     return scope is not Scope.NONE
 
 
-def _holds_growth(breach: Breach, cause: Consumer, process: WorkloadProcess) -> bool:
+def _holds_growth(breach: Breach, cause: GrowingConsumer, process: WorkloadProcess) -> bool:
     """Return whether the process, or the pool that it leads, holds most of the cause's growth."""
     is_alone = process.growth_bytes >= process.pool_growth_bytes * SOLE_FRACTION
     if process.role == ProcessRole.BACKEND:
@@ -124,7 +124,7 @@ def _build_selection(
     rows: Sequence[RankedPod],
     pair: tuple[Pod, WorkloadProcess],
     cause: Cause,
-) -> Selection:
+) -> VictimChoice:
     workload, process = pair
     target = structs.replace(
         build_target(workload, process),
@@ -147,7 +147,7 @@ def _build_selection(
         replicas=0,
         service_growth=0,
     )
-    return Selection(
+    return VictimChoice(
         ranking=tuple(rows),
         unit=(target,),
         shortfall=structs.replace(shortfall, rule=Rule.CAUSE, cause=cause, process=process),

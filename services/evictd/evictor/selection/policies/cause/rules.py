@@ -34,7 +34,12 @@ from evictd.core.signals.names import STALL_SIGNALS
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import priority
-from evictd.evictor.attribution.causes import NOTABLE_FRACTION, Consumer, Exemption, publish_cause
+from evictd.evictor.attribution.causes import (
+    NOTABLE_FRACTION,
+    Exemption,
+    GrowingConsumer,
+    publish_cause,
+)
 from evictd.evictor.attribution.growth import HORIZON_SECONDS
 from evictd.evictor.inputs import is_hard_threshold
 from evictd.evictor.selection.groups import EvictionUnit
@@ -260,7 +265,7 @@ class StopNothing(Struct, frozen=True):
         return _allow_only((), breach, _move_ahead(units, self.above_median))
 
 
-def find_priority(cause: Consumer) -> int:
+def find_priority(cause: GrowingConsumer) -> int:
     """Return the priority of a cause. Anything outside the workloads has the default of 0."""
     return 0 if cause.pod is None or is_host_process(cause.pod) else priority(cause.pod)
 
@@ -271,7 +276,7 @@ def _count_yielding(breach: Breach) -> int:
     return sum(rule == Rule.EXEMPT for rule in latest.values())
 
 
-def _is_protected(cause: Consumer) -> bool:
+def _is_protected(cause: GrowingConsumer) -> bool:
     is_workload = cause.pod is not None and not is_host_process(cause.pod)
     return is_workload and cause.exemption is Exemption.PROTECTED
 

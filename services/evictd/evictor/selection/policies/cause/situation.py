@@ -6,7 +6,7 @@ from functools import cached_property
 from evictd.core.workloads.identity import group_by_service
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import priority
-from evictd.evictor.attribution.causes import Consumer, build_cause, is_single_step
+from evictd.evictor.attribution.causes import GrowingConsumer, build_cause, is_single_step
 from evictd.evictor.attribution.growth import Timeline
 from evictd.evictor.attribution.samples import gauge_of
 from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict
@@ -74,7 +74,7 @@ class Situation:
                 ]
         return tuple(uid for *_, uid in sorted(unusual)[:UIDS_MAX])
 
-    def measure_gain(self, cause: Consumer) -> float:
+    def measure_gain(self, cause: GrowingConsumer) -> float:
         """Return a cause's growth, or its usage above its median if that is more.
 
         A leak that lasts for days raises its own baseline, and so looks smaller than it is.
@@ -83,12 +83,12 @@ class Situation:
         timelines = filter(None, (_find_timeline(self.breach, pod) for pod in pods))
         return max(cause.amount, sum(float(item.usage[-1]) - item.usual for item in timelines))
 
-    def _choose_replica(self, cause: Consumer) -> Consumer:
+    def _choose_replica(self, cause: GrowingConsumer) -> GrowingConsumer:
         """Let the heaviest replica that may be evicted stand for its service, if any may."""
         return next((item for item in cause.list_stand_ins() if item.uid in self.eligible), cause)
 
 
-def sum_rates(causes: Sequence[Consumer]) -> float:
+def sum_rates(causes: Sequence[GrowingConsumer]) -> float:
     """Return how much the causes grow per second. A single step has a rate of zero."""
     return sum(cause.per_second for cause in causes if not is_single_step(cause.growth))
 

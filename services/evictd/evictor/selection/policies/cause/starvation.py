@@ -13,7 +13,7 @@ from evictd.core.usage.starvation import measure_starvation, starvation_limit
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_critical, priority
-from evictd.evictor.attribution.causes import Consumer
+from evictd.evictor.attribution.causes import GrowingConsumer
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.selection.groups import detach_inferred, find_relations
 from evictd.evictor.state import EvictorState
@@ -31,7 +31,7 @@ def list_starved(pods: Iterable[Pod], threshold: ThresholdStatus) -> list[Pod]:
 
 
 def find_sufferer(
-    context: PassContext, state: EvictorState, cause: Consumer, starved: Sequence[Pod]
+    context: PassContext, state: EvictorState, cause: GrowingConsumer, starved: Sequence[Pod]
 ) -> Pod | None:
     """Return the starved workload for whose sake this consumer may be evicted, if any.
 

@@ -2,7 +2,7 @@
 
 from evictd.core import structs
 from evictd.core.time import elapsed_seconds
-from evictd.evictor.attribution.causes import Consumer, publish_cause
+from evictd.evictor.attribution.causes import GrowingConsumer, publish_cause
 from evictd.evictor.selection.policies.cause.restraints import (
     NoCandidateStarves,
     StarvationPersisted,
@@ -40,6 +40,6 @@ def find_starved(situation: Situation) -> Pod | None:
     return sufferer or next(iter(breach.starved), None)
 
 
-def _find_cause(situation: Situation) -> Consumer | None:
+def _find_cause(situation: Situation) -> GrowingConsumer | None:
     candidates = sorted(situation.candidate_causes, key=find_priority)
     return next(iter((*candidates, *situation.exempt_causes)), None)
