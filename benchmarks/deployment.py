@@ -14,7 +14,13 @@ from typing import Any
 import yaml
 
 from benchmarks.sandbox import enter_sandbox
-from benchmarks.workloads import CgroupLauncher, DockerLauncher, Launcher, build_idle_command
+from benchmarks.workloads import (
+    HEALTH_CHECK,
+    CgroupLauncher,
+    DockerLauncher,
+    Launcher,
+    build_idle_command,
+)
 from lab.mosquitto import Mosquitto
 from lab.worker_processes import ROLES, TIMEOUT_SECONDS, WorkerProcesses, until
 
@@ -36,7 +42,7 @@ def build_parser(description: str | None) -> argparse.ArgumentParser:
     """Return a parser for the options that describe the host and the deployment."""
     parser = argparse.ArgumentParser(description=description)
     add = parser.add_argument
-    add("--memory", type=int, default=1024, metavar="MIB", help="host memory (default 1024)")
+    add("--memory", type=int, default=1024, metavar="MIB", help="default %(default)s")
     add("--runtime", choices=("cgroup", "docker"), default="cgroup")
     add("--restart", choices=("no", "on-failure"), default="no", help="policy of the containers")
     add("--workloads", type=int, default=50, help="idle workloads (default %(default)s)")
@@ -49,12 +55,14 @@ def build_parser(description: str | None) -> argparse.ArgumentParser:
     return parser
 
 
-def prepare_host(options: argparse.Namespace) -> Launcher:
-    """Enter the sandbox and start the idle workloads."""
+def prepare_host(options: argparse.Namespace, *, is_active: bool = False) -> Launcher:
+    """Enter the sandbox and start the workloads. Active containers also have health checks."""
     parent = enter_sandbox(options.memory)
-    is_docker = options.runtime == "docker"
-    launcher = DockerLauncher(parent, options.restart) if is_docker else CgroupLauncher(parent)
-    start = partial(launcher.start, command=build_idle_command(options.processes))
+    launcher: Launcher = CgroupLauncher(parent)
+    if options.runtime == "docker":
+        launcher = DockerLauncher(parent, options.restart, HEALTH_CHECK if is_active else ())
+    command = build_idle_command(options.processes, is_active=is_active)
+    start = partial(launcher.start, command=command)
     with ThreadPoolExecutor(CONCURRENT_STARTS) as threads:
         list(threads.map(start, (f"idle-{n}" for n in range(options.workloads))))
     return launcher
@@ -93,12 +101,12 @@ def run_evictd(
         "sources": {"runtimes": launcher.settings},
         "gateway": {"enabled": has_gateway},
         **(_build_process_settings(is_baseline=is_baseline) if options.evict_processes else {}),
-        **options.settings,
         **overrides,
+        **options.settings,
     }
     evictd = WorkerProcesses(directory=Path(tempfile.mkdtemp()), settings=settings, node=NODE)
     if is_baseline:
-        root = options.baseline.resolve()
+        root = options.baseline
         evictd.beside = ("env", f"PYTHONPATH={root}/services:{root}/schemas")
     workers = ["up"]
     with ExitStack() as stack:

@@ -28,7 +28,7 @@ import yaml
 from aiohttp import ClientError, ClientSession
 
 from benchmarks.deployment import run_in_background
-from benchmarks.footprint import read_cpu_seconds, read_memory_mib
+from benchmarks.process_usage import read_cpu_seconds, read_memory_mib
 from evictd.fleet.directory import FleetDirectory
 from evictd.fleet.logins import Login, LoginRole
 from evictd.infra.broker.acl import new_password, password_line

@@ -1,26 +1,32 @@
 """Measure evictd's idle CPU and memory usage: `python -m benchmarks.footprint`, as root.
 
-Each process's CPU time comes from its own clock, so other work on the machine does not count.
+The workloads change their memory usage every second, and containers have health checks.
 """
 
 import argparse
-import ctypes
-import os
+import resource
+import subprocess
+import sys
 import time
-from collections.abc import Iterable, Mapping
-from contextlib import ExitStack, suppress
-from dataclasses import dataclass
-from pathlib import Path
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import ExitStack
+from statistics import median
+from typing import Any
 
-from benchmarks.comparison import BASELINE, ORDER, print_ratio
+from benchmarks.comparison import BASELINE, CURRENT, ORDER, format_ratio
+from benchmarks.conditions import CONDITIONS, DISK, ORDINARY, mount_disk
 from benchmarks.deployment import build_parser, prepare_host, run_evictd
+from benchmarks.process_usage import Usage, find_pids, measure
 from benchmarks.reaction import compose
 from benchmarks.workloads import Launcher
+from lab.docker_engine import DockerEngine
+from lab.worker_processes import WorkerProcesses
 
+MEMORY_MIB = 4096
+RANK_ROUNDS = 3
 SETTLE_SECONDS = 20.0
 """Delay that excludes start-up, and the processes that end with it, from the measurement."""
 FIRST_BROKER_PORT = 18830
-MEMORY_FIELDS = ("Pss", "Rss", "Anonymous", "Locked")
 DAEMONS = ("dockerd", "containerd")
 SHIM = "containerd-shim"
 PROXY = "docker-proxy"
@@ -31,94 +37,35 @@ RESTART_ABOVE = "60%"
 """An idle container is then as far from both as one at 200Mi with a limit of 400Mi and 80%."""
 
 
-@dataclass(frozen=True)
-class Process:
-    pid: int
-    parent: int
-    name: str
-    children_seconds: float
-    """The CPU time of the children that it has waited for, accurate to a clock tick."""
-
-
-@dataclass(frozen=True)
-class Usage:
-    share: float
-    """The share of one core."""
-    mebibytes: float
-
-
-def read_memory_mib(pid: int) -> dict[str, float]:
-    lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()[1:]
-    return {line.split(":")[0]: int(line.split()[1]) / 1024 for line in lines}
-
-
-def read_cpu_seconds(pid: int) -> float:
-    """Return the CPU time of a process, including its finished threads."""
-    clock = ctypes.c_int()
-    if ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)) != 0:
-        raise ProcessLookupError(pid)
-    return time.clock_gettime(clock.value)
-
-
-def read_process(pid: int) -> Process:
-    head, _, rest = Path(f"/proc/{pid}/stat").read_text().rpartition(")")
-    fields = rest.split()
-    children_ticks = int(fields[13]) + int(fields[14])
-    name = head.partition("(")[2]
-    return Process(pid, int(fields[1]), name, children_ticks / os.sysconf("SC_CLK_TCK"))
-
-
-def list_processes() -> list[Process]:
-    processes = []
-    for directory in Path("/proc").glob("[0-9]*"):
-        with suppress(OSError):  # It has exited.
-            processes.append(read_process(int(directory.name)))
-    return processes
-
-
-def find_pids(*names: str) -> list[int]:
-    return [process.pid for process in list_processes() if process.name in names]
-
-
-def sum_cpu_seconds(pids: Iterable[int]) -> float:
-    """Add up the processes and their finished children, such as a shim's health checks."""
-    return sum(read_cpu_seconds(pid) + read_process(pid).children_seconds for pid in pids)
-
-
-def measure(groups: Mapping[str, list[int]], seconds: float) -> dict[str, Usage]:
-    """Print and return the usage of named groups of processes."""
-    before = {name: sum_cpu_seconds(pids) for name, pids in groups.items()}
-    time.sleep(seconds)
-    usage = {}
-    for name, pids in groups.items():
-        share = (sum_cpu_seconds(pids) - before[name]) / seconds
-        readings = [read_memory_mib(pid) for pid in pids]
-        memory = {field: sum(item[field] for item in readings) for field in MEMORY_FIELDS}
-        sizes = ", ".join(f"{field} {size:.1f}" for field, size in memory.items())
-        print(f"{name:24}{share:.3%} of a core; MiB: {sizes}")
-        usage[name] = Usage(share, memory["Pss"])
-    return usage
-
-
-def print_sum(name: str, parts: Iterable[Usage]) -> None:
+def add_up(parts: Iterable[Usage]) -> Usage:
     shares, sizes = zip(*((part.share, part.mebibytes) for part in parts), strict=True)
-    print(f"{name:24}{sum(shares):.2%} of a core; Pss {sum(sizes):.1f} MiB")
+    return Usage(sum(shares), sum(sizes))
 
 
-def measure_stack(launcher: Launcher, options: argparse.Namespace) -> dict[str, Usage]:
+def print_usage(name: str, usage: Usage) -> None:
+    print(f"{name:24}{usage.share:.2%} of a core; Pss {usage.mebibytes:.1f} MiB")
+
+
+def print_ratios(usage: Mapping[str, Usage]) -> None:
+    print("CPU time,", format_ratio({name: part.share for name, part in usage.items()}))
+    print("Pss,", format_ratio({name: part.mebibytes for name, part in usage.items()}))
+
+
+def measure_stack(
+    engine: DockerEngine, options: argparse.Namespace, *, is_baseline: bool
+) -> dict[str, Usage]:
     """Measure the services, the engine's helper processes for them, and the engine's daemons.
 
     The shims of other containers do nothing for evictd, and are left out: their periodic garbage
     collections would outweigh all the rest.
     """
-    engine = compose.load_images(launcher)
     other_helpers = find_pids(SHIM, PROXY)
     settings = options.settings
     if names := [f"idle-{number}" for number in range(options.restart_above)]:
         engine.docker("update", f"--memory={LIMIT}", f"--memory-swap={LIMIT}", *names)
         entries = {name: {"priority": "low", "restartAbove": RESTART_ABOVE} for name in names}
         settings = {"mode": "act", "workloads": entries, **settings}
-    with compose.run_stack(engine, options, settings) as deployment:
+    with compose.run_stack(engine, options, settings, is_baseline=is_baseline) as deployment:
         time.sleep(SETTLE_SECONDS)
         groups: dict[str, list[int]] = {}
         for service, state in sorted(deployment.stack.containers().items()):
@@ -132,37 +79,87 @@ def measure_stack(launcher: Launcher, options: argparse.Namespace) -> dict[str, 
         return measure({**groups, ENGINE: find_pids(*DAEMONS)}, options.seconds)
 
 
+def build_host_settings(launcher: Launcher) -> dict[str, Any]:
+    """Watch the same disk as the Compose files do, with the default thresholds for it."""
+    sources = {"runtimes": launcher.settings, "fileSystems": {"nodefs": str(DISK)}}
+    return {"sources": sources, "mergeDefaultEvictionSettings": True}
+
+
+def measure_rank_seconds(evictd: WorkerProcesses) -> float:
+    """Return the CPU time of one `evictd rank`. No other child may end meanwhile."""
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    command = (*evictd.beside, sys.executable, "-m", "evictd", "rank")
+    subprocess.check_output(command, env=evictd.environment)
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+
+
+def compare_rank(instances: Sequence[WorkerProcesses]) -> None:
+    times: dict[str, list[float]] = {name: [] for name in ORDER}
+    for _ in range(RANK_ROUNDS):
+        for name, evictd in zip(ORDER, instances, strict=True):
+            times[name].append(measure_rank_seconds(evictd))
+    medians = {name: median(seconds) for name, seconds in times.items()}
+    for name, seconds in medians.items():
+        print(f"{name:24}{seconds:.2f} s of CPU time for `evictd rank`")
+    print("evictd rank,", format_ratio(medians))
+
+
 def measure_processes(launcher: Launcher, options: argparse.Namespace) -> dict[str, Usage]:
-    with run_evictd(launcher, options) as evictd:
+    with run_evictd(launcher, options, **build_host_settings(launcher)) as evictd:
         time.sleep(SETTLE_SECONDS)
         groups = {name: [item.pid] for name, item in evictd.processes.items()}
         groups |= {"broker": find_pids("mosquitto"), ENGINE: find_pids(*DAEMONS)}
         return measure(groups, options.seconds)
 
 
-def compare_checkouts(launcher: Launcher, options: argparse.Namespace) -> None:
+def compare_processes(launcher: Launcher, options: argparse.Namespace, condition: str) -> None:
     """Measure two instances of each checkout at the same time. Their difference shows the noise."""
     with ExitStack() as stack:
-        groups = {}
+        instances = {}
         for number, name in enumerate(ORDER):
-            broker = f"owned:{FIRST_BROKER_PORT + number}"
-            evictd = run_evictd(launcher, options, is_baseline=name == BASELINE, broker=broker)
-            groups[f"{number + 1}. {name}"] = [stack.enter_context(evictd).processes["up"].pid]
+            settings = build_host_settings(launcher)
+            settings["broker"] = f"owned:{FIRST_BROKER_PORT + number}"
+            evictd = run_evictd(launcher, options, is_baseline=name == BASELINE, **settings)
+            instances[f"{number + 1}. {name}"] = stack.enter_context(evictd)
         time.sleep(SETTLE_SECONDS)
+        groups = {label: [item.processes["up"].pid] for label, item in instances.items()}
         usage = measure(groups, options.seconds)
-    shares = dict.fromkeys(ORDER, 0.0)
-    for name, part in zip(ORDER, usage.values(), strict=True):
-        shares[name] += part.share
-    print_ratio(shares)
+        print_ratios({name: add_up(usage[key] for key in usage if name in key) for name in ORDER})
+        if condition == ORDINARY:
+            compare_rank(list(instances.values()))
 
 
-def subtract_idle_engine(usage: Usage, seconds: float) -> Usage:
-    """Return what the engine's daemons used beyond their usage now that evictd has stopped."""
-    if not (daemons := find_pids(*DAEMONS)):
-        return usage
-    time.sleep(SETTLE_SECONDS)
-    (idle,) = measure({"daemons without evictd": daemons}, seconds).values()
-    return Usage(max(0.0, usage.share - idle.share), max(0.0, usage.mebibytes - idle.mebibytes))
+def print_totals(results: Mapping[str, Mapping[str, Usage]], seconds: float) -> None:
+    """Print each checkout's sums. The engine counts with what it used beyond its present usage."""
+    idle = Usage(0.0, 0.0)
+    if daemons := find_pids(*DAEMONS):
+        time.sleep(SETTLE_SECONDS)
+        (idle,) = measure({"daemons without evictd": daemons}, seconds).values()
+    for name, usage in results.items():
+        share = max(0.0, usage[ENGINE].share - idle.share)
+        mebibytes = max(0.0, usage[ENGINE].mebibytes - idle.mebibytes)
+        print_usage(f"{name}, total", add_up({**usage, ENGINE: Usage(share, mebibytes)}.values()))
+
+
+def measure_in_turn(
+    launcher: Launcher, engine: DockerEngine | None, options: argparse.Namespace
+) -> None:
+    """Measure one deployment at a time, since the Compose files have fixed names and ports."""
+    results = {}
+    services = {}
+    for name in (BASELINE, CURRENT) if options.baseline else (CURRENT,):
+        if engine is None:
+            usage = measure_processes(launcher, options)
+        else:
+            usage = measure_stack(engine, options, is_baseline=name == BASELINE)
+        results[name] = usage
+        services[name] = add_up(usage[key] for key in usage.keys() - {HELPERS, ENGINE})
+        print_usage(f"{name}, services", services[name])
+    if options.baseline:
+        print_ratios(services)
+    if options.sleeping:  # Otherwise the noise of the health checks hides the engine's part.
+        print_totals(results, options.seconds)
 
 
 def main() -> None:
@@ -180,17 +177,29 @@ def main() -> None:
         metavar="N",
         help="give N containers a memory limit and restartAbove",
     )
+    add = parser.add_argument
+    add("--conditions", nargs="+", choices=CONDITIONS, default=[ORDINARY], help="one row each")
+    add(
+        "--sleeping", action="store_true", help="let the workloads sleep, and add the engine's part"
+    )
+    parser.set_defaults(memory=MEMORY_MIB)
     options = compose.parse_options(parser)
     if options.restart_above and not options.compose:
         parser.error("--restart-above needs --compose")
-    if options.baseline:
-        compare_checkouts(prepare_host(options), options)
-        return
-    measure_deployment = measure_stack if options.compose else measure_processes
-    usage = measure_deployment(prepare_host(options), options)
-    usage[ENGINE] = subtract_idle_engine(usage[ENGINE], options.seconds)
-    print_sum("services", (part for name, part in usage.items() if name not in (HELPERS, ENGINE)))
-    print_sum("total", usage.values())
+    if options.baseline and (options.separate or options.dashboards is not None):
+        parser.error(
+            "--baseline runs `evictd up` or a Compose file; omit --separate and --dashboards"
+        )
+    launcher = prepare_host(options, is_active=not options.sleeping)
+    engine = compose.load_images(launcher) if options.compose else None
+    mount_disk()
+    for condition in options.conditions:
+        print(f"== {condition}")
+        with CONDITIONS[condition](launcher):
+            if options.baseline and engine is None:
+                compare_processes(launcher, options, condition)
+            else:
+                measure_in_turn(launcher, engine, options)
 
 
 if __name__ == "__main__":

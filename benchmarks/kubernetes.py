@@ -9,7 +9,8 @@ from collections import Counter
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from benchmarks.footprint import MEMORY_FIELDS, SETTLE_SECONDS, read_cpu_seconds, read_memory_mib
+from benchmarks.footprint import SETTLE_SECONDS
+from benchmarks.process_usage import MEMORY_FIELDS, read_cpu_seconds, read_memory_mib
 from lab.kubernetes.control_plane import CHART, Namespace, run_control_plane
 from lab.kubernetes.mock_kubelet import run_mock_kubelet
 from lab.worker_processes import WorkerProcesses

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.deployment import SETTINGS
-from benchmarks.footprint import read_cpu_seconds
+from benchmarks.process_usage import read_cpu_seconds
 from benchmarks.reaction import compose
 from benchmarks.reaction.measurement import Run, measure_run, print_runs, read_counter
 from benchmarks.sandbox import enter_sandbox

@@ -31,7 +31,7 @@ from threading import Event, Lock
 from typing import Any, NamedTuple
 
 from benchmarks.deployment import THRESHOLD_MIB, build_parser, prepare_host, run_evictd
-from benchmarks.footprint import read_memory_mib
+from benchmarks.process_usage import read_memory_mib
 from benchmarks.reaction.measurement import PYTHON, read_counter
 from benchmarks.workloads import Launcher
 from lab.node import request

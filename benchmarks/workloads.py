@@ -16,17 +16,28 @@ from lab.worker_processes import until
 IDLE = ("sleep", "infinity")
 BUSY = ("/usr/bin/sh", "-c", "while :; do :; done")
 EMPTY_TAR = bytes(1024)
-PREFORK_SERVER = """
+PREFORK = """
+use IO::Socket::INET;
 my $socket = IO::Socket::INET->new(LocalAddr => "127.0.0.1", Listen => 1) or die $!;
 for (2 .. shift) { fork or last }
-sleep;
 """
+CHANGE_USAGE = """
+while (1) { my $block = "x"; $block x= 500_000 + rand 500_000; sleep 1; undef $block }
+"""
+RETURN_MEMORY = ("/usr/bin/env", "MALLOC_MMAP_THRESHOLD_=131072")
+"""Makes glibc unmap each large block that is freed."""
+HEALTH_CHECK = ("--health-cmd=true", "--health-interval=10s")
 
 
-def build_idle_command(processes: int) -> Sequence[str]:
-    """Return a command that sleeps. Several processes share a socket, like a server's workers."""
-    server = ("/usr/bin/perl", "-MIO::Socket::INET", "-e", PREFORK_SERVER, str(processes))
-    return server if processes > 1 else IDLE
+def build_idle_command(processes: int, *, is_active: bool) -> Sequence[str]:
+    """Return a command that sleeps or, if it is active, changes its usage without growing.
+
+    Several processes share a socket, like a server's workers.
+    """
+    if processes == 1 and not is_active:
+        return IDLE
+    script = (PREFORK if processes > 1 else "") + (CHANGE_USAGE if is_active else "sleep")
+    return (*RETURN_MEMORY, "/usr/bin/perl", "-e", script, str(processes))
 
 
 class Launcher(ABC):
@@ -71,7 +82,9 @@ class CgroupLauncher(Launcher):
 class DockerLauncher(Launcher):
     """Starts a private engine. Its containers mount the host's programs into an empty image."""
 
-    def __init__(self, parent: str, restart_policy: str = "no") -> None:
+    def __init__(
+        self, parent: str, restart_policy: str = "no", options: Sequence[str] = ()
+    ) -> None:
         directory = tempfile.mkdtemp()
         socket = Path(directory, "docker.sock")
         Path(directory, "daemon.json").write_text("{}")
@@ -83,9 +96,16 @@ class DockerLauncher(Launcher):
         until("dockerd listens", socket.exists)
         self._docker = docker = ("docker", f"--host=unix://{socket}")
         subprocess.check_output([*docker, "import", "-", "empty"], input=EMPTY_TAR)
-        paths = {"/usr", "/lib", "/lib64", "/etc/ld.so.cache", sys.base_prefix}
+        paths = {"/bin", "/usr", "/lib", "/lib64", "/etc/ld.so.cache", sys.base_prefix}
         volumes = (f"--volume={path}:{path}:ro" for path in paths if Path(path).exists())
-        self._run = (*docker, "run", "--network=host", f"--restart={restart_policy}", *volumes)
+        self._run = (
+            *docker,
+            "run",
+            "--network=host",
+            f"--restart={restart_policy}",
+            *options,
+            *volumes,
+        )
         self.settings = {"docker": {"socket": str(socket)}}
 
     def prefix(self, name: str) -> list[str]:

@@ -210,14 +210,19 @@ def load_release(engine: Any, commit: str) -> str:
         checkout, archive = Path(directory, "checkout"), Path(directory, "image.tar")
         builder.run("git", "-c", "safe.directory=*", "clone", "--quiet", str(ROOT), str(checkout))
         builder.run("git", "checkout", "--quiet", commit, directory=checkout)
-        (override,) = checkout.glob(f"**/{BUILD_OVERRIDE}")  # its place differs between releases
-        files, variables = (*FULL, str(override)), {"EVICTD_IMAGE": image}
-        stack = ComposeStack(engine=builder, variables=variables, files=files, checkout=checkout)
-        stack.compose("build", seconds=PREPARATION_SECONDS)
+        build_checkout(builder, checkout, image)
         builder.docker("save", f"--output={archive}", image, seconds=PREPARATION_SECONDS)
         builder.docker("image", "rm", image)
         engine.docker("load", f"--input={archive}", seconds=PREPARATION_SECONDS)
     return image
+
+
+def build_checkout(builder: DockerEngine, checkout: Path, image: str) -> None:
+    """Build the image of another checkout under the name `image`."""
+    (override,) = checkout.glob(f"**/{BUILD_OVERRIDE}")  # its place differs between releases
+    files, variables = (*FULL, str(override)), {"EVICTD_IMAGE": image}
+    stack = ComposeStack(engine=builder, variables=variables, files=files, checkout=checkout)
+    stack.compose("build", seconds=PREPARATION_SECONDS)
 
 
 def build_image(builder: DockerEngine) -> None:

@@ -6,7 +6,7 @@ from contextlib import nullcontext
 from importlib import import_module
 from pathlib import Path
 
-from benchmarks.comparison import BASELINE, ORDER, print_ratio
+from benchmarks.comparison import BASELINE, CURRENT, ORDER, format_ratio
 from benchmarks.deployment import SETTINGS, build_parser, prepare_host, run_evictd
 from benchmarks.reaction import compose
 from benchmarks.reaction.measurement import (
@@ -18,18 +18,46 @@ from benchmarks.reaction.measurement import (
 )
 from benchmarks.reaction.stages import report_stages
 from benchmarks.workloads import BUSY, Launcher
+from lab.docker_engine import DockerEngine
+
+EARLYOOM = "earlyoom"
 
 
-def compare_checkouts(launcher: Launcher, options: argparse.Namespace) -> None:
-    """Let the checkouts take turns, each with half of its rounds at a time."""
-    runs: dict[str, list[Run]] = {name: [] for name in ORDER}
-    for name in ORDER:
-        rates = options.rates * math.ceil(options.rounds / ORDER.count(name))
-        with run_evictd(launcher, options, is_baseline=name == BASELINE):
-            runs[name] += (measure_run(launcher, rate) for rate in rates)
-    for name, measured in runs.items():
-        print_runs(name, measured)
-    print_ratio({name: median_ms(measured) for name, measured in runs.items()})
+def measure_turn(
+    launcher: Launcher,
+    engine: DockerEngine | None,
+    options: argparse.Namespace,
+    name: str,
+    rates: list[float],
+) -> list[Run]:
+    """Start one checkout or earlyoom, and measure one run per rate."""
+    if name == EARLYOOM:
+        return measure_earlyoom(launcher, rates)
+    is_baseline = name == BASELINE
+    deployment = (
+        run_evictd(launcher, options, is_baseline=is_baseline)
+        if engine is None
+        else compose.run_stack(
+            engine, options, SETTINGS | options.settings, is_baseline=is_baseline
+        )
+    )
+    runs: list[Run] = []
+    with deployment as evictd, report_stages(evictd, runs) if options.stages else nullcontext():
+        runs.extend(measure_run(launcher, rate) for rate in rates)
+        print(f"{name}, one turn: median {median_ms(runs):.1f} ms")
+    return runs
+
+
+def plan_turns(options: argparse.Namespace) -> list[tuple[str, list[float]]]:
+    """Share out the runs symmetrically, so that a drift in machine load affects all alike."""
+    names = (EARLYOOM, *(ORDER if options.baseline else (CURRENT,)), EARLYOOM)
+    earlyoom_rounds = 0 if options.no_earlyoom else options.earlyoom_rounds or options.rounds
+    turns = []
+    for index, name in enumerate(names):
+        rates = options.rates * (earlyoom_rounds if name == EARLYOOM else options.rounds)
+        if share := rates[names[:index].count(name) :: names.count(name)]:
+            turns.append((name, share))
+    return turns
 
 
 def main() -> None:
@@ -43,40 +71,25 @@ def main() -> None:
     add("--stages", action="store_true", help="print when each message follows the breach")
     add("--plot", type=Path, metavar="FILE", help="plot every run")
     options = compose.parse_options(parser)
-    if options.baseline and (options.busy or options.stages or options.plot):
-        parser.error("--baseline compares only the medians; omit --busy, --stages and --plot")
     launcher = prepare_host(options)
-    if options.baseline:
-        compare_checkouts(launcher, options)
-        return
-    rates = options.rates * options.rounds
-    baseline_rounds = 0 if options.no_earlyoom else options.earlyoom_rounds or options.rounds
-    baseline_rates = options.rates * baseline_rounds
-    deployment = (
-        compose.run_stack(compose.load_images(launcher), options, SETTINGS | options.settings)
-        if options.compose
-        else run_evictd(launcher, options)
-    )
+    engine = compose.load_images(launcher) if options.compose else None
     for number in range(options.busy):  # only now, because they would slow down loading the images
         launcher.start(f"busy-{number}", BUSY)
 
-    # earlyoom runs before and after evictd, so that a drift in machine load affects both.
-    baseline = measure_earlyoom(launcher, baseline_rates[::2])
-    runs: list[Run] = []
-    with (
-        deployment as evictd,
-        report_stages(evictd, runs) if options.stages else nullcontext(),
-    ):
-        runs.extend(measure_run(launcher, rate) for rate in rates)
-    print_runs("evictd", runs)
-    baseline += measure_earlyoom(launcher, baseline_rates[1::2])
-    if baseline:
-        print_runs("earlyoom", baseline)
-        print(f"evictd / earlyoom: {median_ms(runs) / median_ms(baseline):.2f}")
+    runs: dict[str, list[Run]] = {}
+    for name, rates in plan_turns(options):
+        runs.setdefault(name, []).extend(measure_turn(launcher, engine, options, name, rates))
+    medians = {name: median_ms(measured) for name, measured in runs.items()}
+    for name, measured in runs.items():
+        print_runs(name, measured)
+        if name != EARLYOOM and EARLYOOM in medians:
+            print(f"{name} / {EARLYOOM}: {medians[name] / medians[EARLYOOM]:.2f}")
+    if options.baseline:
+        print(format_ratio(medians))
     if options.plot:
         # Imported last, so that matplotlib takes no memory from the measured host.
         plot = import_module("benchmarks.reaction.plot")
-        plot.save_plot({"evictd": runs, "earlyoom": baseline}, options.plot)
+        plot.save_plot({"evictd": runs[CURRENT], EARLYOOM: runs.get(EARLYOOM, [])}, options.plot)
 
 
 if __name__ == "__main__":

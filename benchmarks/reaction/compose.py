@@ -9,6 +9,7 @@ import atexit
 import json
 import os
 import shutil
+import sys
 import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -19,13 +20,14 @@ from typing import Any
 from benchmarks import comparison
 from benchmarks.deployment import NODE
 from benchmarks.workloads import Launcher
-from lab.compose_stack import FULL, SMALL, TOPICS, ComposeStack, build_image
+from lab.compose_stack import FULL, IMAGE, SMALL, TOPICS, ComposeStack, build_checkout, build_image
 from lab.docker_engine import ENGINE_CACHE, PREPARATION_SECONDS, DockerEngine, run_builder
 from lab.paths import ROOT
 
 MEMORY_MIB = 1536
 """The stack runs on the virtual host too, and takes about the additional 512 MiB."""
 IMAGES = ("evictd:local", "eclipse-mosquitto:2.1.2-alpine", DockerEngine.image)
+BASELINE_IMAGE = "evictd:baseline"
 ARCHIVE_VARIABLE = "BENCHMARK_IMAGES"
 SINGLE = "deploy/compose.single.yml"
 IN_SINGLE = ("exec", "evictd", "evictd")
@@ -47,24 +49,29 @@ def parse_options(parser: argparse.ArgumentParser) -> argparse.Namespace:
     files = (*FULL, *SMALL, SINGLE)
     add("--compose", nargs="?", const=FULL[0], choices=files, help="run a Compose file")
     add("--images", type=Path, metavar="FILE", help="keep the Compose images here for later runs")
-    add("--baseline", type=Path, metavar="CHECKOUT", help="compare with the evictd in CHECKOUT")
+    add(
+        "--baseline",
+        type=comparison.prepare_baseline,
+        metavar="COMMIT",
+        help="compare with this commit, or with the checkout at this path",
+    )
     options = parser.parse_args()
-    comparison.check_options(parser, options)
     if options.compose:
-        parser.set_defaults(runtime="docker", memory=MEMORY_MIB)
+        parser.set_defaults(runtime="docker", memory=max(MEMORY_MIB, parser.get_default("memory")))
         options = parser.parse_args()
         if options.runtime != "docker" or options.separate or options.dashboards is not None:
             parser.error("--compose determines the runtime, the processes and the gateway")
         if options.evict_processes:
             parser.error("with --compose, set evictProcesses through --settings")
-        build_images(options.images)
+        build_images(options.images, options.baseline)
     return options
 
 
-def build_images(archive: Path | None) -> None:
+def build_images(archive: Path | None, baseline: Path | None = None) -> None:
     """Save the images to `archive` unless it exists. None stands for a temporary file.
 
-    Call this before entering the sandbox, which finds the archive through the environment.
+    The image of the `baseline` checkout is included. Call this before entering the sandbox, which
+    finds the archive through the environment.
     """
     if ARCHIVE_VARIABLE in os.environ:
         return
@@ -74,7 +81,11 @@ def build_images(archive: Path | None) -> None:
     if not archive.exists():
         with run_builder() as builder:
             build_image(builder)
-            builder.docker("save", f"--output={archive}", *IMAGES, seconds=PREPARATION_SECONDS)
+            images = list(IMAGES)
+            if baseline is not None:
+                build_checkout(builder, baseline, BASELINE_IMAGE)
+                images.append(BASELINE_IMAGE)
+            builder.docker("save", f"--output={archive}", *images, seconds=PREPARATION_SECONDS)
     os.environ[ARCHIVE_VARIABLE] = str(archive.resolve())
 
 
@@ -94,15 +105,24 @@ def load_images(launcher: Launcher) -> DockerEngine:
 
 @contextmanager
 def run_stack(
-    engine: DockerEngine, options: argparse.Namespace, settings: Mapping[str, Any]
+    engine: DockerEngine,
+    options: argparse.Namespace,
+    settings: Mapping[str, Any],
+    *,
+    is_baseline: bool = False,
 ) -> Iterator[ComposeDeployment]:
     """Start the stack from a copy of the checkout's files, and wait until it protects the host.
 
     Without `settings`, it has the shipped configuration.
     """
     checkout = Path(tempfile.mkdtemp())
-    shutil.copytree(ROOT / "deploy", checkout / "deploy")
-    file = Path(shutil.copy(ROOT / options.compose, checkout))
+    root = options.baseline if is_baseline else ROOT
+    shutil.copytree(root / "deploy", checkout / "deploy")
+    file = Path(shutil.copy(root / options.compose, checkout))
+    if is_baseline:
+        if not engine.docker("images", "--quiet", BASELINE_IMAGE):
+            sys.exit(f"{options.images} was saved without --baseline; delete it and run again")
+        file.write_text(file.read_text().replace(IMAGE, BASELINE_IMAGE))
     is_single = options.compose == SINGLE
     if settings:
         config = checkout / ("evictd-config" if is_single else "deploy") / "evictd.yaml"
