@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from evictd.core.signals.names import PSI_STARVED
+from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.core.workloads.restart_level import measure_memory_use
 from evictd.evaluator.state import EvaluatorState
@@ -20,6 +20,10 @@ SAMPLES_BEFORE_BREACH = 2
 """How many samples to take before a declining signal is predicted to reach its threshold."""
 SAMPLES_BEFORE_DEPLETION = 8
 """How many samples to take before a composite threshold's secondary signal would reach zero."""
+STEADY_DISK_SECONDS = 24 * 3600.0
+"""A disk is steady if its free space would last this long at its present rate."""
+WRITE_BYTES_PER_SECOND = 1 << 30
+"""A steady disk is sampled again before a sudden writer of this speed could fill it."""
 
 
 def next_observation_seconds(
@@ -58,18 +62,30 @@ def _propose_intervals(
     """Yield the upper bounds that one threshold puts on the sampling interval."""
     if status.available is None or status.quantity is None:
         return
+    rate = _decline_since_last_pass(state, status.signal, status.available, now)
+    elevated_seconds = _elevated_interval(state, status.signal, status.available, rate)
     if status.met:
-        yield _interval_during_breach(status, now)
+        yield _interval_during_breach(status, now, elevated_seconds)
         return
     distance = status.available - status.quantity
     if 0 <= status.available < status.quantity * NEAR_RATIO:
-        yield ELEVATED_INTERVAL_SECONDS
-    rate = _decline_since_last_pass(state, status.signal, status.available, now)
+        yield elevated_seconds
     # A healthy host can stay below a combined soft threshold, where noise is no cause for haste.
     if rate is not None and (distance >= 0 or not status.grace_period_seconds):
         yield distance / rate / SAMPLES_BEFORE_BREACH
     if distance < 0:
         yield from _propose_term_intervals(state, status, now)
+
+
+def _elevated_interval(
+    state: EvaluatorState, signal: str, available: Number, rate: float | None
+) -> float:
+    """Return the interval near a threshold. A large disk can stay there for months."""
+    has_trend = state.judged is not None and signal in state.judged.signals
+    is_steady = has_trend and (rate is None or available > rate * STEADY_DISK_SECONDS)
+    if is_steady and resource_of(signal) is Resource.EPHEMERAL_STORAGE:
+        return max(ELEVATED_INTERVAL_SECONDS, available / WRITE_BYTES_PER_SECOND)
+    return ELEVATED_INTERVAL_SECONDS
 
 
 def _propose_term_intervals(
@@ -87,7 +103,7 @@ def _propose_term_intervals(
             yield term.available / rate / SAMPLES_BEFORE_DEPLETION
 
 
-def _interval_during_breach(status: ThresholdStatus, now: Moment) -> float:
+def _interval_during_breach(status: ThresholdStatus, now: Moment, elevated_seconds: float) -> float:
     """Return the delay until the next sample while a threshold is breached.
 
     That is the rest of its grace period, then the minimum for `URGENT_SECONDS`, then a longer
@@ -101,7 +117,7 @@ def _interval_during_breach(status: ThresholdStatus, now: Moment) -> float:
         return remaining_seconds
     urgent = age_seconds < status.grace_period_seconds + URGENT_SECONDS
     urgent &= status.signal != PSI_STARVED  # It is measured over seconds, and exhausts nothing.
-    return MINIMUM_INTERVAL_SECONDS if urgent else ELEVATED_INTERVAL_SECONDS
+    return MINIMUM_INTERVAL_SECONDS if urgent else elevated_seconds
 
 
 def _decline_since_last_pass(
