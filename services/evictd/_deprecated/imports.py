@@ -51,7 +51,7 @@ ALIASES: dict[str, dict[str, str]] = {
         "NAMES_MAX": "evictd.doctor.checks.engine:NAMES_MAX",
         "OnBus": "evictd.doctor.checks.engine:OnlineWorker",
         "REVIVING": "evictd.doctor.checks.engine:REVIVE_VARIABLES",
-        "Twin": "evictd.doctor.checks.engine:EvictdInstance",
+        "Twin": "evictd.doctor.probes.processes:EvictdInstance",
         "bus_findings": "evictd.doctor.checks.engine:check_node_name",
         "healer_findings": "evictd.doctor.checks.engine:check_restart_tools",
         "label_findings": "evictd.doctor.checks.engine:check_labels",

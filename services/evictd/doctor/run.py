@@ -17,7 +17,7 @@ from evictd.doctor.checks.bridge import BridgeFacts, check_bridge
 from evictd.doctor.checks.broker import BrokerFacts
 from evictd.doctor.checks.certificates import CertificateFacts, check_certificates
 from evictd.doctor.checks.disks import ImageFacts, StateFacts
-from evictd.doctor.checks.engine import EngineFacts, EvictdInstance, OnlineWorker
+from evictd.doctor.checks.engine import EngineFacts, OnlineWorker
 from evictd.doctor.checks.engine_choice import EngineChoiceFacts, check_engine_choice
 from evictd.doctor.checks.findings import Finding
 from evictd.doctor.checks.host import CgroupFacts, ClockFacts, EnvironmentFacts, PsiFacts, Sysctls
@@ -43,7 +43,7 @@ from evictd.doctor.probes.engine import (
 from evictd.doctor.probes.engine_choice import probe_engine_choice
 from evictd.doctor.probes.kubernetes import probe_kubernetes
 from evictd.doctor.probes.logs import is_single_container, probe_logs
-from evictd.doctor.probes.processes import Process
+from evictd.doctor.probes.processes import EvictdInstance, Process
 from evictd.doctor.probes.stop_signals import find_lost_signals
 from evictd.infra.capabilities import read_capabilities
 from evictd.runtimes import Listing

@@ -4,10 +4,11 @@ import pytest
 
 from evictd.doctor.checks import config, engine, oom
 from evictd.doctor.checks.config import ConfigFacts
-from evictd.doctor.checks.engine import EvictdInstance, OnlineWorker
+from evictd.doctor.checks.engine import OnlineWorker
 from evictd.doctor.checks.findings import Finding, Severity
 from evictd.doctor.checks.oom import EssentialProcess, HardThresholds, OomKiller, ProtectionFacts
 from evictd.doctor.probes.engine_api import Container, EngineProbe, ProbedConfig, ProbedState
+from evictd.doctor.probes.processes import EvictdInstance
 from evictd.runtimes.docker.labels import KNOWN_LABELS
 
 THRESHOLDS = HardThresholds(memory_percent=5.0, memory_total_mib=8192.0, stall_percent=40.0)

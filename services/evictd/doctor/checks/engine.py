@@ -17,6 +17,7 @@ from evictd.app.host_discovery import PODMAN_SOCKET
 from evictd.doctor.checks.engine_choice import ENABLE_PODMAN
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.doctor.probes.engine_api import Container, EndpointResult, EngineProbe, environment
+from evictd.doctor.probes.processes import EvictdInstance
 from evictd.runtimes import engine_mount, engine_socket
 from evictd.runtimes.docker import swarm
 from evictd.runtimes.docker.client import REFUSED_STATUSES
@@ -64,16 +65,6 @@ SLOW_SECONDS = 1.0
 """Slower engine responses noticeably delay workload updates."""
 IMAGE_WARNING_COUNT = 100
 """More images than one host normally runs, which suggests that many are unused."""
-
-
-class EvictdInstance(Struct, frozen=True, kw_only=True):
-    """A local evictd process that stops workloads, with its node name and state directory."""
-
-    pid: int
-    node: str = ""
-    state_folder: str = ""
-    container: str = ""
-    parent_pid: int | None = None
 
 
 class OnlineWorker(Struct, frozen=True, kw_only=True):

@@ -12,7 +12,6 @@ from msgspec import Struct
 
 from evictd.collector.sources import kernel_files
 from evictd.core.errors import HostError
-from evictd.doctor.checks.engine import EvictdInstance
 from evictd.doctor.checks.oom import KILLER_CHECKS, EssentialProcess, OomKiller
 from evictd.doctor.checks.rights import WorkerRights
 from evictd.infra.capabilities import read_capabilities
@@ -60,6 +59,16 @@ def read_regular_file(path: Path) -> str | None:
             return file.read(FILE_BYTES_MAX)
     except (OSError, ValueError):  # ValueError: the path is invalid
         return None
+
+
+class EvictdInstance(Struct, frozen=True, kw_only=True):
+    """A local evictd process that stops workloads, with its node name and state directory."""
+
+    pid: int
+    node: str = ""
+    state_folder: str = ""
+    container: str = ""
+    parent_pid: int | None = None
 
 
 class Process(Struct, frozen=True, kw_only=True):
