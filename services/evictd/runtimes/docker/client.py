@@ -60,7 +60,7 @@ PRUNE_SECONDS = 120.0
 """Prune timeout, enough for thousands of layers on an SD card. Callers also set a deadline."""
 EVENTS_IDLE_SECONDS = 300.0
 """Reopen a TCP event stream after this much silence, since the peer may have vanished. Reconnecting
-costs three calls. Containers with health checks emit events more often than this.
+costs three calls, and the inspections that are due at this interval anyway.
 """
 IMAGES_SECONDS = 20.0
 """Timeout for listing images. The containerd image store adds up each one's size for this."""

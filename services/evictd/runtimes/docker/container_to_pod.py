@@ -117,8 +117,9 @@ def build_pod(
 
     Configuration overrides labels; built-in protection overrides both.
     """
+    replicas = {} if replicas is None else replicas
     named = structs.replace(
-        identify_container(container, name, replicas or {}),
+        identify_container(container, name, replicas),
         similar_names=naming.list_similar_names(container, lasting_names),
     )
     settings = find_settings(settings_for, named)
@@ -146,7 +147,7 @@ def build_pod(
         restart_above=label_settings.restart_above,
         evict_processes=label_settings.evict_processes,
         depends_on=label_settings.depends_on or inferred,
-        inferred_dependencies=naming.expand_replicas(inferred, replicas or {}),
+        inferred_dependencies=naming.expand_replicas(inferred, replicas),
         restore=RestorePolicy.NEVER
         if naming.is_one_off(container.labels)
         else label_settings.restore,
@@ -163,7 +164,7 @@ def build_pod(
     problems = (*label_settings.problems, _check_webhook_action(result, settings))
     result = structs.replace(
         result,
-        depends_on=naming.expand_replicas(result.depends_on, replicas or {}),
+        depends_on=naming.expand_replicas(result.depends_on, replicas),
         label_problems=limit_problems(filter(None, problems)),
     )
     manager = protection.find_manager(container, name, label_settings.role, components)

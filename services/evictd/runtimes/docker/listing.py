@@ -1,6 +1,6 @@
 """List an engine's containers as workloads."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from functools import partial
 from math import inf
@@ -25,6 +25,7 @@ from evictd.runtimes.docker.labels import STOP_GRACE_PERIOD, is_evictd_label
 from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary, EngineInfo
 from evictd.runtimes.docker.naming import Replicas, WorkloadName
 from evictd.runtimes.docker.paths import DockerPaths, find_workload_paths
+from evictd.runtimes.docker.pod_cache import PodCache, PodInputs
 from evictd.runtimes.docker.protection import OwnComponents
 from evictd.runtimes.docker.swarm import (
     UNREADABLE,
@@ -58,6 +59,9 @@ ENDED_MAX = 200
 
 CONCURRENT_INSPECTIONS = 8
 """Additional concurrent inspect calls would only queue inside the engine."""
+
+Inspection = tuple[float, ContainerDetails | None]
+"""When a container was inspected, and the result; None while it is awaited, or if it is gone."""
 
 
 class ComponentSettings(Struct, frozen=True, kw_only=True):
@@ -128,11 +132,14 @@ class EngineCache:
             )
         return self._own_components
 
+    def get_image_labels(self, container: ContainerDetails) -> dict[str, str] | None:
+        """Return what `image_labels` would, or None if that needs the engine."""
+        has_own_labels = any(map(is_evictd_label, container.labels))
+        return self._image_labels.get(container.image) if has_own_labels else {}
+
     async def image_labels(self, container: ContainerDetails) -> dict[str, str]:
         """Return the labels of the container's image. Skipped if it has no evictd label."""
-        if not any(map(is_evictd_label, container.labels)):
-            return {}
-        if container.image not in self._image_labels:
+        if (known := self.get_image_labels(container)) is None:
             if len(self._image_labels) >= IMAGES_MAX:
                 self._image_labels.clear()
             image = await self._engine.image(container.image)
@@ -140,8 +147,8 @@ class EngineCache:
                 # The containerd store drops an image when its tag is built again.
                 image = await self._engine.image(container.config.image)
             labels = image.config.labels if image is not None and image.config is not None else None
-            self._image_labels[container.image] = labels or {}
-        return self._image_labels[container.image]
+            known = self._image_labels[container.image] = labels or {}
+        return known
 
 
 class NamedContainer(Struct, frozen=True, kw_only=True):
@@ -194,7 +201,7 @@ class ContainerDiscovery:
         self._cache = cache
         self._units = units
         self._paths = paths
-        self._settings_for = settings_for
+        self._pods = PodCache(settings_for)
         self._run_blocking = run_blocking
         self._cgroup_search = CgroupSearch()
         self._unresponsive: set[str] = set()
@@ -208,7 +215,7 @@ class ContainerDiscovery:
         self._cached: tuple[float, Listing] | None = None
         self._checked_seconds = -inf
         self._summaries: dict[str, object] = {}
-        self._inspections: dict[str, tuple[float, ContainerDetails | None]] = {}
+        self._inspections: dict[str, Inspection] = {}
         self._unit_names: dict[str, str | None] = {}
 
     def set_following(self, *, following: bool) -> None:
@@ -238,11 +245,27 @@ class ContainerDiscovery:
             return self._cached[1]
         start_seconds, changes = anyio.current_time(), self._changes
         summaries = await self._engine.containers()
-        self._drop_outdated(summaries)
+        self._drop_outdated(summaries, {})
         listing = await self._build_listing(summaries) if self._cached is None else self._cached[1]
         if listing.complete and changes == self._changes:
             self._cached, self._checked_seconds = (start_seconds, listing), start_seconds
         return listing
+
+    async def preload(self, running: Collection[PodReference]) -> None:
+        """List the containers if one of these instances is new.
+
+        A process that follows no events would otherwise inspect all the others again too.
+        """
+        listed = [item for pod in running if (item := self.get_listed(pod)) is not None]
+        if len(listed) == len(running):
+            return
+        if self._following_since < inf:
+            await self.list()
+            return
+        summaries = await self._engine.containers()
+        self._drop_outdated(summaries, {item.container.id: item.container for item in listed})
+        self._cached = None
+        await self._build_listing(summaries)
 
     async def _is_cache_confirmed(self) -> bool:
         """Return whether the cached listing is recent enough and the engine agrees with it."""
@@ -265,14 +288,24 @@ class ContainerDiscovery:
     def _is_fresh(self, read_seconds: float, lifetime_seconds: float) -> bool:
         return read_seconds > max(self._following_since, anyio.current_time() - lifetime_seconds)
 
-    def _drop_outdated(self, summaries: Iterable[ContainerSummary]) -> None:
-        """Drop what has expired or disagrees with the engine's list."""
+    def _drop_outdated(
+        self, summaries: Iterable[ContainerSummary], confirmed: Mapping[str, ContainerDetails]
+    ) -> None:
+        """Drop what has expired or disagrees with the engine's list.
+
+        The `confirmed` inspections, by container ID, stay valid without events.
+        """
+        oldest_seconds = anyio.current_time() - INSPECTION_CACHE_SECONDS
         previous = self._summaries
         self._summaries = {item.id: _summarize(item) for item in summaries}
         kept = {
             container_id: entry
             for container_id, entry in self._inspections.items()
-            if self._is_fresh(entry[0], INSPECTION_CACHE_SECONDS)
+            if entry[0] > oldest_seconds
+            and (
+                entry[0] > self._following_since
+                or (container_id in confirmed and confirmed[container_id] is entry[1])
+            )
             and previous.get(container_id) == self._summaries.get(container_id)
         }
         # Units and Swarm services change without a container event.
@@ -291,11 +324,13 @@ class ContainerDiscovery:
         return container
 
     async def _build_listing(self, summaries: tuple[ContainerSummary, ...]) -> Listing:
+        """Build a listing from the inspections that `_drop_outdated` just kept, and new ones."""
+        kept = dict(self._inspections)
         information = await self._cache.information()
         names = naming.assign_names(summaries)
         self.lasting_names = naming.list_lasting_names(summaries)
         containers, errors = await self._inspect_all(
-            {item.id: names[item.id] for item in summaries if item.may_be_running}
+            {item.id: names[item.id] for item in summaries if item.may_be_running}, kept
         )
         if steps := {item.container.id for item in containers if item.container.is_build_step}:
             names = naming.assign_names(summaries, steps)
@@ -354,13 +389,13 @@ class ContainerDiscovery:
             container_id: WorkloadName(namespace="", name=name)
             for container_id, name in running.items()
         }
-        others, _ = await self._inspect_all(names)
+        others, _ = await self._inspect_all(names, {})
         return (
             await self._units.find_for((*containers, *(item.container for item in others)))
         ).get(container.id)
 
     async def _inspect_all(
-        self, names: Mapping[str, WorkloadName]
+        self, names: Mapping[str, WorkloadName], kept: Mapping[str, Inspection]
     ) -> tuple[tuple[NamedContainer, ...], dict[str, str]]:
         """Inspect containers concurrently; return the running ones, and errors by container ID.
 
@@ -390,8 +425,34 @@ class ContainerDiscovery:
 
         async with anyio.create_task_group() as tasks:
             for container_id, name in names.items():
-                tasks.start_soon(inspect, container_id, name)
+                if (known := self._recall(name, kept.get(container_id))) is not None:
+                    containers.append(known)
+                else:
+                    tasks.start_soon(inspect, container_id, name)
         return tuple(containers), errors
+
+    def _recall(self, name: WorkloadName, inspection: Inspection | None) -> NamedContainer | None:
+        """Return a running container without a call to the engine, or None if that needs one."""
+        if inspection is None or (container := inspection[1]) is None:
+            return None
+        labels = self._cache.get_image_labels(container)
+        is_current = self._inspections.get(container.id) is inspection
+        if labels is None or not (is_current and container.state.running):
+            return None
+        return NamedContainer(name=name, container=container, image_labels=labels)
+
+    def _gather_inputs(self, item: NamedContainer, context: ListingContext) -> PodInputs:
+        return PodInputs(
+            container=item.container,
+            name=item.name,
+            image_labels=item.image_labels,
+            swarm=context.swarm.get(item.container.id),
+            unit=context.units.get(item.container.id),
+            similar_names=naming.list_similar_names(item.container, self.lasting_names),
+            own_components=context.own_components,
+            product=context.product,
+            settings_generation=self._settings_generation,
+        )
 
     def _build_workloads(
         self, containers: tuple[NamedContainer, ...], context: ListingContext
@@ -402,6 +463,8 @@ class ContainerDiscovery:
         workloads: list[Workload] = []
         problems: list[str] = []
         has_unread_task = False
+        inputs = (self._gather_inputs(item, context) for item in containers)
+        pods = self._pods.build_all(inputs, context.replicas)
         for item in sorted(containers, key=lambda entry: entry.name):
             if container_to_pod.is_own_command(
                 item.container, item.image_labels, context.own_components
@@ -410,22 +473,7 @@ class ContainerDiscovery:
             if (problem := _check_name(item.name)) is not None:
                 problems.append(problem)
                 continue
-            swarm = context.swarm.get(item.container.id)
-            label_settings = container_to_pod.parse_container_labels(
-                item.container, item.image_labels, item.name, swarm
-            )
-            pod = container_to_pod.build_pod(
-                item.container,
-                item.name,
-                label_settings,
-                self._settings_for,
-                context.own_components,
-                product=context.product,
-                replicas=context.replicas,
-                lasting_names=self.lasting_names,
-                unit=context.units.get(item.container.id),
-            )
-            pod = _add_namespace_owners(pod, item, containers)
+            pod = _add_namespace_owners(pods[item.container.id], item, containers)
             if item.container.id in context.not_ready:
                 pod = structs.replace(pod, ready=False)
             if item.container.id in context.crash_successors:
@@ -440,7 +488,7 @@ class ContainerDiscovery:
             paths = structs.replace(paths, data_root=context.information.docker_root_dir or None)
             workloads.append(Workload(pod=pod, whereabouts=paths))
             problems += (f"{qualified_name(pod)}: {text}" for text in pod.label_problems)
-            if swarm is not None and not is_stop_forbidden(pod):
+            if item.container.id in context.swarm and not is_stop_forbidden(pod):
                 has_unread_task |= STOP_GRACE_PERIOD not in pod.labels
         if has_unread_task and context.swarm_failure:
             problems.append(f"{UNREADABLE} ({context.swarm_failure}); {UNREADABLE_REMEDY}")

@@ -28,6 +28,7 @@ from evictd.runtimes.docker import container_to_pod, exits, naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import is_instance_running
 from evictd.runtimes.docker.direct_stop import DirectStop, open_main_process
+from evictd.runtimes.docker.event_filters import CONTAINER_CHANGES
 from evictd.runtimes.docker.late_stops import LateStops
 from evictd.runtimes.docker.listing import (
     CONCURRENT_INSPECTIONS,
@@ -163,8 +164,7 @@ class DockerRuntime:
 
     async def preload(self, pods: Collection[PodReference]) -> None:
         """List the containers if one is new, so that it can be stopped even if the engine hangs."""
-        if any(self._discovery.get_listed(pod) is None for pod in pods):
-            await self.list()
+        await self._discovery.preload(pods)
 
     async def find(self, pod: PodReference) -> Pod | None:
         """Check that a listed container still runs. A hard eviction asks the kernel if it can."""
@@ -215,9 +215,10 @@ class DockerRuntime:
         back_off = BackOff(RECONNECT_SECONDS)
         while True:
             start_seconds = anyio.current_time()
+            actions = await self._select_actions()
             self._discovery.set_following(following=True)
             try:
-                async for event in self._engine.events(since):
+                async for event in self._engine.events(since, actions=actions):
                     since = max(since or 0, event.time_nano + 1)
                     if not event.action.startswith("exec"):  # as sent for every health check
                         self._discovery.invalidate(event.container_id)
@@ -227,6 +228,13 @@ class DockerRuntime:
                 self._discovery.set_following(following=False)
             await anyio.sleep(back_off.pause_seconds(anyio.current_time() - start_seconds))
             yield Change(kind=ChangeKind.LOST)
+
+    async def _select_actions(self) -> Sequence[str]:
+        """Return the filter for the event stream. It is empty unless the engine is Docker."""
+        with suppress(PeerError):
+            if await self._cache.product() == container_to_pod.DOCKER:
+                return CONTAINER_CHANGES
+        return ()
 
     async def usage(self, pods: Sequence[PodReference]) -> dict[str, MemoryStatistics]:
         """Return memory statistics by UID from the engine's stats endpoint."""

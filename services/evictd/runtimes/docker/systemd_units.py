@@ -69,6 +69,8 @@ class ContainerUnits:
         self._proc = proc
         self._run_blocking = run_blocking
         self._available = False
+        self._cgroups: Mapping[str, tuple[ContainerDetails, str]] = {}
+        """The parent cgroup that was read for each inspection, by container ID."""
 
     async def find_for(self, containers: Iterable[ContainerDetails]) -> Mapping[str, ContainerUnit]:
         """Map container IDs to units.
@@ -162,19 +164,28 @@ class ContainerUnits:
         return self._available
 
     def _find_unit_names(self, containers: Iterable[ContainerDetails]) -> dict[str, str]:
-        pairs = ((container.id, self._find_unit_name(container)) for container in containers)
-        return {container_id: name for container_id, name in pairs if name is not None}
+        """Return each container's unit from its Podman label, or else from its parent cgroup."""
+        names = {}
+        cgroups = {}
+        for container in containers:
+            if (label := container.labels.get(LABEL)) is not None:
+                names[container.id] = label
+            elif parent := self._read_parent_cgroup(container):
+                cgroups[container.id] = container, parent
+                if parent.endswith(SUFFIX) and protected_units.check_names((parent,)) is None:
+                    names[container.id] = parent
+        self._cgroups = cgroups
+        return names
 
-    def _find_unit_name(self, container: ContainerDetails) -> str | None:
-        """Return the container's unit from its Podman label, or else from its parent cgroup."""
-        if (label := container.labels.get(LABEL)) is not None:
-            return label
+    def _read_parent_cgroup(self, container: ContainerDetails) -> str:
+        """Return the name of the cgroup above the container's, or an empty string if unknown."""
+        inspection, parent = self._cgroups.get(container.id, (None, ""))
+        if inspection is container:
+            return parent
         text = mounts.try_read_text(self._proc / str(container.state.pid) / "cgroup")
         paths = parse_cgroups(text).values()
         levels = next((path.split("/") for path in paths if container.id in path), [])
-        parent = next((before for before, level in pairwise(levels) if container.id in level), "")
-        is_unit = parent.endswith(SUFFIX) and protected_units.check_names((parent,)) is None
-        return parent if is_unit else None
+        return next((before for before, level in pairwise(levels) if container.id in level), "")
 
 
 def _running_dependents(stop_set: StopSet) -> tuple[str, ...]:

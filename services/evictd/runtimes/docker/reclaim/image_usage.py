@@ -28,6 +28,7 @@ from evictd.core.bounded import keep_newest
 from evictd.core.errors import EvictdError, PeerError
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.docker.client import Engine
+from evictd.runtimes.docker.event_filters import CONTAINER_CHANGES
 from evictd.runtimes.docker.models import EngineEvent, ImageSummary
 from evictd.runtimes.docker.reclaim.image_names import (
     iter_ancestors,
@@ -73,6 +74,10 @@ START_ACTIONS = frozenset({"create", "start"})
 """Events whose image name is resolved by the engine, since it may be abbreviated or retagged."""
 ARRIVAL_ACTIONS = frozenset({"pull", "tag", "import", "load", "loadfromarchive", "build", "create"})
 """Image events that add an image or a name."""
+DOCKER_ACTIONS = (*CONTAINER_CHANGES, *sorted(ARRIVAL_ACTIONS), "commit", "export", "exec_die")
+"""Includes one of each health check's three events. They displace all others from the engine's
+history, so without them a stream could never resume, and every gap would reset the images' ages.
+"""
 
 
 def read_directory_stamp(data_root: str, container_ids: Collection[str]) -> DirectoryStamp | None:
@@ -263,7 +268,8 @@ class ImageUsageTracker:
             tasks.start_soon(self._expire_replay, self._connections)
         elif self.has_unresolved_gap:
             self._resolve_gap_without_replay()
-        async for event in self._engine.events(since, images=True):
+        actions = () if self._is_podman else DOCKER_ACTIONS
+        async for event in self._engine.events(since, images=True, actions=actions):
             await self._handle_event(event)
 
     async def _expire_replay(self, connection: int) -> None:
