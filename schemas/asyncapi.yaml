@@ -3341,6 +3341,9 @@ components:
           additionalProperties:
             type: string
           default: {}
+        messageKind:
+          type: string
+          default: ''
       required: []
     Metadata:
       title: Metadata
@@ -3708,6 +3711,9 @@ components:
         skipsRestore:
           type: boolean
           default: false
+        simulated:
+          type: boolean
+          default: false
       required: []
     Setback:
       title: Setback
@@ -3726,6 +3732,9 @@ components:
             format: date-time
           - type: 'null'
           default: null
+        causeDetail:
+          type: string
+          default: ''
       required:
       - cause
     Forced:
@@ -4393,6 +4402,11 @@ components:
           items:
             $ref: '#/components/schemas/StaleProxy'
           default: []
+        faults:
+          type: array
+          items:
+            $ref: '#/components/schemas/WorkerFault'
+          default: []
       required:
       - worker
       - status
@@ -4618,6 +4632,19 @@ components:
       required:
       - pod
       - since
+    WorkerFault:
+      title: WorkerFault
+      description: One problem of a worker process. `code` is `Configuration`, `EngineMount`
+        or empty.
+      type: object
+      properties:
+        message:
+          type: string
+        code:
+          type: string
+          default: ''
+      required:
+      - message
     ReloadRequest:
       title: ReloadRequest
       description: 'Asks every worker of a node to read its configuration file again.

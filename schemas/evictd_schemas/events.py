@@ -63,6 +63,13 @@ class UnreadyRestart(Struct, frozen=True, kw_only=True, rename="camel"):
     recovering: bool = False
 
 
+class WorkerFault(Struct, frozen=True, kw_only=True, rename="camel"):
+    """One problem of a worker process. `code` is `Configuration`, `EngineMount` or empty."""
+
+    message: str
+    code: str = ""
+
+
 class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     """The status of a worker process. Its MQTT last will sets `status` to `lost`.
 
@@ -92,3 +99,5 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     message_time: Timestamp | None = None
     """Since when `message` has not been empty."""
     stale_proxies: tuple[StaleProxy, ...] = ()
+    faults: tuple[WorkerFault, ...] = ()
+    """The problems that `message` joins into one line."""

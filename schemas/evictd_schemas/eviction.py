@@ -32,6 +32,8 @@ class Reason(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=Tr
     signal: str | None = None
     message: str = ""
     annotations: dict[str, str] = {}
+    message_kind: str = ""
+    """`Pressure` or `Follower` if the evictor wrote `message`, which annotations may replace."""
 
 
 class EvictionRequestSpec(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -104,6 +106,8 @@ class Setback(Struct, frozen=True, kw_only=True, rename="camel"):
     cause: str
     attempts: int = 0
     next_try_time: Timestamp | None = None
+    cause_detail: str = ""
+    """The cause in words, without the target's name and the attempts. It may be empty."""
 
 
 class ResponderStatus(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -129,6 +133,8 @@ class ResponderStatus(Struct, frozen=True, kw_only=True, rename="camel", omit_de
     """The built-in responder's stop ended with SIGKILL."""
     skips_restore: bool = False
     """The target ended before the built-in responder stopped it, and evictd will not start it."""
+    simulated: bool = False
+    """The controller only pretended to stop the target, on a demo node."""
 
 
 class Forced(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -118,8 +118,9 @@ def test_mount_that_is_no_socket_is_reported_at_once(
     assert discover() == f"unix://{path}"
 
     async def read_first_status() -> str:
-        async with monitor_connection(f"unix://{path}") as explain:
-            return explain()
+        async with monitor_connection(f"unix://{path}") as find_fault:
+            assert find_fault().code == "EngineMount"
+            return find_fault().message
 
     assert "is not a socket; set DOCKER_SOCKET" in asyncio.run(read_first_status())
 

@@ -57,6 +57,6 @@ async def test_status_warns_of_a_responder_that_left_during_its_work(status, tex
     await node.register(SAVE, status="ready")
     await node.request()
     await node.register(SAVE, status=status)
-    (warning,) = responder_warnings(cache, Configuration(), "edge")
+    (warning,) = map(str, responder_warnings(cache, Configuration(), "edge"))
     await node.kill()
     assert text in warning

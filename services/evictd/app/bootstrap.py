@@ -102,8 +102,8 @@ class Application:
             if runtimes and (engine := engine_address(self.configuration)) is not None:
                 from evictd.runtimes.docker.connection_monitor import monitor_connection
 
-                explain = await stack.enter_async_context(monitor_connection(engine))
-                process = replace(process, explain_unhealthy=explain)
+                find_fault = await stack.enter_async_context(monitor_connection(engine))
+                process = replace(process, find_fault=find_fault)
             if self.reloader is not None:
                 await self.reloader.save()
                 if detected is not None:

@@ -362,7 +362,7 @@ async def _fetch_status(
             observation = cache.get(topics.OBSERVATION, node)
             missed = describe_missed_workloads(configuration, observation, stopped)
             inactive = describe_inactive_settings(configuration, observation)
-            responders = responder_warnings(cache, configuration, node)
+            responders = tuple(map(str, responder_warnings(cache, configuration, node)))
             warnings = (*unapplied, *gateway, *responders, *missed, *inactive)
             status = _with_file_holds(structs.replace(status, warnings=warnings), configuration)
         else:
@@ -379,7 +379,7 @@ def _diagnose_gateway(
     local = examined.loaded.configuration if isinstance(examined, AcceptedConfig) else None
     if problem := explain_gateway_failure(workers, local):
         return (problem,)
-    return (ABSENT,) if local and local.gateway.enabled and is_gateway_absent(workers) else ()
+    return (str(ABSENT),) if local and local.gateway.enabled and is_gateway_absent(workers) else ()
 
 
 def _print(status: NodeStatus, output: str) -> None:

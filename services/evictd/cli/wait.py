@@ -20,13 +20,13 @@ from evictd.client import Cache
 from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core import structs
 from evictd.core.errors import EvictdError, InputError, PeerError
-from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.protocol.constants import ONLINE_STATUSES, FaultCode
+from evictd.core.protocol.older_releases import read_configured_mode, read_faults
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.redaction import redact
-from evictd.evictor.mode import find_configured_mode, format_mode
+from evictd.evictor.mode import format_mode
 from evictd.infra.concurrency import in_thread
 from evictd.operations.reply_watcher import TimedOutError
-from evictd.runtimes import engine_mount
 from evictd.views.configuration.running_configuration import list_file_errors
 from evictd.views.health.gateway_health import (
     SERVE_RETRY_SECONDS_MAX,
@@ -117,14 +117,14 @@ async def _describe_when_ready(bus: BusOptions, node: str, *, warns: bool) -> st
             partial(_explain_unhealthy, bus)
         ):
             # Waiting does not repair a mount.
-            if anyio.current_time() >= deadline or engine_mount.REMEDY in problem:
+            if anyio.current_time() >= deadline or problem == _explain_missing_mount(cache, node):
                 raise TimedOutError(f"node {node} is not protected: {problem}; see the logs")
             await anyio.sleep(POLL_SECONDS)
         decision = cache.objects(topics.DECISION, node)[0].message
         for error in list_file_errors(cache, node) if warns else ():
             print_notice(f"warning: {sanitize_text(error)}; run `evictd reload`")
         has_gateway = await _wait_for_gateway(cache, node, configuration, deadline)
-    mode = format_mode(decision.mode, find_configured_mode(decision))
+    mode = format_mode(decision.mode, read_configured_mode(decision))
     return f"on node {node} in mode {mode}{_describe(configuration.gateway) if has_gateway else ''}"
 
 
@@ -174,10 +174,15 @@ def _explain_delay(cache: Cache, node: str) -> str:
     evictor, decision = online.get(Role.EVICTOR) or online[ALL], cache.get(topics.DECISION, node)
     if decision is None or decision.epoch < evictor.epoch:
         return "the evictor has made no decision since it started"
-    for status in online.values():
-        if engine_mount.REMEDY in status.message:
-            return sanitize_text(status.message)
-    return explain_unreachable(cache, node, utc_now())
+    return _explain_missing_mount(cache, node) or explain_unreachable(cache, node, utc_now())
+
+
+def _explain_missing_mount(cache: Cache, node: str) -> str:
+    for entry in cache.objects(topics.WORKER, node):
+        codes = {fault.code for fault in read_faults(entry.message)}
+        if entry.message.status in ONLINE_STATUSES and FaultCode.ENGINE_MOUNT in codes:
+            return sanitize_text(entry.message.message)
+    return ""
 
 
 def _explain_unhealthy(bus: BusOptions) -> str:

@@ -419,7 +419,8 @@ class TreeReader:
 
     def _read_list(self, node: Node, item_type: inspect.Type, path: KeyPath) -> Any:
         if not isinstance(node, Items):
-            return self._reject_shape(node, path, "a list")
+            hint = "; write a list as [a, b]" if isinstance(node, Scalar) else ""
+            return self._reject_shape(node, path, "a list", hint)
         read = [self.read(item, item_type, (*path, index)) for index, item in enumerate(node.items)]
         return UNSET if UNSET in read else read
 
@@ -441,8 +442,6 @@ class TreeReader:
         actual = {Scalar: "a single value", Mapping: "a mapping", Items: "a list"}[type(node)]
         is_threshold = len(path) > 1 and path[-2] in THRESHOLD_SECTIONS
         hint = "; use 0% to disable the threshold" if is_threshold else hint
-        if isinstance(node, Scalar) and expected == "a list":
-            hint = "; write a list as [a, b]"
         return self.reject(node.place, path, f"expected {expected}, got {actual}{hint}")
 
     def _unique_entries(self, node: Mapping, path: KeyPath) -> Iterator[tuple[Scalar, Node]]:

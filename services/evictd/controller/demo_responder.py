@@ -9,6 +9,7 @@ from evictd.controller.state import (
     TargetState,
     is_refused,
     protocol_time,
+    with_eviction,
 )
 from evictd.controller.state_updates import target_of
 from evictd.core import structs
@@ -31,6 +32,8 @@ def simulate_stop(rules: ControllerRules, state: TargetState, now: Now) -> Targe
         if entry is None or entry.name != DEFAULT_RESPONDER:
             continue
         metadata, dry_run = eviction.metadata, eviction.status.dry_run
+        entry = structs.replace(entry, simulated=not dry_run)
+        state = with_eviction(state, progress_report_merging.with_responder_status(eviction, entry))
         report = Report(
             eviction_uid=metadata.uid,
             completion_time=protocol_time(now),

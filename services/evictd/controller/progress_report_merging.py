@@ -71,7 +71,7 @@ def apply_report(policy: Policy, state: TargetState, update: ReportUpdate, now: 
     entry = responder_status(eviction.status.responders, update.responder)
     if entry is not None and _confirms_oom_kill(eviction, update):
         entry = structs.replace(entry, oom_killed=True, skips_restore=update.report.skips_restore)
-        eviction = _with_responder_status(eviction, entry)
+        eviction = with_responder_status(eviction, entry)
         state = with_eviction(state, eviction)
     if future_time_fields(update.report, now) or entry is None or entry.start_time is None:
         return state
@@ -107,7 +107,7 @@ def publish_report(state: TargetState, eviction: Eviction, now: Now) -> TargetSt
     updated = _merge_report(eviction, entry, run, protocol_time(now))
     times = {**run.merged_times, entry.name: protocol_time(now)}
     state = structs.replace(state, run=structs.replace(run, merged_times=times))
-    return with_eviction(state, _with_responder_status(eviction, updated))
+    return with_eviction(state, with_responder_status(eviction, updated))
 
 
 def next_flush_time(policy: Policy, state: TargetState, eviction: Eviction) -> datetime | None:
@@ -129,7 +129,7 @@ def find_eviction(state: TargetState, namespace: str, name: str) -> Eviction | N
     return None
 
 
-def _with_responder_status(eviction: Eviction, entry: ResponderStatus) -> Eviction:
+def with_responder_status(eviction: Eviction, entry: ResponderStatus) -> Eviction:
     entries = tuple(
         entry if item.name == entry.name else item for item in eviction.status.responders
     )

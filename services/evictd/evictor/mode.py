@@ -13,15 +13,13 @@ from evictd.core.workloads.restart_level import has_restart_level
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.state import EvictorState
-from evictd_schemas import Decision, Pod
+from evictd_schemas import Pod
 
 ACT_WITHOUT_CANDIDATES = "act, but no workload is an eviction candidate"
 NO_CANDIDATES_HINT = (
     f"mode is {ACT_WITHOUT_CANDIDATES}, so none is evicted: list workloads with "
     "`evictd init --update`"
 )
-_RELEASED_HINT = "mode is act, but no workload is an eviction candidate"
-"""The only sign of that fallback in the Decisions of releases before 0.4.0. Do not reword it."""
 
 
 def effective_rules(rules: Rules, state: EvictorState, update: PressureUpdate) -> Rules:
@@ -63,13 +61,6 @@ def describe_mode_fallback(rules: Rules, state: EvictorState) -> str:
         if state.last_pass.is_configured_to_act and rules.mode is Mode.OBSERVE
         else ""
     )
-
-
-def find_configured_mode(decision: Decision) -> str:
-    """Return the mode that the evictor was given, which differs while it has no candidates."""
-    if decision.configured_mode is not None:
-        return decision.configured_mode
-    return Mode.ACT if _RELEASED_HINT in decision.reason else decision.mode
 
 
 def format_mode(mode: str, configured_mode: str | None) -> str:

@@ -87,7 +87,7 @@ class AccessPolicy:
             raise ApiError(HTTPStatus.UNAUTHORIZED, message, "Authorization")
         if not self._has_token(request):
             message = "missing or wrong token; send the header `Authorization: Bearer TOKEN`"
-            raise ApiError(HTTPStatus.UNAUTHORIZED, message, "Authorization")
+            raise ApiError(HTTPStatus.UNAUTHORIZED, message, "Authorization", code="WrongToken")
 
     def _has_token(self, request: web.Request) -> bool:
         scheme, _, token = request.headers.get("Authorization", "").partition(" ")

@@ -2,7 +2,7 @@
 
 from typing import Annotated, Literal
 
-from msgspec import Meta, Struct
+from msgspec import UNSET, Meta, Struct, UnsetType
 
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, Unit
 from evictd.operations.operator_commands import HOLD_SECONDS_MAX
@@ -54,6 +54,8 @@ class Error(Output, frozen=True, kw_only=True):
 
     message: str
     field: str | None = None
+    code: str | UnsetType = UNSET
+    """`WrongToken` if the configured token is missing or wrong; otherwise absent."""
 
 
 class Probe(Output, frozen=True, kw_only=True):
@@ -283,6 +285,7 @@ class FinishedEviction(Output, frozen=True, kw_only=True):
     - `is_process`: the target was one process of the `cause`, which kept running.
     - `kind`: what it counts as, or null unless it has succeeded.
     - `restartFailure`: in words, how the workload failed after its restart; else empty.
+    - `isPreview`: it is a dry run that the dashboard of an earlier release made by itself.
     """
 
     uid: str
@@ -307,6 +310,7 @@ class FinishedEviction(Output, frozen=True, kw_only=True):
     is_process: bool = False
     kind: EvictionKind | None = None
     restart_failure: str = ""
+    is_preview: bool = False
 
 
 class History(Output, frozen=True, kw_only=True):

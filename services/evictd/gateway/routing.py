@@ -40,10 +40,13 @@ class Access(Enum):
 class ApiError(Exception):
     """Ends a request with an `Error` body. `field` names the input at fault."""
 
-    def __init__(self, status: int, message: str, field: str | None = None) -> None:
+    def __init__(
+        self, status: int, message: str, field: str | None = None, *, code: str = ""
+    ) -> None:
         super().__init__(message)
         self.status = status
         self.field = field
+        self.code = code
 
 
 @dataclass(frozen=True, kw_only=True)

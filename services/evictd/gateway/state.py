@@ -15,8 +15,8 @@ from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.demo.detection import NodeKind, node_kind
 from evictd.core.observations import active_conditions
+from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.workloads.names import qualified_name
-from evictd.evictor.mode import find_configured_mode
 from evictd.gateway.cache import DeferredCache
 from evictd.gateway.models import NodeList, NodeSummary, Signal
 from evictd.gateway.node_history import LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX, NodeHistory
@@ -133,7 +133,7 @@ class GatewayState:
             if pressure and health is NodeHealth.PRESSURE
             else (),
             mode=None if decision is None else decision.mode,
-            configured_mode=None if decision is None else find_configured_mode(decision),
+            configured_mode=None if decision is None else read_configured_mode(decision),
             demo=self.is_demo(node),
             observed=None if observation is None else observation.time,
             age_seconds=observation_age_seconds(cache, node, now),

@@ -10,6 +10,7 @@ import msgspec
 import structlog
 from aiohttp import web
 from aiohttp.typedefs import Handler
+from msgspec import UNSET
 
 from evictd.gateway.access import AccessPolicy
 from evictd.gateway.models import Error
@@ -103,7 +104,8 @@ async def _report_errors(request: web.Request, handler: Handler) -> web.StreamRe
     try:
         return await handler(request)
     except ApiError as error:
-        status, body = error.status, Error(message=str(error), field=error.field)
+        status = error.status
+        body = Error(message=str(error), field=error.field, code=error.code or UNSET)
         if status == HTTPStatus.UNAUTHORIZED:
             headers["WWW-Authenticate"] = "Bearer"
     except web.HTTPException as error:

@@ -7,8 +7,8 @@ from http import HTTPStatus
 from evictd.core.compiled_config import Mode
 from evictd.core.protocol.constants import RequestType
 from evictd.core.protocol.holds import CommandVerb
+from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.workloads.names import qualified_name
-from evictd.evictor.mode import find_configured_mode
 from evictd.gateway.commands import build_command, end_holds
 from evictd.gateway.models import (
     AcceptedRequest,
@@ -118,7 +118,7 @@ async def create_restore(call: Call) -> CommandResult:
     with field_errors("workload"):
         _, pod = find_stopped_pod([*list_stopped_pods(view)], resolve_name(view, body.workload))
     decision = view.get(topics.DECISION, node)
-    if decision is not None and find_configured_mode(decision) != Mode.ACT:
+    if decision is not None and read_configured_mode(decision) != Mode.ACT:
         raise ApiError(HTTPStatus.CONFLICT, f"cannot restore workloads in mode {decision.mode}")
     restore = build_command(
         node, CommandVerb.RESTORE, RESTORE_EXPIRY_SECONDS, qualified_name(pod), force=body.force

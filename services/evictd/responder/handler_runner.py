@@ -17,7 +17,7 @@ from anyio.abc import TaskGroup, TaskStatus
 
 from evictd.core.effects import Assigned, Tick
 from evictd.core.protocol.constants import EXPECTED_MAX
-from evictd.core.protocol.responders import FAILURE_PREFIX
+from evictd.core.protocol.older_releases import FAILURE_PREFIX
 from evictd.core.text.redaction import redact
 from evictd.core.workloads.names import qualified_name
 from evictd.infra.bus import Bus, Delivery, RetainedSnapshot

@@ -25,7 +25,6 @@ COLUMNS_MAX = 5
 """Maximum number of signal columns in the table. JSON output includes all signals."""
 INDENT = " " * 10
 EMPTY_CELL = "-"
-ORDER_PREFIX = "ordered to "
 
 
 class RequestSummary(Struct, frozen=True, kw_only=True, rename="camel"):
@@ -49,6 +48,7 @@ class TimelineEntry(Struct, frozen=True, kw_only=True, rename="camel"):
     - `signals`: the available amounts, as the profile computes them.
     - `conditions`, `unknown`: the node conditions that are True and Unknown, respectively.
     - `reclaim`, `asked`, `happened`: the reclaim steps, eviction requests and event messages.
+    - `orders`: those of `happened` that order a restore or a forget. Only the table uses them.
     - `cleanup_seconds`: how long the kubelet would wait for evicted pods to be cleaned up.
     - `admission`: whether the node would admit each of the scenario's `admissionPods`.
     - `notifiers`: for each memory threshold, the usage in bytes that triggers a cgroup v1
@@ -64,6 +64,7 @@ class TimelineEntry(Struct, frozen=True, kw_only=True, rename="camel"):
     reclaim: tuple[str, ...] = ()
     asked: tuple[RequestSummary, ...] = ()
     happened: tuple[str, ...] = ()
+    orders: tuple[str, ...] = ()
     cleanup_seconds: int | None = None
     admission: dict[str, bool] = {}
     notifiers: dict[str, int | None] = {}
@@ -85,6 +86,7 @@ class Timeline:
         self.entries: list[TimelineEntry] = []
         self._requests: list[RequestSummary] = []
         self._messages: list[str] = []
+        self._orders: list[str] = []
         self._reclaim: tuple[str, ...] = ()
         self._event_ids: set[str] = set()
 
@@ -109,7 +111,9 @@ class Timeline:
         self._reclaim = order.steps
         if order.target is not None:
             action = "forget" if order.kind == OrderKind.FORGET else "restore"
-            self._messages.append(f"{ORDER_PREFIX}{action} {display_name(order.target)}")
+            message = f"ordered to {action} {display_name(order.target)}"
+            self._messages.append(message)
+            self._orders.append(message)
 
     def add_request(self, pod: PodReference, request: EvictionRequest) -> None:
         """Record an eviction request or its withdrawal."""
@@ -140,9 +144,11 @@ class Timeline:
                 reclaim=self._reclaim,
                 asked=tuple(self._requests),
                 happened=tuple(self._messages),
+                orders=tuple(self._orders),
             )
         )
-        self._requests, self._messages, self._reclaim = [], [], ()
+        self._requests, self._messages, self._orders = [], [], []
+        self._reclaim = ()
 
     def flush(self) -> None:
         """Move the buffered requests and events to the last row."""
@@ -151,8 +157,9 @@ class Timeline:
             last,
             asked=(*last.asked, *self._requests),
             happened=(*last.happened, *self._messages),
+            orders=(*last.orders, *self._orders),
         )
-        self._requests, self._messages = [], []
+        self._requests, self._messages, self._orders = [], [], []
 
     def annotate(self, index: int, **fields: Unpack[Annotations]) -> None:
         """Update fields, such as the note, of the simulation output row at `index`."""
@@ -210,8 +217,7 @@ def format_decision(entry: TimelineEntry) -> str:
     decision = entry.decision
     if decision is None:
         return "; ".join(entry.happened) if entry.happened else EMPTY_CELL
-    orders = [text for text in entry.happened if text.startswith(ORDER_PREFIX)]
-    return "; ".join([_format_action(entry, decision), *orders])
+    return "; ".join([_format_action(entry, decision), *entry.orders])
 
 
 def _format_action(entry: TimelineEntry, decision: Decision) -> str:
@@ -304,6 +310,7 @@ def _format_details(entry: TimelineEntry) -> Iterator[str]:
 
 def _as_builtins(entry: TimelineEntry) -> dict[str, Any]:
     fields: dict[str, Any] = msgspec.to_builtins(entry)
+    del fields["orders"]
     decision = fields["decision"]
     if decision is not None:
         for name in ("epoch", "rev", "node"):

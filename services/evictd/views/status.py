@@ -15,6 +15,7 @@ from evictd.core.demo.detection import NodeKind, node_kind
 from evictd.core.observations import all_conditions_unknown
 from evictd.core.protocol.constants import ConditionStatus, PresenceStatus
 from evictd.core.protocol.drains import describe_drain, format_restore_command
+from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.protocol.responders import active_responder
 from evictd.core.signals.data_disks import signals_of
 from evictd.core.signals.names import (
@@ -29,7 +30,6 @@ from evictd.evaluator.reading_plausibility import effective_readings
 from evictd.evictor.disk.selection import stops_only_writer
 from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.mode import find_configured_mode
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.evictor.state import EvictorState
 from evictd.problems import Problem, find_problems
@@ -264,7 +264,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         notes=(f"{describe_unlisted(unlisted)}; {COVER_SERVICES}",) if unlisted else (),
         source="bus",
         mode=decision.mode if decision is not None else rules.mode,
-        configured_mode=None if decision is None else find_configured_mode(decision),
+        configured_mode=None if decision is None else read_configured_mode(decision),
         observed=None if observation is None else observation.time,
         known=is_pressure_known(pressure),
         conditions=tuple(list_notable_conditions(pressure)),
@@ -459,11 +459,7 @@ def describe_worker_problems(statuses: Collection[WorkerStatus]) -> Iterator[str
             yield f"{', '.join(affected)}: {status.message}"
         for name, seconds in sorted(status.lag.items()):
             text = _describe_lag(name, seconds)
-            if (
-                seconds > LAG_WARNING_SECONDS
-                and text
-                and name.removesuffix(WAITING_SUFFIX) not in status.message
-            ):
+            if seconds > LAG_WARNING_SECONDS and text:
                 yield f"{status.worker}: {text}"
 
 

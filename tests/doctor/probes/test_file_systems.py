@@ -31,7 +31,15 @@ SPLIT = Sources(file_systems=FileSystemSources(imagefs="/proc"))
 
 
 def threshold_row(text: str, state: str) -> ThresholdRow:
-    return ThresholdRow(text=text, kind="hard", amount="", capacity="", left="", state=state)
+    return ThresholdRow(
+        text=text,
+        kind="hard",
+        amount="",
+        capacity="",
+        left="",
+        state=state,
+        signals=(text.partition("<")[0].strip(),),
+    )
 
 
 def observed(**available: int) -> Observation:

@@ -15,9 +15,9 @@ from tests.evictor.harnesses.default_host import (
     started,
 )
 
+from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.workloads.host_processes import explain_exemption
 from evictd.evictor.inputs import CommandUpdate
-from evictd.evictor.mode import find_configured_mode
 from evictd_schemas import OperatorCommand, TrackedProcess
 
 PROTECTED = {"protected": True}
@@ -271,5 +271,5 @@ def test_node_without_candidates_is_known_to_be_configured_to_act():
     host.run(10, 1)
     decision = host.harness.state.decision
     reworded = structs.replace(decision, reason="")
-    assert (reworded.mode, find_configured_mode(reworded)) == ("observe", "act")
-    assert find_configured_mode(structs.replace(decision, configured_mode=None)) == "act"
+    assert (reworded.mode, read_configured_mode(reworded)) == ("observe", "act")
+    assert read_configured_mode(structs.replace(decision, configured_mode=None)) == "act"

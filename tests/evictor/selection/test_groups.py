@@ -138,6 +138,7 @@ def test_whole_group_is_evicted_even_after_pressure_ends() -> None:
     reason = following.requests[0].spec.reason
     assert reason is not None
     assert reason.message == "Evicted together with shop/web, group app. "
+    assert reason.message_kind == "Follower"
     assert not has_custom_message(reason)
     harness.gone("db")
     harness.answer("db")

@@ -106,7 +106,7 @@ async def test_monitor_reports_a_proxy_that_is_gone(monkeypatch):
     with socket.socket() as closed, anyio.fail_after(30):
         closed.bind(("127.0.0.1", 0))
         address = f"tcp://127.0.0.1:{closed.getsockname()[1]}"
-        async with connection_monitor.monitor_connection(address) as explain:
-            while not explain():  # noqa: ASYNC110 - the monitor has no event
+        async with connection_monitor.monitor_connection(address) as find_fault:
+            while not find_fault():  # noqa: ASYNC110 - the monitor has no event
                 await anyio.sleep(0.01)
-            assert "recreate its socket proxy" in explain()
+            assert "recreate its socket proxy" in find_fault().message

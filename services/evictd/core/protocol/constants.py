@@ -45,6 +45,8 @@ RESTART_FEATURE = "restart"
 """In a WorkerStatus: the worker knows a request's `restart` field."""
 EXPECTED_MAX = timedelta(seconds=315_360_000)
 """How far in the future a responder's expected completion time may be: ten years."""
+CAUSE_DETAIL_LENGTH_MAX = 500
+"""The longest `setback.causeDetail` in a responder's report, in characters."""
 MESSAGE_LENGTH_MAX = 4000
 """The EvictionRequest API's size limit for a responder's message."""
 HEARTBEAT_SECONDS = 180.0
@@ -219,3 +221,21 @@ class InterruptionReason(StrEnum):
     START_DEADLINE = "StartDeadline"
     HEARTBEAT_DEADLINE = "HeartbeatDeadline"
     RESPONDER_LOST = "ResponderLost"
+
+
+class MessageKind(StrEnum):
+    """The values of `Reason.message_kind`."""
+
+    PRESSURE = "Pressure"
+    """The kubelet's message for the victim of a threshold."""
+    FOLLOWER = "Follower"
+    """The message for a workload that is evicted together with that victim."""
+
+
+class FaultCode(StrEnum):
+    """The values of `WorkerFault.code`."""
+
+    CONFIGURATION = "Configuration"
+    """The worker does not use all of its file, as its `ConfigurationStatus` also says."""
+    ENGINE_MOUNT = "EngineMount"
+    """The engine's socket is not mounted, which lasts until the container is recreated."""

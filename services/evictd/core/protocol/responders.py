@@ -26,6 +26,7 @@ from evictd.core.protocol.constants import (
     PresenceStatus,
     ResponderState,
 )
+from evictd.core.protocol.older_releases import read_responder_error
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.time import add_seconds
 from evictd.core.workloads.processes import is_workload_process
@@ -48,8 +49,6 @@ controller.
 
 Chain = tuple[TargetResponder, ...]
 
-FAILURE_PREFIX = "failed: "
-"""Starts the report message of a failed responder, for consumers that read only the message."""
 DEFAULT_DEADLINE_SECONDS = 1200.0
 """By default, a responder is interrupted after this long without a heartbeat."""
 REPORT_GRACE_SECONDS = 5.0
@@ -174,7 +173,7 @@ def _matching_responders(
 
 def responder_error(entry: ResponderStatus) -> str:
     """Return the error that a failed responder reported, on one line."""
-    return sanitize_text(entry.message.removeprefix(FAILURE_PREFIX)) or "no reason given"
+    return sanitize_text(read_responder_error(entry)) or "no reason given"
 
 
 class TargetPhase(StrEnum):

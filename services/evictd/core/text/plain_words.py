@@ -14,15 +14,14 @@ from evictd.core.protocol.constants import (
     RESTART_ABOVE,
     ConditionReason,
     InterruptionReason,
+    MessageKind,
 )
+from evictd.core.protocol.older_releases import read_message_kind
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS, Resource, find_signal, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.text.formatting import describe_comparison, describe_conditions, threshold_kind
 from evictd_schemas import Number, Reason, ThresholdStatus
-
-KUBELET_OPENING = "The node was low on resource: "
-FOLLOWER_OPENING = "Evicted together with "
 
 PARTICIPANTS = {
     NODE_PRESSURE: "resource pressure",
@@ -96,8 +95,7 @@ def describe_reason(reason: Reason | None) -> str:
 
 def has_custom_message(reason: Reason) -> bool:
     """Return whether a reason's message is not one that the evictor writes for pressure."""
-    message = reason.message.strip()
-    return bool(message) and not message.startswith((KUBELET_OPENING, FOLLOWER_OPENING))
+    return bool(reason.message.strip()) and read_message_kind(reason) not in tuple(MessageKind)
 
 
 def describe_pressure(reason: Reason) -> str:
@@ -115,7 +113,7 @@ def describe_pressure(reason: Reason) -> str:
     if available is not None and threshold is not None:
         kind = "soft" if annotations.threshold_kind == "soft" else "hard"
         state = _describe_level(signal, available, threshold, kind) + _format_condition(annotations)
-    elif note or (growth and reason.message.startswith(KUBELET_OPENING)):
+    elif note or (growth and read_message_kind(reason) == MessageKind.PRESSURE):
         state = SHORTAGES[resource]
     else:
         return ""

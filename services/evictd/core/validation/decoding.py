@@ -25,7 +25,7 @@ from evictd.core.validation.fields import too_many
 from evictd.core.validation.json_syntax import explain_other_format
 from evictd.core.validation.kubernetes_fields import is_kubernetes_field, without_unused_fields
 from evictd.core.validation.misspelled_fields import suggest_field
-from evictd.core.validation.misspelled_safety_fields import explain_near_miss, explain_other_target
+from evictd.core.validation.misspelled_safety_fields import check_near_miss, check_other_target
 from evictd.core.validation.problem import Problem
 from evictd.core.validation.protection_hints import CLASS_FIELD, LABEL_MARKER, apply_hints
 from evictd.core.validation.unknown_fields import suggest_remedy
@@ -314,19 +314,19 @@ class _Walker:
 
     def _check_unknown(self, fields: dict[str, Any], path: str, *, nested: bool) -> None:
         for key, value in fields.items():
-            reason = explain_near_miss(self._message_type, key, nested=nested)
-            if reason is None and self._lacks_target and path != "$.metadata":
-                reason = explain_other_target(key, value)
-            if reason:
-                self._report(f"{path}.{key[:80]}", reason)
+            problem = check_near_miss(self._message_type, key, nested=nested)
+            if problem is None and self._lacks_target and path != "$.metadata":
+                problem = check_other_target(key, value)
+            if problem:
+                self._report(f"{path}.{key[:80]}", problem.reason, problem.code)
             elif isinstance(value, dict) and key not in ("labels", "annotations"):
                 self._check_unknown(value, f"{path}.{key[:80]}", nested=True)
 
-    def _report(self, path: str, reason: str) -> None:
+    def _report(self, path: str, reason: str, code: str = "") -> None:
         """Record a problem. As in msgspec's errors, the field shows map keys as `[...]`."""
         if keys := _MAP_KEY.findall(path):
             reason = f"{reason} (in {', '.join(keys)})"
-        self.problems.append(Problem(field=_MAP_KEY.sub("[...]", path), reason=reason))
+        self.problems.append(Problem(field=_MAP_KEY.sub("[...]", path), reason=reason, code=code))
         if len(self.problems) >= PROBLEMS_MAX:
             raise _TooManyProblemsError
 

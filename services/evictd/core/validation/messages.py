@@ -12,6 +12,7 @@ import msgspec
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.constants import (
+    CAUSE_DETAIL_LENGTH_MAX,
     EXPECTED_MAX,
     MESSAGE_LENGTH_MAX,
     Intent,
@@ -291,6 +292,8 @@ def registration_problems(responder: str, registration: Registration) -> Iterato
 def _retry_status_problems(failure: RetryableFailure) -> Iterator[Problem]:
     if len(failure.cause) > CAUSE_LENGTH_MAX:
         yield too_long("setback.cause", len(failure.cause), CAUSE_LENGTH_MAX)
+    if len(failure.cause_detail) > CAUSE_DETAIL_LENGTH_MAX:
+        yield too_long("setback.causeDetail", len(failure.cause_detail), CAUSE_DETAIL_LENGTH_MAX)
     if failure.attempts < 0:
         yield invalid("setback.attempts", "must not be negative")
 

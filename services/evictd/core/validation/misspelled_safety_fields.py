@@ -70,7 +70,7 @@ _ALIASES = {
 _UNRELATED = frozenset({"projected"})
 """Kubernetes fields that happen to be one letter away from a safety field."""
 
-_TARGET_REMEDY = "use target"
+_MISTYPED_TARGET = "MistypedTarget"
 _TARGET_SYNONYM = re.compile(
     r"(target|workload|pod|container|service|unit|namespace|selector|match).*"
     r"|(name|app|application|project|stack|label|pattern|resource|subject|scope|filter)s?"
@@ -81,7 +81,7 @@ _WORKLOAD_NAME = re.compile(r"[^/\s.:]+/[^/\s]+")
 _DESCRIPTIVE = frozenset({"apiversion", "comment", "description", "message", "note", "reason"})
 
 
-def explain_near_miss(message_type: type, key: str, *, nested: bool = False) -> str | None:
+def check_near_miss(message_type: type, key: str, *, nested: bool = False) -> Problem | None:
     """Return why the unknown field `key` must be rejected, or None if it can be ignored.
 
     `nested` means that the key is inside an object that is itself unknown.
@@ -94,13 +94,15 @@ def explain_near_miss(message_type: type, key: str, *, nested: bool = False) -> 
             continue
         if word in _ALIASES.get(name, ()) or is_within_one_edit(word, name.lower()):
             if prefix is None:
-                return f"{message_type.__name__} messages do not support {name}; remove the field"
+                reason = f"{message_type.__name__} messages do not support {name}; remove the field"
+                return Problem(field=key, reason=reason)
             fault = "misplaced" if key == name else "misspelled"
-            return f"{fault} safety field; use {prefix}{name}"
+            code = _MISTYPED_TARGET if name == "target" else ""
+            return Problem(field=key, reason=f"{fault} safety field; use {prefix}{name}", code=code)
     return None
 
 
-def explain_other_target(key: str, value: object) -> str | None:
+def check_other_target(key: str, value: object) -> Problem | None:
     """Return why an unknown field of a command without a `target` must be rejected, or None.
 
     Such a command covers every workload, which is not meant if the field selects some.
@@ -108,13 +110,14 @@ def explain_other_target(key: str, value: object) -> str | None:
     word, values = normalize_key(key), value if isinstance(value, list) else [value]
     is_name = any(isinstance(item, str) and _WORKLOAD_NAME.fullmatch(item) for item in values)
     if _TARGET_SYNONYM.fullmatch(word) or (is_name and word not in _DESCRIPTIVE):
-        return f"unknown field, so the command would cover every workload; {_TARGET_REMEDY}"
+        reason = "unknown field, so the command would cover every workload; use target"
+        return Problem(field=key, reason=reason, code=_MISTYPED_TARGET)
     return None
 
 
 def is_target_mistyped(problems: Iterable[Problem]) -> bool:
     """Return whether a command's problems show that it was meant to have a `target`."""
-    return any(problem.reason.endswith(_TARGET_REMEDY) for problem in problems)
+    return any(problem.code == _MISTYPED_TARGET for problem in problems)
 
 
 def normalize_key(key: str) -> str:

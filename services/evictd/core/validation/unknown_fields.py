@@ -7,7 +7,7 @@ from itertools import islice
 from msgspec import inspect
 
 from evictd.core.validation.misspelled_fields import KEY_LENGTH_MAX
-from evictd.core.validation.misspelled_safety_fields import explain_near_miss, normalize_key
+from evictd.core.validation.misspelled_safety_fields import check_near_miss, normalize_key
 from evictd.core.workloads.kubernetes_pods import ContainerSpec, PodSpec, PodStatus
 from evictd_schemas import EvictionRequest, EvictionRequestSpec, Observation, Pod, Report
 from evictd_schemas.common import PodTarget, Target
@@ -62,8 +62,8 @@ def suggest_remedy(message_type: type, struct: inspect.StructType, key: str, val
 
 def _list_remedies(message_type: type, struct: type, key: str, value: object) -> Iterator[str]:
     for inner in islice(value, NESTED_KEYS_MAX) if isinstance(value, dict) else ():
-        if reason := explain_near_miss(message_type, inner[:KEY_LENGTH_MAX]):
-            yield f"its {inner[:KEY_LENGTH_MAX]} is a {reason}"
+        if problem := check_near_miss(message_type, inner[:KEY_LENGTH_MAX]):
+            yield f"its {inner[:KEY_LENGTH_MAX]} is a {problem.reason}"
     word = normalize_key(key[:KEY_LENGTH_MAX])
     for pattern, remedy in _REMEDIES.get(struct, {}).items():
         if re.fullmatch(pattern, word):

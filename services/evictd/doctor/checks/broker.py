@@ -116,8 +116,8 @@ def _diagnose_unreachable(facts: BrokerFacts, failure: str) -> Finding:
             if facts.login
             else "the broker requires credentials: set brokerUser and brokerPassword"
         )
-    elif error.startswith("tls failed"):
-        failure, _, remedy = failure.partition("; ")
+    elif facts.trial and facts.trial.tls_failure:
+        failure, remedy = facts.trial.tls_failure
     elif facts.owned and facts.running:
         remedy = (
             "evictd is running; if it uses another state directory or configuration, pass "

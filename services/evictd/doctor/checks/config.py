@@ -79,13 +79,11 @@ def check_config(facts: ConfigFacts) -> Iterator[Finding]:
             remedy="remove `evictionHard: {}` from the configuration",
         )
     for source, reason in sorted(facts.failures.items()):
-        # The kubelet's errors end with a remedy, if one is known.
-        cause, _, remedy = reason.partition("; ") if source == "kubelet" else (reason, "", "")
         yield problem(
             "sources",
-            f"{source} cannot be read: {cause}",
+            f"{source} cannot be read: {reason}",
             means=(
                 "this source's signals cannot trigger evictions, or its workloads are not listed"
             ),
-            remedy=remedy or "check the `sources` section of the configuration",
+            remedy="check the `sources` section of the configuration",
         )

@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from evictd.core.compiled_config import Mode
 from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.workloads.names import qualified_name
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.problems import Code, Problem
@@ -36,7 +37,7 @@ class StackFacts(Struct, frozen=True, kw_only=True):
     running_mode: str | None = None
     configured_mode: str | None = None
     responders: tuple[str, ...] = ()
-    responder_warnings: tuple[str, ...] = ()
+    responder_warnings: tuple[Diagnosis, ...] = ()
     pods: tuple[Pod, ...] = ()
     problems: tuple[Problem, ...] = ()
     unlisted: tuple[str, ...] = ()
@@ -78,10 +79,9 @@ def check_stack(facts: StackFacts) -> Iterator[Finding]:
             means="the configuration checked here is not the one in effect",
             remedy="run `evictd reload`, or pass the workers' file with --config",
         )
-    for warning in facts.responder_warnings:
-        text, _, remedy = warning.partition("; ")
+    for text, remedy in facts.responder_warnings:
         means = "matching workloads are stopped without running this responder first"
-        yield problem("responders", text, means=means, remedy=remedy or LOGS_REMEDY)
+        yield problem("responders", text, means=means, remedy=remedy)
     if facts.responders and not facts.responder_warnings:
         yield ok("responders", f"running: {', '.join(facts.responders)}")
     yield from _check_disk_usage(facts.pods)
@@ -122,8 +122,7 @@ def _check_workers(facts: StackFacts) -> Iterator[Finding]:
             remedy=LOGS_REMEDY,
         )
     elif facts.is_gateway_enabled and is_gateway_absent(facts.workers):
-        text, _, remedy = ABSENT.partition("; ")
-        yield note("gateway", text, remedy=remedy)
+        yield note("gateway", ABSENT.problem, remedy=ABSENT.remedy)
 
 
 def _report_problems(facts: StackFacts) -> Iterator[Finding]:

@@ -10,13 +10,13 @@ from evictd.client import connect
 from evictd.config import is_owned
 from evictd.core import structs
 from evictd.core.errors import EvictdError
+from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.doctor.checks.broker import BrokerFacts
 from evictd.doctor.checks.running_workers import StackFacts
 from evictd.doctor.probes import processes
 from evictd.doctor.probes.broker_connection import probe_broker
 from evictd.doctor.probes.broker_features import probe_features
 from evictd.doctor.probes.processes import Process, read_regular_file
-from evictd.evictor.mode import find_configured_mode
 from evictd.infra.broker import apparmor
 from evictd.infra.broker.directory import BrokerDirectory
 from evictd.infra.bus.address import Address
@@ -111,7 +111,7 @@ async def read_stack(
                 workers=tuple(item.message for item in cache.objects(topics.WORKER, node)),
                 is_served_remotely=any(host != node for host in list_serving_nodes(cache, node)),
                 is_gateway_enabled=configuration.gateway.enabled,
-                running_mode=None if decision is None else find_configured_mode(decision),
+                running_mode=None if decision is None else read_configured_mode(decision),
                 configured_mode=configured_mode,
                 responders=tuple(entry.name for entry in configuration.responders),
                 responder_warnings=responder_warnings(cache, configuration, node),

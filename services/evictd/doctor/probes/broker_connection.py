@@ -13,8 +13,9 @@ import anyio
 from aiomqtt import Client, MqttError
 from msgspec import Struct
 
+from evictd.core.text.diagnosis import Diagnosis
 from evictd.infra.bus.address import Address
-from evictd.infra.bus.client import connect, subscribe, wait_until_quiet
+from evictd.infra.bus.client import HandshakeError, connect, subscribe, wait_until_quiet
 from evictd.infra.bus.presence import read_status
 from evictd.infra.concurrency import cancel_and_wait
 from evictd_schemas import topics
@@ -42,7 +43,7 @@ class WorkerSummary(Struct, frozen=True, kw_only=True):
 class BrokerProbe(Struct, frozen=True, kw_only=True):
     """The result of testing a broker.
 
-    - `failure`: the connection error, or None.
+    - `failure`: the connection error, or None. `tls_failure` has its parts if TLS is the cause.
     - `seconds`: the time taken to connect.
     - `listed`: the number of retained messages received from one wildcard subscription.
     - `listed_in_parts`: the number after subscribing to each topic type, or None if not needed.
@@ -55,6 +56,7 @@ class BrokerProbe(Struct, frozen=True, kw_only=True):
     listed_in_parts: int | None = None
     came_back: bool = False
     workers: tuple[WorkerSummary, ...] = ()
+    tls_failure: Diagnosis | None = None
 
 
 @dataclass(kw_only=True)
@@ -110,6 +112,8 @@ async def probe_broker(address: Address) -> BrokerProbe:
                 return await _run_checks(client, receiver, connect_seconds)
     except TimeoutError:
         return BrokerProbe(failure=f"no answer within {TRIAL_SECONDS:g} s")
+    except HandshakeError as error:
+        return BrokerProbe(failure=str(error), tls_failure=error.diagnosis)
     except (MqttError, OSError) as error:
         return BrokerProbe(failure=str(error) or type(error).__name__)
 

@@ -186,7 +186,8 @@ def probe_filesystems(
         directories[name] = path_for_signal({}, name, sources.root_path) or ""
     devices = disk.mounted_devices(directories, Path(sources.proc_path))
     mounts = parse_mounts(try_read_text(Path(sources.proc_path, "self/mountinfo")) or "")
-    met = [row.text for row in thresholds if row.state == "met"]
+    met = [row for row in thresholds if row.state == "met"]
+    signals = {signal for row in thresholds for signal in row.signals}
     for directory in dict.fromkeys(directories.values()):
         names = tuple(name for name, path in directories.items() if path == directory)
         prefixes = tuple(f"{name}." for name in names)
@@ -198,10 +199,10 @@ def probe_filesystems(
             device=devices.get(names[0]),
             space=observation.signals.get(f"{names[0]}.available"),
             inodes=observation.signals.get(f"{names[0]}.inodesFree"),
-            met=tuple(text for text in met if text.startswith(prefixes)),
+            met=tuple(row.text for row in met if row.signals[0].startswith(prefixes)),
             read_only=mount is not None and mount.read_only,
             kind="" if mount is None else mount.kind,
-            is_enforced=not point or any(prefixes[0] in row.text for row in thresholds),
+            is_enforced=not point or any(signal.startswith(prefixes[0]) for signal in signals),
         )
 
 

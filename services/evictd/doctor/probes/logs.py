@@ -59,7 +59,7 @@ async def probe_logs(
 async def _probe(engine: Engine, responder: Path | None, *, truncates: bool) -> LogFacts | None:
     information, facts = await engine.information(), LogFacts(truncates=truncates)
     if information.is_podman:
-        obstacle, _, remedy = PODMAN_LOGS.partition("; ")
+        obstacle, remedy = PODMAN_LOGS
         return structs.replace(facts, obstacle=obstacle, remedy=remedy) if truncates else None
     root, pods = information.docker_root_dir, await identify_log_owners(engine)
     unrotated = [qualified_name(pods[key]) for key in pods if await _is_unrotated(engine, key)]

@@ -8,6 +8,7 @@ from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd.core.protocol.older_releases import read_refusal
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.processes import ProcessOutcome, describe_process
@@ -58,9 +59,7 @@ def handle_refusal(rules: Rules, state: EvictorState, update: EvictionUpdate, no
     attempt = structs.replace(attempt, outcome=ProcessOutcome.REFUSED)
     context = build_context(rules, latest, layout, {}, now)
     state = store_attempt(state, target.uid, attempt)
-    state, effects = _fall_back(
-        context, state, attempt, entry.message.rpartition(f"{target.name}: ")[2]
-    )
+    state, effects = _fall_back(context, state, attempt, read_refusal(entry, target.name))
     if state.disk.pending_reclaim is not None:  # The next sample decides whether to interrupt it.
         return state, effects
     state, evictions = eviction_pass.synchronize(context, state)

@@ -11,11 +11,7 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Publish
-from evictd.core.protocol.annotations import (
-    RequestAnnotations,
-    add_annotations,
-    read_annotations,
-)
+from evictd.core.protocol.annotations import RequestAnnotations, add_annotations, read_annotations
 from evictd.core.protocol.conditions import failure_reason, is_condition_true
 from evictd.core.protocol.constants import (
     LOCAL_STORAGE,
@@ -23,6 +19,7 @@ from evictd.core.protocol.constants import (
     RESTART_ABOVE,
     ConditionReason,
     Intent,
+    MessageKind,
     RequestConditionType,
     RequestType,
 )
@@ -89,6 +86,7 @@ def pressure_reason(
     return Reason(
         signal=signal,
         message="".join(sentences),
+        message_kind=MessageKind.PRESSURE,
         annotations={}
         if pod.stats is None
         else _build_annotations(resource, pod_usage, containers).encode(),

@@ -8,10 +8,8 @@ from collections.abc import Mapping
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
-from evictd.core.protocol.annotations import (
-    RequestAnnotations,
-    read_annotations,
-)
+from evictd.core.protocol.annotations import RequestAnnotations, read_annotations
+from evictd.core.protocol.constants import MessageKind
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
@@ -131,7 +129,12 @@ def _follower_reason(
     note = f"it is evicted together with {qualified_name(following.after)}"
     annotations = following.cause | RequestAnnotations(note=note)
     annotations |= restore_annotations(rules, state, pod, following.signal, now)
-    return Reason(signal=following.signal, message=message, annotations=annotations.encode())
+    return Reason(
+        signal=following.signal,
+        message=message,
+        message_kind=MessageKind.FOLLOWER,
+        annotations=annotations.encode(),
+    )
 
 
 def _can_evict(

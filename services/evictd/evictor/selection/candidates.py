@@ -61,6 +61,13 @@ def next_victim(ranking: Sequence[RankedPod]) -> RankedPod | None:
     return next((row for row in ranking if row.verdict == Verdict.VICTIM), None)
 
 
+def describe_rank(rules: Rules, signal: str, entry: RankingEntry) -> str:
+    """Describe the usage and the priority by which a pod is ranked."""
+    usage = _describe_usage(rules, signal, entry)
+    caveat = _describe_inaccuracy(signal, entry.pod)
+    return "; ".join(filter(None, (usage, caveat, f"priority {entry.priority}")))
+
+
 def _describe_ignored_budgets(rules: Rules, pod: Pod) -> str:
     """Name the disruption budgets that cover the pod, which node-pressure eviction ignores."""
     if not rules.budgets:
@@ -84,11 +91,9 @@ def _build_row(
         is_uncovered = find_auto_coverage(rules, entry.pod) is AutoCoverage.NONE
         code = VerdictCode.NOT_OPTED_IN if is_uncovered else VerdictCode.AUTOMATIC
     if is_described:
-        usage, rank = _describe_usage(rules, signal, entry), f"priority {entry.priority}"
-        caveat = _describe_inaccuracy(signal, entry.pod)
         is_eligible = verdict in ELIGIBLE_VERDICTS
         ignored = _describe_ignored_budgets(rules, entry.pod) if is_eligible else ""
-        why = "; ".join(filter(None, (why, usage, caveat, rank, ignored)))
+        why = "; ".join(filter(None, (why, describe_rank(rules, signal, entry), ignored)))
     return RankedPod(
         pod=pod_reference(entry.pod),
         verdict=verdict,

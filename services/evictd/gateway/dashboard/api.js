@@ -28,7 +28,7 @@ export function setCsrfToken(token) {
   }
 }
 
-/** GET a JSON document, or POST `body`. If the gateway refuses, the error has `status` and `field`. */
+/** GET a JSON document, or POST `body`. If the gateway refuses, the error has `status`, `field` and `code`. */
 export async function request(path, body, options = {}) {
   const post = body && {
     method: "POST",
@@ -90,6 +90,6 @@ async function send(path, options) {
   };
   const response = await fetch(`api/v1/${path}`, { ...options, headers, cache: "no-store" });
   if (response.ok) return response;
-  const { message = `HTTP ${response.status}`, field } = await response.json().catch(() => ({}));
-  throw Object.assign(new Error(message), { status: response.status, field });
+  const { message = `HTTP ${response.status}`, field, code } = await response.json().catch(() => ({}));
+  throw Object.assign(new Error(message), { status: response.status, field, code });
 }

@@ -6,9 +6,6 @@ import { formatDay, formatDuration, formatMinute, formatSecond } from "./format.
 
 const VISIBLE_ENTRIES = 5;
 
-/** The reason of the dry run that the Evict button of earlier releases made. The history leaves it out. */
-const PREVIEW_REASON = "Preview from the dashboard.";
-
 export const isEvicted = ({ outcome }) => outcome.startsWith("Evicted");
 export const isFailed = ({ outcome }) => outcome.startsWith("Failed");
 /** Return the evicted workload, or the one whose process was ended. */
@@ -36,7 +33,7 @@ export function evictionMarker(eviction) {
 }
 
 export function historyPanel(entries, now) {
-  const history = entries.filter((entry) => isEvicted(entry) || entry.why !== PREVIEW_REASON);
+  const history = entries.filter((entry) => isEvicted(entry) || !entry.isPreview);
   return panel("History", null,
     history.length > 0 ? foldedTimeline("history", history, evictionEntry, now) : placeholder("No evictions are on record."),
   );

@@ -56,7 +56,7 @@ export async function signIn(token) {
     const headers = { Authorization: `Bearer ${token}` };
     setCsrfToken((await request("session", null, { method: "POST", headers })).csrfToken);
   } catch (error) {
-    const isWrong = error.message.startsWith("missing or wrong");
+    const isWrong = error.code === "WrongToken";
     return setState({ signInError: isWrong ? "The token was not accepted." : error.message });
   }
   try {

@@ -22,6 +22,7 @@ from paho.mqtt.reasoncodes import ReasonCode
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
 from evictd.core.errors import EvictdError
+from evictd.core.text.diagnosis import Diagnosis
 from evictd.infra.bus import tls
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.publish_reader import PublishReader
@@ -46,6 +47,14 @@ LOGGER = logging.getLogger("evictd.mqtt")
 NO_DELAY = ((socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),)
 
 log = structlog.get_logger(__name__)
+
+
+class HandshakeError(MqttError):
+    """The broker is reachable, but the TLS handshake with it fails."""
+
+    def __init__(self, diagnosis: Diagnosis) -> None:
+        super().__init__(str(diagnosis))
+        self.diagnosis = diagnosis
 
 
 class SubscriptionRefusedError(MqttError):
@@ -184,7 +193,7 @@ async def connect(
                 lambda: tls.find_handshake_problem(address.host, address.port, context)
             )
             if problem is not None:
-                raise MqttError(problem) from error
+                raise HandshakeError(problem) from error
         raise
     try:
         yield client

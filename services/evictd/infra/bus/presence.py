@@ -17,7 +17,7 @@ from evictd.core.protocol.constants import ONLINE_STATUSES, RESTART_FEATURE, Pre
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.revision_counter import EPOCH_MAX, Epoch
 from evictd_schemas import ConfigurationStatus, GatewayStatus, OperatorCommand, WorkerStatus, topics
-from evictd_schemas.events import UnreadyRestart
+from evictd_schemas.events import UnreadyRestart, WorkerFault
 from evictd_schemas.outages import Outage, StaleProxy
 from evictd_schemas.topics import ALL, WORKER, Role
 
@@ -103,8 +103,7 @@ class Presence:
         self.connection = 0
         self.read_statistics: Callable[[], Mapping[str, float]] = dict
         """Delays and other statistics to include in the status, by name."""
-        self.message = ""
-        """A description of the process's current problems; empty if it is healthy."""
+        self.faults: tuple[WorkerFault, ...] = ()
         self.message_time: datetime | None = None
         self.file_holds: tuple[OperatorCommand, ...] | None = None
         """The holds in the hold file. The will omits them, since it cannot be updated."""
@@ -114,6 +113,11 @@ class Presence:
         self._snapshot_count = 0
         self._echoes: deque[int] = deque(maxlen=ECHOES_MAX)
         """Hashes of the published statuses. A whole status takes several KiB."""
+
+    @property
+    def message(self) -> str:
+        """The process's current problems in one line; empty if it is healthy."""
+        return "; ".join(fault.message for fault in self.faults)
 
     def connect(self) -> None:
         """Count a new broker connection."""
@@ -189,6 +193,7 @@ class Presence:
                 start_time=self.identity.start_time,
                 serves=self.identity.serves,
                 message=self.message,
+                faults=self.faults,
                 message_time=self.message_time,
                 lag={**self.read_statistics(), "lists": self._snapshot_count},
                 file_holds=None if status == PresenceStatus.LOST else self.file_holds,

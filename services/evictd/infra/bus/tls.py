@@ -9,6 +9,7 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile
 
 from evictd.core.errors import InputError
+from evictd.core.text.diagnosis import Diagnosis
 from evictd_schemas.connections import Tls
 
 PEM_BYTES_MAX = 1 << 20
@@ -110,14 +111,14 @@ def _trust(certificates: bytes, setting: str) -> ssl.SSLContext:
     return context
 
 
-def _explain_failure(error: OSError) -> str:
+def _explain_failure(error: OSError) -> Diagnosis:
     """Describe a failed TLS handshake and its remedy."""
     reason = str(error).rpartition("] ")[2].partition(" (_ssl")[0]
     remedy = next(text for part, text in _REMEDIES.items() if part in reason)
-    return f"TLS failed: {reason}; {remedy}"
+    return Diagnosis(f"TLS failed: {reason}", remedy)
 
 
-def find_handshake_problem(host: str, port: int, context: ssl.SSLContext) -> str | None:
+def find_handshake_problem(host: str, port: int, context: ssl.SSLContext) -> Diagnosis | None:
     """Try a handshake and explain its failure. None if it succeeds or the broker is unreachable.
 
     Under TLS 1.3, a rejected client certificate surfaces only on the first read. An MQTT client

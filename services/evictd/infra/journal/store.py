@@ -360,15 +360,23 @@ class Store:
         return self._connection
 
     def _unusable_error(self, cause: object) -> HostError:
-        return HostError(f"the journal {self.path} cannot be used: {cause}. {RECOVERY_HINT}")
+        return UnusableJournalError(f"the journal {self.path} cannot be used: {cause}")
+
+
+class UnusableJournalError(HostError):
+    """A journal cannot be opened. The message adds the way to recover to the `problem`."""
+
+    def __init__(self, problem: str) -> None:
+        super().__init__(f"{problem}. {RECOVERY_HINT}")
+        self.problem = problem
 
 
 def check_format(path: Path, version: int) -> None:
     """Raise `HostError` if the journal's schema is newer than this version of evictd supports."""
     if version > FORMAT:
-        raise HostError(
+        raise UnusableJournalError(
             f"the journal {path} was written by a newer version of evictd (format "
-            f"{version}; this version supports {FORMAT}). {RECOVERY_HINT}"
+            f"{version}; this version supports {FORMAT})"
         )
 
 
@@ -438,8 +446,10 @@ def journal_problem(path: Path, state: type[Any]) -> str | None:
         read_states(path, state, problems.append)
         read_events(path, problems.append)
         read_history(path, problems.append)
+    except UnusableJournalError as error:
+        return error.problem
     except HostError as error:
-        return str(error).removesuffix(f". {RECOVERY_HINT}")
+        return str(error)
     return f"the journal {path} is damaged: {problems[0]}" if problems else None
 
 
@@ -456,7 +466,7 @@ def _open(path: Path) -> Iterator[sqlite3.Connection]:
             check_format(path, connection.execute("PRAGMA user_version").fetchone()[0])
             yield connection
     except SQLITE_ERRORS as error:
-        raise HostError(f"the journal {path} cannot be read: {error}. {RECOVERY_HINT}") from error
+        raise UnusableJournalError(f"the journal {path} cannot be read: {error}") from error
 
 
 def _read_table(path: Path, table: str, report: Report) -> list[tuple[Any, ...]]:

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any, BinaryIO, Protocol, runtime_checkable
 
 from evictd.core.errors import HostError
+from evictd.core.protocol.constants import FaultCode
 from evictd.infra import storage
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.bus.presence import WorkloadReports
@@ -25,7 +26,7 @@ from evictd.infra.journal.sqlite import SqliteJournal
 from evictd.infra.reload_requests import Reloader, describe_file_error
 from evictd.infra.worker.inbox import Inbox
 from evictd_schemas import OperatorCommand
-from evictd_schemas.events import UnreadyRestart
+from evictd_schemas.events import UnreadyRestart, WorkerFault
 from evictd_schemas.outages import Outage, StaleProxy
 from evictd_schemas.topics import Role
 
@@ -268,7 +269,7 @@ class Health:
     link: MqttLink | None
     reloader: Reloader | None = None
     explain_unready: Callable[[], str] = report_nothing
-    explain_unhealthy: Callable[[], str] = report_nothing
+    find_fault: Callable[[], WorkerFault | None] | None = None
 
     # Each heartbeat asks all reporters, and checking for a protocol is slow on Python 3.11.
     @cached_property
@@ -290,8 +291,24 @@ class Health:
         responder = self.workers.get(Role.RESPONDER)
         return responder if isinstance(responder, HoldFileReporter) else None
 
-    def problems(self) -> str:
-        """Describe all current problems in one line, which is empty if the process is healthy."""
+    def explain_unhealthy(self) -> str:
+        """Say why health checks must fail although the workers respond; empty if they need not."""
+        fault = self.find_fault() if self.find_fault else None
+        return fault.message if fault else ""
+
+    def list_faults(self) -> tuple[WorkerFault, ...]:
+        """Return all current problems, of which a healthy process has none."""
+        faults = [WorkerFault(message=text) for text in self._describe_storage_problems()]
+        if self.reloader is not None and (error := describe_file_error(self.reloader.status)):
+            faults.append(WorkerFault(code=FaultCode.CONFIGURATION, message=error))
+        if self.find_fault and (fault := self.find_fault()):
+            faults.append(fault)
+        others = [self.liveness.problem, self._describe_broker_problem()]
+        for worker in self._problem_reporters:
+            others += worker.problems()[:WORKER_PROBLEMS_MAX]
+        return (*faults, *(WorkerFault(message=text) for text in others if text))
+
+    def _describe_storage_problems(self) -> list[str]:
         problems = [
             f"cannot store the {role}'s journal: {journal.problem}"
             if journal.problem
@@ -306,14 +323,7 @@ class Health:
             for role, journal in self.journals.items()
             if journal.damage
         ]
-        if self.reloader is not None and (error := describe_file_error(self.reloader.status)):
-            problems.append(error)
-        problems += filter(None, (self.explain_unhealthy(), self.liveness.problem))
-        if broker_problem := self._describe_broker_problem():
-            problems.append(broker_problem)
-        for worker in self._problem_reporters:
-            problems += worker.problems()[:WORKER_PROBLEMS_MAX]
-        return "; ".join(problems)
+        return problems
 
     def find_unready(self) -> dict[str, str]:
         """Return the reason for each worker that is not ready, by its name."""

@@ -48,6 +48,7 @@ from evictd.infra.worker.health import (
 from evictd.infra.worker.inbox import Inbox
 from evictd.infra.worker.node_ownership import NodeOwnership
 from evictd_schemas import GatewayStatus, topics
+from evictd_schemas.events import WorkerFault
 from evictd_schemas.topics import ALL, ParsedTopic, Role
 
 WORKER_SHUTDOWN_SECONDS = 2.0
@@ -174,8 +175,8 @@ class Process:
     extensions: Extensions = field(default_factory=Extensions)
     explain_unready: Callable[[], str] = report_nothing
     """Returns why a part of the process other than a worker is not ready; empty if all are."""
-    explain_unhealthy: Callable[[], str] = report_nothing
-    """Returns why health checks must fail although the workers respond; empty if they need not."""
+    find_fault: Callable[[], WorkerFault | None] | None = None
+    """Returns why health checks must fail although the workers respond; None if they need not."""
 
     def scope(self, spec: WorkerSpec) -> str:
         """Return the node segment of a worker's topic filters: the local node's name or `+`."""
@@ -249,7 +250,7 @@ class _Supervisor:
             link=self._link,
             reloader=process.reloader,
             explain_unready=process.explain_unready,
-            explain_unhealthy=process.explain_unhealthy,
+            find_fault=process.find_fault,
         )
         self._stop = asyncio.Event()
         self._epoch.on_raise(self._save_epoch)
@@ -323,7 +324,7 @@ class _Supervisor:
             await worker.run()
         except Exception as error:
             self._presence.gateway = self._get_gateway_status()
-            self._presence.message = f"{role} crashed: {error!r}"
+            self._presence.faults = (WorkerFault(message=f"{role} crashed: {error!r}"),)
             log.error("worker crashed", role=role.value, error=repr(error))  # noqa: TRY400 - the traceback is printed at exit
             raise _root_cause(error) from error
         if not self._stop.is_set():
@@ -357,16 +358,16 @@ class _Supervisor:
 
     def _update_status(self) -> None:
         presence, reloader = self._presence, self._process.reloader
-        message = self._health.problems()
+        faults = self._health.list_faults()
         status = (
-            message,
+            faults,
             self._health.list_file_holds(),
             reloader.status if reloader else None,
             self._get_gateway_status(),
             self._health.report_workloads(),
         )
         if status == (
-            presence.message,
+            presence.faults,
             presence.file_holds,
             presence.configuration,
             presence.gateway,
@@ -374,16 +375,14 @@ class _Supervisor:
         ):
             return
         (
-            presence.message,
+            presence.faults,
             presence.file_holds,
             presence.configuration,
             presence.gateway,
             presence.workloads,
         ) = status
-        presence.message_time = (
-            (presence.message_time or self._clock.now().utc) if message else None
-        )
-        self._notifier.notify(STATUS=message or "healthy")
+        presence.message_time = (presence.message_time or self._clock.now().utc) if faults else None
+        self._notifier.notify(STATUS=presence.message or "healthy")
         if self._link is not None:
             self._link.republish_status()
 

@@ -301,7 +301,7 @@ class _PendingRestart:
 
     def __init__(self) -> None:
         self.finished = anyio.Event()
-        self.status = "is being restarted"
+        self.error: str | None = None
 
 
 class NetworkReattacher:
@@ -346,9 +346,7 @@ class NetworkReattacher:
         with anyio.move_on_after(REATTACH_WAIT_SECONDS):
             for _, wait in waiting.values():
                 await wait.finished.wait()
-        descriptions = [
-            _describe_restart(dependent, wait.status) for dependent, wait in waiting.values()
-        ]
+        descriptions = [_describe_restart(dependent, wait) for dependent, wait in waiting.values()]
         return "; ".join(sorted((*detached.problems, *descriptions)))
 
     def track(self, key: str, update: ResponderInput | Tick) -> None:
@@ -368,11 +366,12 @@ class NetworkReattacher:
                 "failed to restart workload to reattach its shared network", key=key, problem=error
             )
         if (wait := self._waiting.pop(key, None)) is not None:
-            wait.status = "was restarted" if error is None else f"was not restarted: {error}"
+            wait.error = error
             wait.finished.set()
 
 
-def _describe_restart(pod: Pod, status: str) -> str:
-    if status.startswith("was not"):
-        return f"{qualified_name(pod)} shares its network and {status}"
+def _describe_restart(pod: Pod, restart: _PendingRestart) -> str:
+    if restart.error is not None:
+        return f"{qualified_name(pod)} shares its network and was not restarted: {restart.error}"
+    status = "was restarted" if restart.finished.is_set() else "is being restarted"
     return f"{qualified_name(pod)}, which shares its network, {status}"

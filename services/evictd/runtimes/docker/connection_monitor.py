@@ -7,25 +7,28 @@ from functools import partial
 from pathlib import Path
 
 from evictd.core.errors import HostError, PeerError
+from evictd.core.protocol.constants import FaultCode
 from evictd.infra.concurrency import cancel_and_wait, in_thread, seconds_until_tick
 from evictd.runtimes import engine_mount
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.socket_client import SCHEME
 from evictd.runtimes.engine_socket import find_successor, get_current_path
+from evictd_schemas.events import WorkerFault
 
 CHECK_SECONDS = 10.0
 
 
 @asynccontextmanager
-async def monitor_connection(address: str) -> AsyncIterator[Callable[[], str]]:
-    """Yield a function that says why the engine is out of reach, or returns an empty string.
+async def monitor_connection(address: str) -> AsyncIterator[Callable[[], WorkerFault | None]]:
+    """Yield a function that says why the engine is out of reach, or returns None.
 
     An engine that is merely slow, or down behind a socket that is not mounted, is left for the
     collector to report: restarting evictd would not help.
     """
     if reason := await in_thread(partial(engine_mount.explain_missing_socket, address)):
         # A mount stays as it is for the life of its container.
-        yield lambda: f"cannot reach the engine: {reason}; {engine_mount.REMEDY}"
+        message = f"cannot reach the engine: {reason}; {engine_mount.REMEDY}"
+        yield lambda: WorkerFault(code=FaultCode.ENGINE_MOUNT, message=message)
         return
     engine, problem = Engine(address), ""
 
@@ -39,7 +42,7 @@ async def monitor_connection(address: str) -> AsyncIterator[Callable[[], str]]:
 
     task = asyncio.create_task(check_periodically())
     try:
-        yield lambda: problem
+        yield lambda: WorkerFault(message=problem) if problem else None
     finally:
         await cancel_and_wait(task)
         await engine.close()

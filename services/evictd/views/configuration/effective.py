@@ -85,6 +85,8 @@ class ThresholdRow:
     state: str
     name: str = ""
     """Empty for a threshold from `evictionHard` or `evictionSoft`."""
+    signals: tuple[str, ...] = ()
+    """The threshold's own signal, followed by those of its further conditions."""
 
 
 def threshold_rows(rules: Rules, observation: Observation) -> Iterator[ThresholdRow]:
@@ -99,6 +101,7 @@ def threshold_rows(rules: Rules, observation: Observation) -> Iterator[Threshold
         yield ThresholdRow(
             name=_format_name(threshold),
             text=_format_threshold(threshold),
+            signals=(signal, *(part.signal for part in (*threshold.all_of, *threshold.any_of))),
             kind="hard" if threshold.hard else f"soft, {threshold.grace_seconds:g} s",
             amount=""
             if reading is None

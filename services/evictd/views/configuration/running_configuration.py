@@ -14,7 +14,8 @@ from evictd.config.validation.ineffective import warn_about_absent_disks
 from evictd.config.validation.patterns import coverage_warnings, protection_warnings
 from evictd.config.validation.reclaim import warn_about_disabled_steps
 from evictd.core import structs
-from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.protocol.constants import ONLINE_STATUSES, FaultCode
+from evictd.core.protocol.older_releases import read_faults
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.redaction import redact
 from evictd.infra.reload_requests import describe_file_error
@@ -38,10 +39,10 @@ def list_file_errors(cache: Cache, node: str) -> list[str]:
 
 def omit_file_error(worker: WorkerStatus) -> WorkerStatus:
     """Remove from a worker's message what `list_file_errors` reports."""
-    if not (error := describe_file_error(worker.configuration)):
-        return worker
-    before, _, after = worker.message.partition(error)
-    return structs.replace(worker, message=(before + after.removeprefix("; ")).removesuffix("; "))
+    faults = tuple(item for item in read_faults(worker) if item.code != FaultCode.CONFIGURATION)
+    return structs.replace(
+        worker, faults=faults, message="; ".join(item.message for item in faults)
+    )
 
 
 def describe_file_state(examined: AcceptedConfig | RejectedConfig) -> tuple[str, ...]:

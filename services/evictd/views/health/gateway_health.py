@@ -4,12 +4,13 @@ from collections.abc import Collection
 
 from evictd.app.startup_requirements import check_gateway
 from evictd.core.protocol.constants import ONLINE_STATUSES, PresenceStatus
+from evictd.core.text.diagnosis import Diagnosis
 from evictd.views.health.node_health import REQUIRED_ROLES
 from evictd_schemas import WorkerStatus
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import Role
 
-ABSENT = "the gateway is not running; start it, or set gateway.enabled to false"
+ABSENT = Diagnosis("the gateway is not running", "start it, or set gateway.enabled to false")
 SERVE_RETRY_SECONDS_MAX = 4.0
 """The longest pause before a gateway tries again to read its token and to listen."""
 

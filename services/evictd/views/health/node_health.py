@@ -86,6 +86,15 @@ def explain_unreachable(cache: Cache, node: str, now: datetime) -> str:
 
     An observation without a sampling interval, such as a hand-written one, never expires.
     """
+    if disconnection := _explain_disconnection(cache, node):
+        return disconnection
+    if not _is_overdue(cache, node, now):
+        return ""
+    hint = CLOCK_HINT if _may_be_clock_skew(cache, node, now) else ""
+    return f"no observation for more than {get_silence_limit_seconds(cache, node):g} s{hint}"
+
+
+def _explain_disconnection(cache: Cache, node: str) -> str:
     if cache.is_bridge_down(node):
         return "its bridge to this broker is disconnected"
     offline = find_offline_roles(cache, node)
@@ -94,14 +103,22 @@ def explain_unreachable(cache: Cache, node: str, now: datetime) -> str:
     for role in (Role.COLLECTOR, Role.EVALUATOR):
         if role in offline:
             return f"the {role} is not connected to the broker"
-    limit_seconds = get_silence_limit_seconds(cache, node)
-    if (observation_age_seconds(cache, node, now) or 0.0) <= limit_seconds:
-        return ""
-    is_certain = any(
-        time.monotonic() - entry.received_seconds > limit_seconds
+    return ""
+
+
+def _is_overdue(cache: Cache, node: str, now: datetime) -> bool:
+    age_seconds = observation_age_seconds(cache, node, now) or 0.0
+    return age_seconds > get_silence_limit_seconds(cache, node)
+
+
+def _may_be_clock_skew(cache: Cache, node: str, now: datetime) -> bool:
+    """Return whether only the timestamp of its observation makes a node look silent."""
+    if _explain_disconnection(cache, node) or not _is_overdue(cache, node, now):
+        return False
+    return all(
+        time.monotonic() - entry.received_seconds <= get_silence_limit_seconds(cache, node)
         for entry in cache.objects(topics.OBSERVATION, node)
     )
-    return f"no observation for more than {limit_seconds:g} s{'' if is_certain else CLOCK_HINT}"
 
 
 def get_silence_limit_seconds(cache: Cache, node: str) -> float:
@@ -118,7 +135,7 @@ async def rule_out_clock_skew(cache: Cache, node: str, seconds: float = math.inf
     The age of a live observation does not depend on the node's clock.
     """
     with anyio.move_on_after(seconds):
-        while explain_unreachable(cache, node, datetime.now(UTC)).endswith(CLOCK_HINT):  # noqa: ASYNC110 - also ends by the passing of time
+        while _may_be_clock_skew(cache, node, datetime.now(UTC)):  # noqa: ASYNC110 - also ends by the passing of time
             await anyio.sleep(POLL_SECONDS)
 
 

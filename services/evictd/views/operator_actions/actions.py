@@ -10,10 +10,10 @@ from evictd.client import Cache
 from evictd.controller.request_sync import check_request_target, check_request_terms
 from evictd.core.compiled_config import Mode
 from evictd.core.protocol.constants import EVICTD, RESTART_FEATURE, Intent
+from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.core.workloads.policy import is_freed_by_stop
-from evictd.evictor.mode import find_configured_mode
 from evictd.infra.broker.acl import GATEWAY
 from evictd.views.health.node_health import explain_unreachable, list_protecting_workers
 from evictd.views.predictions.forecasts import list_current_forecasts
@@ -66,7 +66,7 @@ def explain_restart_obstacle(cache: Cache, node: str, now: datetime) -> str:
 def explain_passive_mode(cache: Cache, node: str) -> str:
     """Say that a node's mode keeps it from stopping and starting workloads; else empty."""
     decision = cache.get(topics.DECISION, node)
-    mode = Mode.ACT if decision is None else find_configured_mode(decision)
+    mode = Mode.ACT if decision is None else read_configured_mode(decision)
     return "" if mode == Mode.ACT else f"evictd stops and starts nothing in {mode} mode."
 
 

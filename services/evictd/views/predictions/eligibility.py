@@ -19,7 +19,7 @@ YES, NO, AS_CAUSE = "Yes", "No", "Only as the cause"
 
 def describe_eligibility(rules: Rules, pod: Pod, row: RankedPod, signal: str) -> tuple[str, str]:
     """Return whether pressure on `signal` may evict a workload, and any reason."""
-    reason = row.obstacle.removesuffix(f" ({row.verdict})")
+    reason = row.obstacle
     if row.verdict in (Verdict.VICTIM, Verdict.CANDIDATE):
         return YES, f"skipped now: {row.unhelpful}" if row.unhelpful else ""
     if row.verdict == Verdict.LEAVING:

@@ -7,6 +7,7 @@ from typing import Any
 import msgspec
 
 from evictd.core.compiled_config import LastResort, Rules
+from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.core.text.causes import describe_cause, format_amount
@@ -30,7 +31,8 @@ from evictd.evictor.eligibility import (
     find_last_resort,
     is_evictable,
 )
-from evictd.evictor.mode import find_configured_mode, format_mode
+from evictd.evictor.mode import format_mode
+from evictd.evictor.selection.candidates import describe_rank
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, suggest_changes
 from evictd.evictor.selection.groups import ONLY_AS_CAUSE, SMALL_UNIT_MAX
 from evictd.evictor.selection.ranking import explain_order as ranking_explain_order
@@ -137,7 +139,7 @@ def format_node_summary(snapshot: NodeSnapshot, signal: str) -> Iterator[str]:
     yield f"{snapshot.rules.node}: {signal} {amount}; {' and '.join(active) or 'no pressure'}"
     mode: str = snapshot.rules.mode
     if (decision := snapshot.state.decision) is not None:
-        mode = format_mode(decision.mode, find_configured_mode(decision))
+        mode = format_mode(decision.mode, read_configured_mode(decision))
     yield f"mode is {mode}; candidates: {snapshot.rules.candidates}"
 
 
@@ -444,6 +446,14 @@ def summarize_position(explanation: Explanation, index: int) -> str:
     return f"{sentence}. {names} would go before it, but cannot be evicted."
 
 
+def _describe_row(rules: Rules, explanation: Explanation, row: RankedPod) -> str:
+    """Give the reasons for a rank, without repeating that the pod is evicted only as the cause."""
+    if row.code != VerdictCode.ONLY_AS_CAUSE:
+        return row.why
+    entry = next(item for item in explanation.entries if item.pod.uid == row.pod.uid)
+    return f"{row.obstacle}; {describe_rank(rules, explanation.signal, entry)}"
+
+
 def format_explanation(
     snapshot: NodeSnapshot, explanation: Explanation, index: int, *, process_obstacle: str = ""
 ) -> Iterator[str]:
@@ -460,7 +470,7 @@ def format_explanation(
         yield f"{qualified_name(pod)} is {ONLY_AS_CAUSE}."
     else:
         yield summarize_position(explanation, index)
-    yield "  " + row.why.removeprefix(f"{ONLY_AS_CAUSE}: ")
+    yield f"  {_describe_row(snapshot.rules, explanation, row)}"
     if row.code in (VerdictCode.NOT_OPTED_IN, VerdictCode.AUTOMATIC):
         setting = find_last_resort(snapshot.rules, pod)
         if setting is not LastResort.NONE:

@@ -15,17 +15,15 @@ import msgspec
 
 from evictd.app.credentials import state_directory_of
 from evictd.app.event_log import read_events
-from evictd.controller import demo_responder
 from evictd.controller.events import last_started_responder
 from evictd.controller.state import TargetState
 from evictd.core.errors import HostError, NotFoundError
 from evictd.core.events.definition import event_title
 from evictd.core.events.envelope import read_data
 from evictd.core.events.evictions import EvictionResult, ProcessEvicted, ResponderEvent
-from evictd.core.protocol.annotations import (
-    read_annotations,
-)
+from evictd.core.protocol.annotations import read_annotations
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
+from evictd.core.protocol.older_releases import is_simulated_stop
 from evictd.core.protocol.outcomes import is_restarting, summarize_warnings
 from evictd.core.text.plain_words import describe_reason, name_participant, name_participants
 from evictd.core.workloads.policy import RestorePolicy
@@ -42,12 +40,7 @@ from evictd.views.reports.restart_failures import (
     read_failure,
 )
 from evictd.views.resources.evictions import describe_outcome, end_time, format_state, format_target
-from evictd.views.text.formatting import (
-    EMPTY_CELL,
-    Item,
-    format_duration,
-    format_timestamp,
-)
+from evictd.views.text.formatting import EMPTY_CELL, Item, format_duration, format_timestamp
 from evictd_schemas import Event, Eviction, Pod, topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ParsedTopic, Role
@@ -249,7 +242,7 @@ def build_history_item(eviction: Eviction, restart_failure: str = "") -> Item:
     """Build the `evictd history` row for a finished Eviction, with any failure of its restart."""
     status, metadata = eviction.status, eviction.metadata
     ended, seconds = end_time(status), duration_seconds(eviction)
-    is_simulated = any(entry.message == demo_responder.STOPPED for entry in status.responders)
+    is_simulated = any(map(is_simulated_stop, status.responders))
     return Item(
         name=f"{metadata.namespace}/{metadata.name}",
         cells=(

@@ -72,15 +72,19 @@ def format_state(conditions: Iterable[Condition], *, dry_run: bool = False) -> s
     if cause == ConditionReason.DRY_RUN:
         return "DryRunFinished"
     if cause is not None:
-        return f"Failed: {cause}"
+        return _format_failure(cause)
     return "DryRun" if dry_run else "Running"
+
+
+def _format_failure(cause: str) -> str:
+    return f"Failed: {cause}"
 
 
 def describe_state(conditions: Iterable[Condition], *, dry_run: bool = False) -> str:
     """Like `format_state`, in plain words instead of the protocol's."""
     known = tuple(conditions)
     state, cause = format_state(known, dry_run=dry_run), failure_reason(known)
-    if cause is not None and state.startswith("Failed"):
+    if cause is not None and state == _format_failure(cause):
         return f"Failed: {describe_failure(cause)}"
     return {"DryRunFinished": "Dry run finished", "DryRun": "Dry run"}.get(state, state)
 

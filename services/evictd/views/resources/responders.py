@@ -18,6 +18,7 @@ from evictd.core.protocol.responders import (
     responder_status,
     sort_chain,
 )
+from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.text.plain_words import describe_interruption
 from evictd.core.workloads.names import qualified_name
 from evictd.views.resources.evictions import build_message_document
@@ -96,12 +97,16 @@ def _format_report(entry: ResponderStatus, now: datetime) -> str:
     return " ".join(parts) or EMPTY_CELL
 
 
-def responder_warnings(cache: Cache, configuration: Configuration, node: str) -> tuple[str, ...]:
+def responder_warnings(
+    cache: Cache, configuration: Configuration, node: str
+) -> tuple[Diagnosis, ...]:
     """Return a warning for each absent responder that evictions skip or wait for."""
     warnings = {
-        entry.name: f"configured responder {entry.name} is not running, so evictions skip it; "
-        "restart evictd if the configuration changed, or check the responder log and the "
-        "broker's access list"
+        entry.name: Diagnosis(
+            f"configured responder {entry.name} is not running, so evictions skip it",
+            "restart evictd if the configuration changed, or check the responder log and the "
+            "broker's access list",
+        )
         for entry in configuration.responders
         if not _is_running(cache, node, entry.name)
     }
@@ -109,14 +114,16 @@ def responder_warnings(cache: Cache, configuration: Configuration, node: str) ->
         name, status = entry.place.participant, entry.message.status
         evictions = format_active_evictions(cache, node, name)
         if status == PresenceStatus.DISCONNECTED and evictions != format_list(()):
-            warnings[name] = (
+            warnings[name] = Diagnosis(
                 f"responder {name} has shut down, and the eviction {evictions} waits for it until "
-                "its deadline; start it, or withdraw the request"
+                "its deadline",
+                "start it, or withdraw the request",
             )
         elif status == PresenceStatus.LOST and name not in warnings:
-            warnings[name] = (
-                f"responder {name} has lost its connection, so evictions skip it; start it, or "
-                f"unregister it with `mosquitto_pub -r -n -t {shlex.quote(entry.topic)}`"
+            warnings[name] = Diagnosis(
+                f"responder {name} has lost its connection, so evictions skip it",
+                "start it, or "
+                f"unregister it with `mosquitto_pub -r -n -t {shlex.quote(entry.topic)}`",
             )
     return tuple(warnings.values())
 

@@ -52,7 +52,7 @@ def awaits_controller(state: StopState) -> bool:
     entry = responder_status(state.eviction.status.responders, DEFAULT_RESPONDER)
     if entry is None or not entry.point_of_no_return:
         return True
-    # That of an earlier attempt has been retracted, even if this copy still shows it.
+    # The cached Eviction may still show a point of no return that a refused call has retracted.
     return _count_attempts(entry.setback) < _count_attempts(state.report.setback)
 
 

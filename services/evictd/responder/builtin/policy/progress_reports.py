@@ -11,6 +11,7 @@ from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Publish, Retract, StartOutcome, StopOutcome, StopResult
 from evictd.core.protocol.constants import (
+    CAUSE_DETAIL_LENGTH_MAX,
     DEFAULT_RESPONDER,
     HEARTBEAT_SECONDS,
     MESSAGE_LENGTH_MAX,
@@ -119,13 +120,13 @@ def report_stopping(state: StopState, message: str, now: Now) -> StopState:
     return _set_report(state, message, now, expected=expected)
 
 
-def report_failure(state: StopState, cause: RetryCause, reason: str, now: Now) -> StopState:
-    """Report a failed stop with its attempt count, and schedule a retry."""
+def report_failure(state: StopState, cause: RetryCause, name: str, why: str, now: Now) -> StopState:
+    """Report the failed stop of `name` with its attempt count, and schedule a retry."""
     state = back_off(state, now)
-    message = f"stop failed (attempts={state.attempts}): {reason}"
-    return _set_report(
-        state, message, now, expected=None, failure=_retry_details(state, cause, now)
-    )
+    message = f"stop failed (attempts={state.attempts}): {name}: {why}"
+    detail = topics.truncate(why, CAUSE_DETAIL_LENGTH_MAX)
+    failure = structs.replace(_retry_details(state, cause, now), cause_detail=detail)
+    return _set_report(state, message, now, expected=None, failure=failure)
 
 
 def report_budget_refusal(state: StopState, reason: str, now: Now) -> StopState:

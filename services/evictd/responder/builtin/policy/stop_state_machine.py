@@ -215,18 +215,16 @@ def _on_lookup(rules: Rules, state: StopState, lookup: LookupResult, now: Now) -
 def _try_stop(rules: Rules, state: StopState, pod: Pod, lookup: LookupResult, now: Now) -> Step:
     """Begin the stop unless a dry run, expiry, protection, budget, webhook or hold prevents it."""
     assert state.eviction is not None  # noqa: S101 - the responder is Active
-    name, refusal, gone = (
-        qualified_name(pod),
-        _protection_reason(state.eviction, pod),
-        lookup.pod is None,
-    )
+    name = qualified_name(pod)
+    refusal = _protection_reason(state.eviction, pod)
+    gone = lookup.pod is None
     budget_reason = disruption_budgets.blocking_reason(
         rules, state.eviction, pod, lookup.neighbours, gone=gone
     )
-    hold_reason = None if lookup.held is None or gone else f"{name}: {lookup.held}"
+    hold_reason = None if gone else lookup.held
     dry_run_reason = _dry_run_reason(rules, state.eviction)
     if dry_run_reason is not None:
-        blocker = refusal or budget_reason or hold_reason
+        blocker = _name_reason(name, refusal) or budget_reason or _name_reason(name, hold_reason)
         description = (
             eviction_actions.describe_dry_run(state, pod)
             if blocker is None
@@ -256,7 +254,9 @@ def _try_stop(rules: Rules, state: StopState, pod: Pod, lookup: LookupResult, no
     )
     if refusal is not None:
         return _reconcile(
-            rules, progress_reports.report_failure(state, RetryCause.REFUSED, refusal, now), now
+            rules,
+            progress_reports.report_failure(state, RetryCause.REFUSED, name, refusal, now),
+            now,
         )
     if budget_reason is not None:
         return _reconcile(
@@ -270,7 +270,7 @@ def _try_stop(rules: Rules, state: StopState, pod: Pod, lookup: LookupResult, no
         postponed = structs.replace(state, grace_seconds=grace)
         return _reconcile(
             rules,
-            progress_reports.report_failure(postponed, RetryCause.REFUSED, hold_reason, now),
+            progress_reports.report_failure(postponed, RetryCause.REFUSED, name, hold_reason, now),
             now,
         )
     stopping = structs.replace(
@@ -360,13 +360,13 @@ def _on_stop_failure(
     if state.phase is not Phase.STOPPING:
         return _reconcile(rules, state, now)
     was_tried = outcome.result is StopResult.FAILED
-    reason = f"{qualified_name(state.target or pod)}: {outcome.why}"
+    name = qualified_name(state.target or pod)
     if was_tried and is_workload_process(pod):  # The evictor falls back, so there is no retry.
-        state = progress_reports.report_completion(state, reason, now, gone=False)
+        state = progress_reports.report_completion(state, f"{name}: {outcome.why}", now, gone=False)
         return _reconcile(rules, state, now)
     cause = RetryCause.FAILED if was_tried else RetryCause.REFUSED
     state = structs.replace(state, signalled=state.signalled or was_tried)
-    state = progress_reports.report_failure(state, cause, reason, now)
+    state = progress_reports.report_failure(state, cause, name, outcome.why, now)
     if state.doubtful:
         return _track_unconfirmed_stop(rules, state, now)
     if state.dismissed:
@@ -521,25 +521,28 @@ def _dry_run_reason(rules: Rules, eviction: Eviction) -> str | None:
     return check_mode(rules) or dry
 
 
+def _name_reason(name: str, reason: str | None) -> str | None:
+    return None if reason is None else f"{name}: {reason}"
+
+
 def _protection_reason(eviction: Eviction, pod: Pod) -> str | None:
     """Return why the workload must never be stopped, or None.
 
     This repeats the other workers' checks for critical and protected workloads as a safeguard.
     """
-    name = qualified_name(pod)
     if is_process(pod) and not disruption_budgets.is_for_node_pressure(eviction):
         kind = "host" if is_host_process(pod) else "single"
-        return f"{name}: a {kind} process is stopped only for node pressure"
+        return f"a {kind} process is stopped only for node pressure"
     if is_process(pod) and pod.protected:
-        return f"{name}: {pod.protected_reason}"
+        return pod.protected_reason or "the process is protected"
     is_explicit = any(item.name not in PRESSURE_REQUESTERS for item in eviction.status.requesters)
     if is_never_evicted(pod) if is_explicit else is_critical(pod):
-        return f"{name}: the workload is critical"
+        return "the workload is critical"
     is_restart = any(item.name == RESTART_ABOVE for item in eviction.status.requesters)
     if is_stop_forbidden(pod) if is_restart else pod.protected:
-        return f"{name}: the workload is protected" + (
+        return "the workload is protected" + (
             f", managed by {pod.managed_by}" if pod.managed_by else ""
         )
     if eviction.status.restart and (why := explain_unrestartable(pod)):
-        return f"{name}: it cannot be restarted, because {why}"
+        return f"it cannot be restarted, because {why}"
     return None

@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path, PurePosixPath
 
 from evictd.core.errors import HostError, PeerError
+from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.text.reclaim_descriptions import LOGS_SECTION, MAX_SIZE_OPTION, list_names
 from evictd.core.workloads.names import qualified_name
 from evictd.infra.concurrency import RunBlocking
@@ -25,7 +26,9 @@ from evictd_schemas import Kept, Pod
 
 MOUNTED_DATA_ROOT = "/engine"
 """Where evictd's container has the engine's `containers` directory, wherever the host has it."""
-PODMAN_LOGS = "Podman's logs cannot be truncated; limit them with `--log-opt max-size=10m`"
+PODMAN_LOGS = Diagnosis(
+    "Podman's logs cannot be truncated", "limit them with `--log-opt max-size=10m`"
+)
 IMAGE_VARIABLE = "EVICTD_CONFIG_COPY"
 """Set only by evictd's container image."""
 SINGLE_CONTAINER_VARIABLE = "EVICTD_SINGLE_CONTAINER"
@@ -69,7 +72,7 @@ class TruncateLogsStep(ReclaimStep):
         """
         information = await self._engine.information()
         if information.is_podman:
-            raise HostError(PODMAN_LOGS)
+            raise HostError(str(PODMAN_LOGS))
         pods = await identify_log_owners(self._engine, stopped)
         self._unrotated &= pods.keys()
         self._root = await self._run_blocking(

@@ -1,0 +1,85 @@
+"""Each fact is read from its field whatever the wording, and from a released text without it."""
+
+import pytest
+
+from evictd.core.protocol.older_releases import (
+    is_dashboard_preview,
+    is_simulated_stop,
+    read_faults,
+    read_refusal,
+)
+from evictd.core.text.plain_words import describe_reason
+from evictd.views.configuration.running_configuration import omit_file_error
+from evictd_schemas import (
+    ConfigurationStatus,
+    Reason,
+    ResponderStatus,
+    RetryableFailure,
+    WorkerStatus,
+)
+from evictd_schemas.events import WorkerFault
+
+MOUNT = (
+    "cannot reach the engine: /run/docker.sock in evictd's container is not a socket; set "
+    "DOCKER_SOCKET in .env to the path that `docker context ls` shows after unix://, and recreate "
+    "evictd's containers"
+)
+
+
+@pytest.mark.parametrize(
+    ("message", "kind", "expected"),
+    [
+        ("Reworded.", "Pressure", "Memory ran low; a note."),
+        ("Reworded.", "Follower", "Memory ran low; a note."),
+        ("The node was low on resource: memory. ", "", "Memory ran low; a note."),
+        ("Evicted together with shop/web. ", "", "Memory ran low; a note."),
+        ("Planned move.", "", "Planned move."),
+        ("Planned move.", "FutureKind", "Planned move."),
+    ],
+)
+def test_annotations_replace_only_the_evictors_message(message, kind, expected):
+    reason = Reason(
+        signal="memory.available",
+        message=message,
+        message_kind=kind,
+        annotations={"note": "a note"},
+    )
+    assert describe_reason(reason) == expected
+
+
+@pytest.mark.parametrize(
+    ("message", "detail"),
+    [("reworded", "no rights"), ("stop failed (attempts=1): shop/web: no rights", "")],
+)
+def test_refusal_omits_the_target_and_the_attempts(message, detail):
+    setback = RetryableFailure(cause="Refused", cause_detail=detail)
+    assert read_refusal(ResponderStatus(message=message, setback=setback), "web") == "no rights"
+
+
+def test_simulated_stop_is_recognized():
+    released = "simulated stop on a demo node; no process was signalled"
+    assert is_simulated_stop(ResponderStatus(message=released))
+    assert is_simulated_stop(ResponderStatus(message="reworded", simulated=True))
+    assert not is_simulated_stop(ResponderStatus(message="stopped shop/web"))
+
+
+def test_dashboard_preview_is_recognized():
+    assert is_dashboard_preview(Reason(message="Preview from the dashboard."))
+    assert not is_dashboard_preview(None)
+
+
+def test_released_worker_message_is_split_into_faults():
+    worker = WorkerStatus(
+        worker="all",
+        status="ready",
+        message=f"the configuration file is not in effect: line 1: bad; {MOUNT}",
+        configuration=ConfigurationStatus(file="evictd.yaml", error="line 1: bad\nline 2: bad"),
+    )
+    assert [fault.code for fault in read_faults(worker)] == ["Configuration", "EngineMount"]
+    assert omit_file_error(worker).message == MOUNT
+
+
+def test_reworded_file_error_is_still_omitted():
+    faults = (WorkerFault(code="Configuration", message="reworded"), WorkerFault(message="slow"))
+    worker = WorkerStatus(worker="all", status="ready", message="reworded; slow", faults=faults)
+    assert omit_file_error(worker).message == "slow"
