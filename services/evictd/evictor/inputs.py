@@ -206,7 +206,8 @@ def is_hard_threshold(threshold: ThresholdStatus) -> bool:
 def _is_fresh(threshold: ThresholdStatus, processed_times: Mapping[str, datetime]) -> bool:
     if not threshold.due or threshold.available is None:
         return False
-    last, time = processed_times.get(threshold.signal), threshold.observation_time
+    last = processed_times.get(threshold.signal)
+    time = threshold.observation_time
     return last is None or time is None or time > last
 
 

@@ -99,7 +99,8 @@ def _record_disk_growth(
 ) -> EvictorState:
     if not context.rules.profile.stop_one_growing_writer:
         return state
-    observation, layout = context.update.observation, context.layout
+    observation = context.update.observation
+    layout = context.layout
     before = state.disk.growth_tracker
     tracker = disk_growth.record_observation(before, observation, layout, observed)
     if before and (tracker.tracks, tracker.ended) == (before.tracks, before.ended):

@@ -153,7 +153,8 @@ class PressureJoiner:
         return self._pop_ready()
 
     def _pop_ready(self) -> PressureUpdate | None:
-        observed, waiting = self._observed, self._waiting
+        observed = self._observed
+        waiting = self._waiting
         if observed is None or waiting is None:
             return None
         if sequence_of(observed.view) < waiting.pressure.sequence:
@@ -326,7 +327,8 @@ class Evictor:
 
     def _reply(self, node: str, effect: Emit, data: WishAnswered) -> None:
         """Publish the reply to a command, with a warning if its hold is not stored."""
-        event, answer = effect.event, data.wish
+        event = effect.event
+        answer = data.wish
         if (
             answer
             and answer.state == CommandState.IN_FORCE
@@ -404,7 +406,8 @@ class Evictor:
         return True
 
     def _handle_worker_status(self, topic: str, decoded: DecodedMessage) -> None:
-        status, worker = decoded.message, decoded.parsed_topic.names["worker"]
+        status = decoded.message
+        worker = decoded.parsed_topic.names["worker"]
         if worker != topics.ALL:
             self._outages.record_status(topic, status, self._context.clock.now().boot_seconds)
         if worker != Role.CONTROLLER and status is not None and status.status in ONLINE_STATUSES:

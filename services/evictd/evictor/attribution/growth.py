@@ -143,7 +143,8 @@ class Timeline:
 
     def __init__(self, history: UsageHistory, name: str, shortage_seconds: float = 0) -> None:
         series = history.series[name]
-        offset, last = len(history.times) - len(series.usage), len(history.times) - 1
+        offset = len(history.times) - len(series.usage)
+        last = len(history.times) - 1
         first = min(bisect_left(history.times, series.since_seconds, offset), last)
         reset_seconds = series.since_seconds - SPACING_SECONDS_MIN
         if offset < first < last and history.times[first - 1] < reset_seconds:
@@ -155,7 +156,8 @@ class Timeline:
         if series.initial is not None and started < self.times[0]:
             self.times = (started, *self.times)
             self.usage.insert(0, series.initial)
-        self._initial, self._inherited_steady = series.initial, series.steady
+        self._initial = series.initial
+        self._inherited_steady = series.steady
         self._held = series.held
         self.fitted_until = history.times[-1] - shortage_seconds
 
@@ -287,7 +289,9 @@ class Timeline:
 
     def measure_growth(self, before: float) -> Growth | None:
         """Return the growth above a level, or None if the usage is within it."""
-        times, usage, current = self.times, self.usage, float(self.usage[-1])
+        times = self.times
+        usage = self.usage
+        current = float(self.usage[-1])
         if current <= before or len(times) < 2:
             return None
         first = max(0, bisect_right(times, self.fitted_until - WINDOW_SECONDS) - 1)

@@ -95,7 +95,8 @@ def take_sample(
     if reading is None or gauge not in GAUGES:
         return None
     free, total = effective_amount(rules, reading), reading.capacity
-    active, unattributed_swap = tuple(filter(pods.is_active, observation.pods or ())), 0
+    active = tuple(filter(pods.is_active, observation.pods or ()))
+    unattributed_swap = 0
     if gauge != PID_AVAILABLE and (swap := observation.signals.get(SWAP_AVAILABLE)):
         free_swap = swap.views.get(WITH_SWAP_CACHE, swap.available)
         free, total = free + free_swap, total + swap.capacity

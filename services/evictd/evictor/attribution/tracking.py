@@ -132,13 +132,15 @@ def _record(
     missing = [name for name, item in series.items() if item.uid and name not in listed]
     ended = [name for name in missing if is_complete or name in pods]
     for name in ended:
-        series[name], usage[name] = structs.replace(series[name], uid=None), 0
+        series[name] = structs.replace(series[name], uid=None)
+        usage[name] = 0
     if total is not None:
         usage[OUTSIDE] = _clamp(total)
     elif len(ended) == len(missing):
         usage[OUTSIDE] = _clamp(sample.outside - sample.unattributed_swap)
     for name, pod in listed.items():
-        known, amount = series.get(name), sample.usage[pod.uid]
+        known = series.get(name)
+        amount = sample.usage[pod.uid]
         if amount is not None:
             usage[name] = _clamp(amount)
             if known is None:
@@ -146,7 +148,8 @@ def _record(
             elif known.uid != pod.uid:
                 series[name] = structs.replace(known, uid=pod.uid)
         elif known is not None and known.uid != pod.uid:
-            series[name], usage[name] = structs.replace(known, uid=None), 0
+            series[name] = structs.replace(known, uid=None)
+            usage[name] = 0
     history = append(structs.replace(history, series=series), sample.moment, seconds, usage)
     return drop_stopped(history) if ended else history
 
@@ -171,15 +174,18 @@ def forget_growth(
     The workload keeps its baseline and none of the peaks, so that the same growth is found again.
     For those that are `relieved` of one process, any decline counts as a release.
     """
-    reset, notable = {}, capacity * RESERVE_FRACTION_MAX * NOTABLE_FRACTION
+    reset = {}
+    notable = capacity * RESERVE_FRACTION_MAX * NOTABLE_FRACTION
     for name, earlier in before.history.series.items():
         if earlier.uid not in uids or (series := history.series.get(name)) is None:
             continue
-        has_ended, usage = series.uid != earlier.uid, series.usage[-1]
+        has_ended = series.uid != earlier.uid
+        usage = series.usage[-1]
         if not has_ended and usage >= earlier.usage[-1]:
             continue
         timeline = before.timeline_of(name)
-        baseline, peak = timeline.baseline, timeline.final_peak
+        baseline = timeline.baseline
+        peak = timeline.final_peak
         has_released = peak - baseline >= notable and is_released(baseline, peak, usage)
         if baseline < peak and (has_ended or has_released or earlier.uid in relieved):
             since = before.history.times[-1] + SPACING_SECONDS_MIN / 2

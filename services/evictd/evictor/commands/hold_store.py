@@ -119,7 +119,8 @@ class HoldStore:
                 await self._find_damaged()
 
     async def _write(self, holds: dict[str, AcceptedHolds]) -> None:
-        self._busy_since, was_unreadable = anyio.current_time(), self._file.is_unreadable
+        self._busy_since = anyio.current_time()
+        was_unreadable = self._file.is_unreadable
         await self._file.write(partial(msgspec.json.encode, holds))
         self._busy_since = None
         if not self._write_failure:

@@ -93,7 +93,9 @@ class HoldKeeper:
 
     def receive_command(self, topic: str, decoded: DecodedMessage) -> None:
         """Apply a command or its deletion. A retained one replaces a hold only in `reconcile`."""
-        node, name, command = decoded.parsed_topic.node, _name_of(topic), decoded.message
+        node = decoded.parsed_topic.node
+        name = _name_of(topic)
+        command = decoded.message
         if any(map(topics.segment_problem, decoded.parsed_topic.names.values())):
             self._apply(node, topic, command)  # such a name could not be read back
             return
@@ -146,7 +148,8 @@ class HoldKeeper:
         accepted = self._get_accepted(node)
         changes: dict[str, OperatorCommand | None] = {}
         for name, command in commands.items():
-            topic, hold = build_topic(node, name), accepted.holds.get(name)
+            topic = build_topic(node, name)
+            hold = accepted.holds.get(name)
             if listed.revision >= accepted.revision or command != listed.holds.get(name):
                 changes[name] = command
                 self._apply(node, topic, command)

@@ -153,7 +153,8 @@ def announce_holds(state: EvictorState) -> Step:
     A recovered Decision, which unlike a new one has an epoch, is not published again: the
     responder would act on it as if it were current.
     """
-    decision, answers = state.decision, list_answers(state)
+    decision = state.decision
+    answers = list_answers(state)
     if decision is None or decision.epoch or _in_force(answers) == _in_force(decision.wishes):
         return state, ()
     decision = structs.replace(decision, wishes=answers)

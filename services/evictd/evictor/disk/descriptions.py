@@ -46,7 +46,8 @@ def diagnose(
     ranking: Sequence[RankedPod],
 ) -> Diagnosis:
     """Explain why no pod is stopped for its writes; empty if there is no writer or candidate."""
-    signal, least = threshold.signal, NEGLIGIBLE_SHARE * (threshold.available or 0)
+    signal = threshold.signal
+    least = NEGLIGIBLE_SHARE * (threshold.available or 0)
     lost = _drop_negligible(find_loss(context.layout, state, signal), least)
     if not ((lost and lost.growing) or eligible_uids(ranking)):
         return Diagnosis("")
@@ -76,10 +77,12 @@ def _diagnose_writers(
     writers = significant_writers(lost) or lost.growing
     outlook = forecast(writers)
     if outlook is not DiskForecast.FILLING and forecast(lost.growing[:1]) is DiskForecast.BOUNDED:
-        writers, outlook = lost.growing[:1], DiskForecast.BOUNDED
+        writers = lost.growing[:1]
+        outlook = DiskForecast.BOUNDED
     is_unexplained = lost.unattributed > disk_growth.EXPLAINED_SHARE * lost.lost
     if outlook is DiskForecast.MINOR and not is_unexplained:  # The main writer has paused.
-        writers, outlook = lost.growing[:1], DiskForecast.ENDED
+        writers = lost.growing[:1]
+        outlook = DiskForecast.ENDED
     if not writers or is_unexplained:
         total, unknown = (format_with_unit(signal, part) for part in (lost.lost, lost.unattributed))
         return Diagnosis(
@@ -87,7 +90,8 @@ def _diagnose_writers(
             f"of which {unknown} is unattributed",
             DiskForecast.MINOR,
         )
-    candidates, rows = eligible_uids(ranking), {row.pod.uid: row for row in ranking}
+    candidates = eligible_uids(ranking)
+    rows = {row.pod.uid: row for row in ranking}
     # A running writer that cannot be evicted needs the operator most.
     writer = min(writers, key=lambda item: (item.pod.uid in candidates, item.pod.uid not in rows))
     wrote = f"{qualified_name(writer.pod)} {format_writes(signal, writer)}"
@@ -172,7 +176,8 @@ def format_rate(signal: str, per_second: float) -> str:
 def describe_growth(decline: DiskDecline, growth: DiskGrowth) -> str:
     """Describe a pod's share of the drop in free space, and any reason to let it keep writing."""
     growth = with_latest_interval(growth)
-    share, writers = _describe_share(decline.signal, growth), significant_writers(decline)
+    share = _describe_share(decline.signal, growth)
+    writers = significant_writers(decline)
     is_significant = any(writer.pod == growth.pod for writer in writers)
     outlook = forecast(writers if is_significant else [growth])
     reason = _describe_forecast(decline.signal, growth, outlook)

@@ -190,7 +190,8 @@ def is_sampled_after(reclaiming: PendingReclaim, update: PressureUpdate) -> bool
         return False
     if update.pressure.sequence <= reclaiming.sequence:
         return False
-    finished, observed = outcome.finished, update.pressure.observed
+    finished = outcome.finished
+    observed = update.pressure.observed
     if finished is None or observed is None or not is_same_boot(finished, observed):
         return True
     return (observed.uptime_seconds or 0.0) >= (finished.uptime_seconds or 0.0)

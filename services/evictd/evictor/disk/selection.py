@@ -71,7 +71,8 @@ def deduplicate_by_disk(
 
 def is_scan_pending(context: PassContext, state: EvictorState, threshold: ThresholdStatus) -> bool:
     """Return whether the first disk usage scan since the breach is still worth waiting for."""
-    first, observed = threshold.first_observed, context.newest.pressure.observed
+    first = threshold.first_observed
+    observed = context.newest.pressure.observed
     if state.disk.growth_tracker is None or first is None:
         return False
     since = elapsed_seconds(first, observed or observation_moment(context.newest.observation))

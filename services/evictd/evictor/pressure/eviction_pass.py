@@ -391,13 +391,15 @@ def _available_reclaim_steps(
 
     A dry run is ordered only once per threshold breach, because it changes nothing.
     """
-    rules, signal = context.rules, threshold.signal
+    rules = context.rules
+    signal = threshold.signal
     if rules.mode is not Mode.ACT and reclaim.has_dry_run_result(
         state.disk.reclaim_outcomes, signal
     ):
         return ()
     if (attempt := state.disk.reclaim_attempts.get(signal)) is not None:
-        choice, available = select(threshold), threshold.available or 0
+        choice = select(threshold)
+        available = threshold.available or 0
         is_final = bool(choice.unit) or _is_unreported(
             state, signal, explain_no_victim(context, state, threshold, choice)
         )

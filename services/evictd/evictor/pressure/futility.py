@@ -30,12 +30,14 @@ def record_beneficiary(
     context: PassContext, state: EvictorState, choice: VictimChoice, signal: str
 ) -> EvictorState:
     """Start to watch the workload that an eviction should help, if there is one."""
-    shortfall, now = choice.shortfall, context.now.utc
+    shortfall = choice.shortfall
+    now = context.now.utc
     if context.rules.mode is not Mode.ACT or not shortfall or shortfall.rule == Rule.FULL:
         return state
     cause = None if shortfall.starved_pod else shortfall.cause
     target = cause.pod if cause else shortfall.starved_pod
-    pod, victims = _list_running(context).get(target.uid if target else ""), choice.unit
+    pod = _list_running(context).get(target.uid if target else "")
+    victims = choice.unit
     is_own_process = cause and choice.process
     if pod is None or is_own_process or any(victim.uid == pod.uid for victim in victims):
         return state
@@ -65,7 +67,9 @@ def record_beneficiary(
 
 def check_beneficiaries(context: PassContext, state: EvictorState) -> Step:
     """Report each stop that did not help, and forget the entries that have helped or expired."""
-    restores, effects, now = state.restores, [], context.now.utc
+    restores = state.restores
+    effects = []
+    now = context.now.utc
     for key, record in restores.records.items():
         if (entry := record.beneficiary) is None or not context.update.observation.pods_complete:
             continue
@@ -85,7 +89,8 @@ def _find_fate(
     context: PassContext, state: EvictorState, key: str, entry: Beneficiary
 ) -> Fate | None:
     """Return the evidence that a stop did not help, or None if there is none so far."""
-    observation, running = context.update.observation, _list_running(context)
+    observation = context.update.observation
+    running = _list_running(context)
     if all(victim.uid in running for victim in entry.victims):
         return None
     kills = (kill for kill in observation.oom_kills if entry.time <= kill.time <= entry.until)
@@ -116,7 +121,8 @@ def _has_time(context: PassContext, entry: Beneficiary) -> bool:
 
 def _keep_watching(context: PassContext, state: EvictorState, entry: Beneficiary) -> Beneficiary:
     """Let the entry expire early once the stop can no longer turn out to be futile."""
-    thresholds, until = context.update.pressure.thresholds, entry.until
+    thresholds = context.update.pressure.thresholds
+    until = entry.until
     if entry.cause is None:
         stops = state.restores.record_of(qualified_name(entry.victims[-1])).stops
         is_back = stops and stops.published.returned and stops.published.pod == entry.victims[-1]

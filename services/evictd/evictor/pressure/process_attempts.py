@@ -42,14 +42,17 @@ def record_attempt(
     context: PassContext, state: EvictorState, choice: VictimChoice, threshold: ThresholdStatus
 ) -> EvictorState:
     """Start to follow the selected process, if the selection is one."""
-    process, cause = choice.process, choice.shortfall and choice.shortfall.cause
+    process = choice.process
+    cause = choice.shortfall and choice.shortfall.cause
     sample = state.usage.samples.get(gauge_of(threshold.signal))
     if not (process and cause and sample) or context.rules.mode is not Mode.ACT:
         return state
     workload = next(pod for pod in context.active_pods if pod.uid == process.workload_uid)
-    floor, grace_seconds = FLOOR_WITHOUT_KILL, 0
+    floor = FLOOR_WITHOUT_KILL
+    grace_seconds = 0
     if may_kill(workload, process):
-        floor, grace_seconds = FLOOR_WITH_KILL, choice.unit[0].termination_grace_period_seconds or 0
+        floor = FLOOR_WITH_KILL
+        grace_seconds = choice.unit[0].termination_grace_period_seconds or 0
     cutoff_seconds = sample.free * CUTOFF_THRESHOLD_FRACTION / max(1, process.workload_per_second)
     attempt = ProcessEviction(
         pod=pod_reference(workload),

@@ -49,7 +49,9 @@ def check_attempts(context: PassContext, state: EvictorState) -> Step:
 
 def handle_refusal(rules: Rules, state: EvictorState, update: EvictionUpdate, now: Now) -> Step:
     """Select again if the responder cannot signal a process, without waiting for a sample."""
-    eviction, latest, layout = update.eviction, state.restores.latest, state.last_pass.layout
+    eviction = update.eviction
+    latest = state.restores.latest
+    layout = state.last_pass.layout
     if not (eviction and latest and layout and (target := eviction.spec.target.pod)):
         return state, ()
     attempt = next((a for a in state.evictions.processes if a.process.uid == target.uid), None)
@@ -69,17 +71,17 @@ def handle_refusal(rules: Rules, state: EvictorState, update: EvictionUpdate, no
 def _fall_back(
     context: PassContext, state: EvictorState, attempt: ProcessEviction, detail: str = ""
 ) -> Step:
-    name, effects = qualified_name(attempt.pod), tuple[BusEffect, ...]()
+    name = qualified_name(attempt.pod)
+    effects = tuple[BusEffect, ...]()
     failure = f"{describe_process(name, attempt.process)} {FAILURES[attempt.outcome]}"
     failure += f" ({detail})" if detail else ""
-    sequel, needs_operator = USUAL_RULES, False
+    sequel = USUAL_RULES
+    needs_operator = False
     if attempt.ended is None:
         state, effects = _withdraw(state, attempt.process.uid)
     elif attempt.outcome == ProcessOutcome.WORKLOAD_EXITED:
-        state, sequel = (
-            _plan_restore(context, state, attempt),
-            "it will be restored like an evicted workload",
-        )
+        state = _plan_restore(context, state, attempt)
+        sequel = "it will be restored like an evicted workload"
     else:
         state, effects = _evict_workload(context, _stop_waiting(state, attempt), attempt, failure)
         if effects:

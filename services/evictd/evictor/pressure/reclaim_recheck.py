@@ -161,9 +161,11 @@ def _resume_eviction(
             rules, state, newest, now, action=Action.WAIT, reason=reason, signal=reclaiming.signal
         )
         return state, (*retraction, publish)
-    interrupted, fresh = reclaiming.given or newest, reclaiming.fresh
+    interrupted = reclaiming.given or newest
+    fresh = reclaiming.fresh
     if newest is not None and rules.profile.recheck_revises_state:
-        interrupted, fresh = newest, ()
+        interrupted = newest
+        fresh = ()
     if interrupted is None:
         return state, retraction
     due = (item for item in interrupted.pressure.thresholds if item.due)
@@ -208,7 +210,8 @@ def _record_attempt(
     """Note when a reclaim ended, unless the profile reclaims on every pass, as the kubelet does."""
     if rules.reclaims_like_kubelet or reclaiming.dry_run:
         return state
-    signal, seconds = reclaiming.signal, now.boot_seconds
+    signal = reclaiming.signal
+    seconds = now.boot_seconds
     if reclaiming.outcome and reclaim.has_removed(reclaiming.outcome.steps):
         removals = {**state.disk.removal_boot_seconds, signal: seconds}
         state = state.with_disk(removal_boot_seconds=removals)

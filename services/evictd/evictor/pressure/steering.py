@@ -46,10 +46,12 @@ def update_steering(
 
     A cause stays steered when its growth pauses, until another workload or process replaces it.
     """
-    steering, sample = state.steering, state.usage.samples.get(MEMORY_AVAILABLE)
+    steering = state.steering
+    sample = state.usage.samples.get(MEMORY_AVAILABLE)
     if context.rules.last_resort is LastResort.NONE or sample is None:
         return state
-    now_seconds, earlier = context.now.boot_seconds, steering.steered
+    now_seconds = context.now.boot_seconds
+    earlier = steering.steered
     if (threshold := _find_near_threshold(context, previous, sample, NEAR_RATIO)) is not None:
         steering = _follow_causes(Breach(context, state, threshold, sample))
     elif steering.near_boot_seconds > now_seconds:
@@ -137,7 +139,8 @@ def _find_near_threshold(
 
 def _follow_causes(breach: Breach) -> SteeringState:
     """Look for the causes again, unless little has changed or that would delay an eviction."""
-    now_seconds, free = breach.context.now.boot_seconds, breach.sample.free
+    now_seconds = breach.context.now.boot_seconds
+    free = breach.sample.free
     steering, decision = breach.state.steering, breach.state.decision
     steering = structs.replace(
         steering, near_boot_seconds=math.inf, checked_free=max(steering.checked_free, free)

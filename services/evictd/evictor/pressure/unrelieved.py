@@ -24,7 +24,10 @@ def record_unrelieved(
     result: NoVictim,
 ) -> EvictorState:
     """Record why a due threshold has no victim."""
-    shortfall, workload, detail, advice = choice.shortfall, result.details.culprit, "", result.why
+    shortfall = choice.shortfall
+    workload = result.details.culprit
+    detail = ""
+    advice = result.why
     if shortfall and shortfall.starved_pod:
         workload = qualified_name(shortfall.starved_pod)
     elif shortfall and shortfall.rule not in (Rule.HELD, Rule.SETTLED):

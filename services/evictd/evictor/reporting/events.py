@@ -284,12 +284,14 @@ def process_eviction_failed(
 
 def did_not_help(rules: Rules, entry: Beneficiary, now: Now) -> Emit:
     """Build the `EvictionDidNotHelp` event. Its subject is the workload that was not helped."""
-    name, victims = qualified_name(entry.pod), dict.fromkeys(map(qualified_name, entry.victims))
+    name = qualified_name(entry.pod)
+    victims = dict.fromkeys(map(qualified_name, entry.victims))
     limit = "PID" if entry.signal == PID_AVAILABLE else "memory"
     fate = "lost a process anyway" if entry.outcome == Fate.KILLED else "ended anyway"
     remedy = f"find what makes it grow, or give it a {limit} limit"
     if entry.outcome == Fate.STARVED:
-        fate, remedy = "is still starved", "it probably needs more memory than the host has"
+        fate = "is still starved"
+        remedy = "it probably needs more memory than the host has"
     data = EvictionDidNotHelp(
         message=f"Stopping {' and '.join(victims)} did not help {name}, which {fate}. Nothing is "
         f"stopped for it in the next {format_period(EXPIRY_SECONDS)}; {remedy}",
@@ -335,7 +337,8 @@ def restored(
 
 def still_stopped(rules: Rules, name: str, workload: StoppedWorkload, now: Now) -> Emit:
     """Build the `StillStopped` event, which gives the reason and the remedy."""
-    seconds, why = now.boot_seconds - workload.since_boot_seconds, workload.why
+    seconds = now.boot_seconds - workload.since_boot_seconds
+    why = workload.why
     start_error = ""
     if workload.stopped.signal is None:
         start_error = workload.stopped.start_error or "see its log"

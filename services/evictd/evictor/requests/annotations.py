@@ -34,7 +34,8 @@ def restore_annotations(
     """
     annotations = RequestAnnotations()
     record = state.restores.record_of(qualified_name(pod))
-    plan, must_wait = record.plan, len(record.list_evictions(now)) >= LOOP_EVICTIONS - 1
+    plan = record.plan
+    must_wait = len(record.list_evictions(now)) >= LOOP_EVICTIONS - 1
     if plan is not None and plan.pod.uid != pod.uid:
         plan = None
     if not is_freed_by_stop(signal):
@@ -61,7 +62,8 @@ def _annotate_writer(
     state: EvictorState, plan: RestorePlan, pod: Pod, signal: str
 ) -> RequestAnnotations:
     held = measure_locations(pod, state.last_pass.layout or Layout(), signal)
-    usage, files = sum(held.values()), "its files"
+    usage = sum(held.values())
+    files = "its files"
     if usage and resource_of(signal) is not Resource.INODES:
         files += f" (about {format_rounded(signal, usage)})"
     has_deleted = any(used and location.deleted for location, used in held.items())

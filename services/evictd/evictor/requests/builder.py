@@ -73,10 +73,8 @@ def pressure_reason(
 
     `fresh` holds the thresholds due in this pass, most urgent first.
     """
-    pod_usage, containers = (
-        _pod_consumer(resource, pod),
-        tuple(_containers_over_request(resource, pod)),
-    )
+    pod_usage = _pod_consumer(resource, pod)
+    containers = tuple(_containers_over_request(resource, pod))
     consumers = containers if pod_usage is None else (pod_usage, *containers)
     sentences = [
         f"The node was low on resource: {resource}. ",
@@ -120,10 +118,8 @@ def _pod_consumer(resource: Resource, pod: Pod) -> UsageAndRequest | None:
 def _containers_over_request(resource: Resource, pod: Pod) -> Iterator[UsageAndRequest]:
     """Yield the pod's containers that exceed their request, excluding ephemeral containers."""
     for entry in () if pod.stats is None else pod.stats.containers:
-        used, requested = (
-            _container_usage(resource, entry),
-            container_request(pod, entry.name, resource.value),
-        )
+        used = _container_usage(resource, entry)
+        requested = container_request(pod, entry.name, resource.value)
         if used is not None and requested is not None and used > requested:
             yield UsageAndRequest(kind="Container", name=entry.name, used=used, requested=requested)
 
@@ -246,7 +242,8 @@ def request_outcome(status: RequestStatus) -> RequestOutcome | None:
 
 def recover_request(retained: RetainedRequest, now: Now) -> TrackedRequest | None:
     """Resume tracking a retained request; None if it has an invalid topic or no target pod."""
-    parsed, spec = topics.parse(retained.topic), retained.request.spec
+    parsed = topics.parse(retained.topic)
+    spec = retained.request.spec
     if parsed is None or parsed.kind is not topics.REQUEST or spec.target.pod is None:
         return None
     namespace, name = parsed.names["namespace"], parsed.names["name"]

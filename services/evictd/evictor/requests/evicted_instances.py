@@ -29,7 +29,8 @@ def is_outdated(rules: Rules, state: EvictorState, update: PressureUpdate, now: 
 
     An eviction's result can overtake such a sample, whose pressure the eviction may have ended.
     """
-    sampled_seconds, gone = update.observation.uptime_seconds, state.evictions.last_victim_exit
+    sampled_seconds = update.observation.uptime_seconds
+    gone = state.evictions.last_victim_exit
     if rules.simulated or sampled_seconds is None or gone is None:
         return False
     return (

@@ -23,15 +23,20 @@ def detect_loop(
     A restart in place leaves no `Stopped` record, and a stop during the evictor's downtime no
     request of its own, so the higher count applies. A requested stop never counts.
     """
-    earlier, record = before.record_of(key), restores.record_of(key)
-    evictions, stops, ends = record.evictions, record.stops, record.list_evictions(now)
-    count, first = 0, now.boot_seconds
+    earlier = before.record_of(key)
+    record = restores.record_of(key)
+    evictions = record.evictions
+    stops = record.stops
+    ends = record.list_evictions(now)
+    count = 0
+    first = now.boot_seconds
     if evictions and evictions.owner.startswith(PROCESS_OWNER_PREFIX):
         return _detect_process_loop(rules, restores, key, evictions, now)
     if evictions and evictions != earlier.evictions:
         pod = evictions.pod
     elif stops and earlier.stops and stops.published.count > earlier.stops.published.count:
-        pod, first = stops.published.pod, stops.first_boot_seconds
+        pod = stops.published.pod
+        first = stops.first_boot_seconds
         count = stops.published.count - stops.published.requested
         is_requested = restores.absent[key].stopped.signal is None
         if is_requested or now.boot_seconds - first > EVICTION_WINDOW_SECONDS:
@@ -39,7 +44,8 @@ def detect_loop(
     else:
         return restores, ()
     if evictions and ends and (own := len(ends) + (evictions.pod.uid != pod.uid)) > count:
-        count, first = own, ends[0].boot_seconds
+        count = own
+        first = ends[0].boot_seconds
     if count < LOOP_EVICTIONS or record.loop_uid == pod.uid or rules.simulated:
         return restores, ()  # Simulated nodes repeat on purpose.
     owner = evictions.owner if evictions else ""

@@ -149,7 +149,8 @@ def _watch_for_restart(
     is_irreplaceable = request.signal == RESTART_SIGNAL or request.resource in DISK_RESOURCES
     if not rules.profile.failed_victim_moves_on or is_irreplaceable:
         return state
-    name, reason = qualified_name(request.pod), request.request.spec.reason
+    name = qualified_name(request.pod)
+    reason = request.request.spec.reason
     victim = Victim(
         pod=request.pod,
         boot_seconds=now.boot_seconds,
@@ -301,7 +302,8 @@ def handle_request_status(
     rules: Rules, state: EvictorState, update: RequestStatusUpdate, now: Now
 ) -> Step:
     """Apply the controller's status of an eviction request, and clear the request once final."""
-    request, status = state.request(update.topic), update.status
+    request = state.request(update.topic)
+    status = update.status
     if status is None:
         spent = {
             topic: uid
@@ -431,7 +433,8 @@ def _record_outcome(
 
 
 def _count_eviction(rules: Rules, state: EvictorState, request: TrackedRequest, now: Now) -> Step:
-    before, key = state.restores, record_key(request.pod, request.owner)
+    before = state.restores
+    key = record_key(request.pod, request.owner)
     end = EvictionTime(boot_seconds=now.boot_seconds, time=now.utc)
     added = WorkloadEvictions(pod=request.pod, ends=(end,), owner=request.owner)
     restores = before.with_record(key, before.record_of(key).with_evictions(added, now))
@@ -470,7 +473,8 @@ def wait_reason(
         is_relevant = orphan.resource in (None, resource_of(threshold.signal))
         if is_relevant and (orphan.hard or not is_hard_threshold(threshold)):
             return f"{orphan.target} is being evicted"
-    gone, settle_seconds = state.evictions.last_victim_exit, context.rules.profile.settle_seconds
+    gone = state.evictions.last_victim_exit
+    settle_seconds = context.rules.profile.settle_seconds
     if gone is None or not settle_seconds:
         return None
     waited = context.now.boot_seconds - gone.boot_seconds

@@ -61,7 +61,8 @@ def _check_empty_dir_limits(pod: Pod) -> LimitViolation | None:
     entries = () if pod.stats is None else pod.stats.volume
     used_bytes = {entry.name: entry.used_bytes for entry in entries}
     for volume in pod.volumes:
-        limit, used = volume.size_limit or 0, used_bytes.get(volume.name)
+        limit = volume.size_limit or 0
+        used = used_bytes.get(volume.name)
         if volume.kind == "emptyDir" and limit > 0 and used is not None and used > limit:
             shown = format_bytes(limit)
             message = f'Usage of EmptyDir volume "{volume.name}" exceeds the limit "{shown}". '

@@ -76,7 +76,9 @@ class RestartPreview(Struct, frozen=True, kw_only=True):
 
 def check_restart_levels(context: PassContext, state: EvictorState) -> Step:
     """Compare each workload that has `restartAbove` with its level, and update the requests."""
-    rules, observation, now = context.rules, context.update.observation, context.now
+    rules = context.rules
+    observation = context.update.observation
+    now = context.now
     pods = [pod for pod in observation.pods or () if pod.restart_above and is_active(pod)]
     known = state.restart_excesses
     if not (pods or known or state.evictions.requests):
@@ -187,7 +189,8 @@ def _is_blocked(state: EvictorState, pod: Pod, now: Now, *, hard: bool) -> bool:
 
 def _accept_size(rules: Rules, state: EvictorState, instance: _Instance, now: Now) -> Step:
     """Leave a workload running that is steady above its level again right after a restart."""
-    pod, excess = instance.pod, instance.excess.with_raised_level(instance.use)
+    pod = instance.pod
+    excess = instance.excess.with_raised_level(instance.use)
     why = (
         f"it needs {_format(instance.use.usage)} even after a restart, so this instance may use "
         f"{_format(excess.raised_level)}; raise the setting"
@@ -199,7 +202,8 @@ def _plan_restart(
     context: PassContext, state: EvictorState, instance: _Instance
 ) -> tuple[EvictorState, Reason]:
     """Apply the restore rule to the instance, and build the reason of its request."""
-    pod, growth = instance.pod, _describe_excess(instance)
+    pod = instance.pod
+    growth = _describe_excess(instance)
     state = plan_restores(context, state, VictimChoice(unit=(pod,)), RESTART_SIGNAL)
     annotations = restore_annotations(context.rules, state, pod, RESTART_SIGNAL, context.now)
     outcome = "The workload is restarted"
@@ -215,7 +219,8 @@ def _plan_restart(
 
 
 def _summarize_excess(instance: _Instance) -> CauseGrowth:
-    name, use = qualified_name(instance.pod), instance.use
+    name = qualified_name(instance.pod)
+    use = instance.use
     return CauseGrowth(workload=name, amount=int(use.usage), restart_above=int(use.level))
 
 
@@ -262,7 +267,8 @@ def _report(
     rules: Rules, state: EvictorState, pod: Pod, now: Now, data: WouldEvict | RestartAboveIgnored
 ) -> Step:
     """Emit an event once for this instance and setting."""
-    excess, notice = state.restart_excesses[pod.uid], f"{data.reason}|{pod.restart_above}"
+    excess = state.restart_excesses[pod.uid]
+    notice = f"{data.reason}|{pod.restart_above}"
     if excess.notice == notice:
         return state, ()
     data = structs.replace(

@@ -22,7 +22,8 @@ Services = Mapping[str, Sequence[Pod]]
 
 def update_turns(context: PassContext, state: EvictorState, services: Services) -> EvictorState:
     """Note the services in which a replica is being evicted, and forget the old restarts."""
-    now_seconds, evicting = context.now.boot_seconds, _list_evicting(state)
+    now_seconds = context.now.boot_seconds
+    evicting = _list_evicting(state)
     turns = {
         key: turn
         if turn.uids.isdisjoint(evicting)

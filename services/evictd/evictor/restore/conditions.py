@@ -56,7 +56,8 @@ def check_restores(context: RestoreContext) -> dict[str, list[Blocker]]:
     Workloads requested by an operator come first. The rest follow in reverse eviction order,
     because the least important were evicted first.
     """
-    stopped, now = context.restores.absent, context.now.boot_seconds
+    stopped = context.restores.absent
+    now = context.now.boot_seconds
 
     def sort_key(name: str) -> tuple[bool, datetime, str]:
         return context.overrides.is_requested(name), stopped[name].stopped.time, name
@@ -70,7 +71,8 @@ def check_restores(context: RestoreContext) -> dict[str, list[Blocker]]:
 def _find_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
     """Yield what blocks a restore, longest-lasting first. Some deadlines may have passed."""
     workload = context.restores.absent[name]
-    stopped, is_automatic = workload.stopped, not context.overrides.is_requested(name)
+    stopped = workload.stopped
+    is_automatic = not context.overrides.is_requested(name)
     if context.update.observation.pods is None:
         yield Blocker(BlockerKind.RUNTIME, "the list of running workloads is unavailable")
     yield from _find_commands(context, name)
@@ -172,8 +174,10 @@ def _explain_manual_restore(rules: Rules, stopped: Stopped) -> str | None:
 def _list_waits(context: RestoreContext, name: str) -> Iterator[tuple[float, str]]:
     """Yield when each wait of an automatic restore ends, and its reason."""
     rules, restores = context.rules, context.restores
-    workload, plan = restores.absent[name], restores.plan_of(name)
-    since, fits = workload.since_boot_seconds, workload.fits_boot_seconds
+    workload = restores.absent[name]
+    plan = restores.plan_of(name)
+    since = workload.since_boot_seconds
+    fits = workload.fits_boot_seconds
     delay = back_off_seconds(max(workload.failures, workload.stopped.attempts))
     retry = max(workload.not_before_boot_seconds, (workload.failed_boot_seconds or since) + delay)
     yield retry, "backing off after a failed start"
@@ -221,13 +225,15 @@ def back_off_of(rules: Rules, restores: RestoreState, name: str) -> float:
     """
     if not rules.restores_early(restores.absent[name].stopped.signal):
         return back_off_seconds(restores.history_of(name).count - 1)
-    plan, is_disk = restores.plan_of(name), is_disk_stop(restores.absent[name].stopped)
+    plan = restores.plan_of(name)
+    is_disk = is_disk_stop(restores.absent[name].stopped)
     return plan.wait_seconds if plan and plan.is_cause and not is_disk else 0.0
 
 
 def is_cause(rules: Rules, restores: RestoreState, name: str) -> bool:
     """Return whether the restore rule treats the workload as a cause, which waits for no other."""
-    plan, signal = restores.plan_of(name), restores.absent[name].stopped.signal
+    plan = restores.plan_of(name)
+    signal = restores.absent[name].stopped.signal
     return plan is not None and plan.is_cause and rules.restores_early(signal)
 
 
@@ -255,7 +261,8 @@ def _find_pacing_blockers(context: RestoreContext, name: str) -> Iterator[Blocke
 
 def _follows_directly(context: RestoreContext, name: str) -> bool:
     """Return whether a restore needs room for the previous ones, instead of a pause after them."""
-    restores, last = context.restores, context.restores.last
+    restores = context.restores
+    last = context.restores.last
     seconds = context.now.boot_seconds - restores.absent[name].overtaken_boot_seconds
     is_same_incident = bool(last and last.incident and last.incident == restores.incident_of(name))
     return is_same_incident or seconds < PAUSE_SECONDS or _is_released(restores.plan_of(name))
@@ -263,7 +270,8 @@ def _follows_directly(context: RestoreContext, name: str) -> bool:
 
 def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
     """Yield the reasons why the resource that a workload was stopped for may not suffice."""
-    pressure, stopped = context.update.pressure, context.restores.absent[name].stopped
+    pressure = context.update.pressure
+    stopped = context.restores.absent[name].stopped
     if is_disk_stop(stopped):
         yield from find_space_blockers(context.restores, name, pressure)
         return
@@ -286,7 +294,9 @@ def explain_lack_of_room(context: RestoreContext, names: Sequence[str], resource
     """Say why these workloads and their groups do not fit together; empty if they do."""
     if (level := find_restore_level(context.update.pressure, resource)) is None:
         return ""
-    restores, signal, headroom = context.restores, HEADROOM_SIGNALS[resource][0], level.headroom
+    restores = context.restores
+    signal = HEADROOM_SIGNALS[resource][0]
+    headroom = level.headroom
     members = {member for name in names for member in _restorable_group(context, name)}
     needed = sum(expected_usage(restores, member, resource, context.now) for member in members)
     starting = list_starting(restores, context.now) if _follows_directly(context, names[0]) else {}
@@ -312,7 +322,8 @@ def list_starting(restores: RestoreState, now: Now) -> dict[tuple[str, Resource]
 
 def expected_usage(restores: RestoreState, name: str, resource: Resource, now: Now) -> Number:
     """Return the memory or PIDs that a stopped workload is expected to use once it runs again."""
-    stopped, plan = restores.absent[name].stopped, restores.plan_of(name)
+    stopped = restores.absent[name].stopped
+    plan = restores.plan_of(name)
     seconds = now.boot_seconds - restores.absent[name].since_boot_seconds
     if resource is relevant_resource(stopped):
         return estimate_usage(stopped, plan, restores.history_of(name).normal_usage, seconds)

@@ -30,8 +30,10 @@ def find_dependency_blockers(context: RestoreContext, name: str) -> Iterator[Blo
     Workloads in a dependency cycle are restored in any order. A requested restore waits only for
     dependencies whose restore is also requested.
     """
-    restores, is_requested = context.restores, context.overrides.is_requested
-    workload, plan = restores.absent[name], restores.plan_of(name)
+    restores = context.restores
+    is_requested = context.overrides.is_requested
+    workload = restores.absent[name]
+    plan = restores.plan_of(name)
     optional = plan.optional_dependencies if plan else ()
     until = min(workload.awaiting_boot_seconds, context.now.boot_seconds) + READY_SECONDS
     for other in _list_unmet(context, workload.stopped):
@@ -51,7 +53,8 @@ def find_dependency_blockers(context: RestoreContext, name: str) -> Iterator[Blo
 
 def _list_unmet(context: RestoreContext, stopped: Stopped) -> Iterator[str]:
     """Yield the dependencies that are not ready, unless another replica can take their place."""
-    pods, absent = context.pods, context.restores.absent
+    pods = context.pods
+    absent = context.restores.absent
     running = pods.keys() & stopped.depends_on
     ready = {name for name in running if is_ready(pods[name], context.update.observation.time)}
     served = {service_key(pods[name]) for name in ready}
@@ -75,7 +78,8 @@ def is_ready(pod: Pod, observed: datetime) -> bool:
 
 def depends_on(restores: RestoreState, name: str, other: str) -> bool:
     """Return whether `name` depends on `other`, directly or through stopped workloads."""
-    remaining, visited = [name], {name}
+    remaining = [name]
+    visited = {name}
     while remaining:
         workload = restores.absent.get(remaining.pop())
         for dependency in () if workload is None else workload.stopped.depends_on:

@@ -114,7 +114,8 @@ def update_baselines(baselines: Baselines, update: PressureUpdate) -> Baselines:
 def _update_resource(
     baselines: Mapping[str, Baseline], update: PressureUpdate, resource: Resource
 ) -> Mapping[str, Baseline]:
-    observation, headroom = update.observation, measure_headroom(update.pressure, resource)
+    observation = update.observation
+    headroom = measure_headroom(update.pressure, resource)
     if headroom is None or observation.pods is None:
         return baselines
     running = {}
@@ -172,7 +173,8 @@ def estimate_usage(
     A guess is halved for every `HALVING_SECONDS` since the stop. The usage at eviction is one, and
     so is a cause's earlier level that may include part of a leak.
     """
-    halvings, last = int(max(0, stopped_seconds) // HALVING_SECONDS), int(_last_usage(stopped))
+    halvings = int(max(0, stopped_seconds) // HALVING_SECONDS)
+    last = int(_last_usage(stopped))
     if plan is not None and (before := plan.usage_before):
         return before if 2 * before <= last else before >> halvings
     if plan is not None and plan.wait_seconds and not plan.is_cause:
@@ -186,7 +188,8 @@ def estimate_usage(
 
 def estimate_memory(stopped: Stopped, plan: RestorePlan | None, stopped_seconds: float) -> Number:
     """Return the memory needed to restore a workload that was stopped for another resource."""
-    halvings, last = int(max(0, stopped_seconds) // HALVING_SECONDS), int(stopped.last_usage or 0)
+    halvings = int(max(0, stopped_seconds) // HALVING_SECONDS)
+    last = int(stopped.last_usage or 0)
     return min(last, (plan and plan.median_memory) or last >> halvings)
 
 

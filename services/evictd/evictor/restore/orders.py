@@ -145,7 +145,8 @@ def handle_stopped_record(
         return restores.changed(
             name, stopped=stopped, record_cleared=False, not_before_boot_seconds=earliest
         ), ()
-    before, since = restores, past_boot_seconds(stopped.time, now)
+    before = restores
+    since = past_boot_seconds(stopped.time, now)
     plan = restores.record_of(name).plan
     if plan and 0 < plan.wait_seconds < USELESS_RUN.first_seconds and now.boot_seconds - since < 1:
         since = now.boot_seconds  # The record has whole seconds, which could cancel this wait.
@@ -267,10 +268,12 @@ def _clear_stale_order(rules: Rules, restores: RestoreState) -> RestoreStep:
 
 def _note_blockers(workload: StoppedWorkload, blockers: list[Blocker], now: Now) -> StoppedWorkload:
     """Keep the main blocker for the Decision, and the times that later passes need."""
-    since, fits = workload.since_boot_seconds, workload.fits_boot_seconds
+    since = workload.since_boot_seconds
+    fits = workload.fits_boot_seconds
     ends = (item.until_boot_seconds for item in blockers if item.kind is BlockerKind.WAIT)
     ended = min(max(workload.due_boot_seconds or since, fits or since), now.boot_seconds)
-    awaiting, kinds = workload.awaiting_boot_seconds, {item.kind for item in blockers}
+    awaiting = workload.awaiting_boot_seconds
+    kinds = {item.kind for item in blockers}
     if kinds - {BlockerKind.PACING} == {BlockerKind.READINESS}:
         awaiting = min(awaiting, now.boot_seconds)
     return structs.replace(
@@ -373,7 +376,8 @@ def _mark_restored(
         restores = restores.with_history(name, returned=True)
     if ordered and not is_cause(rules, restores, name):
         own = {(name, kind): expected_usage(restores, name, kind, now) for kind in HEADROOM_SIGNALS}
-        incident, usage = restores.incident_of(name), list_starting(restores, now) | own
+        incident = restores.incident_of(name)
+        usage = list_starting(restores, now) | own
         last = LastRestore(name=name, boot_seconds=now.boot_seconds, incident=incident, usage=usage)
         resume = now.boot_seconds + PAUSE_SECONDS
         restores = structs.replace(restores, last=last, next_boot_seconds=resume)
@@ -393,7 +397,8 @@ def _start_next(context: RestoreContext, blockers: dict[str, list[Blocker]]) -> 
     for other in overtaken:
         restores = restores.changed(other, overtaken_boot_seconds=now.boot_seconds)
     restores = restores.changed(name, blocker=None, why="")
-    stopped, pressure = restores.absent[name].stopped, context.update.pressure
+    stopped = restores.absent[name].stopped
+    pressure = context.update.pressure
     identity = f"{rules.node}|{name}|{stopped.uid}|{pressure.epoch}|{pressure.sequence}"
     order = Order(
         uid=str(uuid5(NAMESPACE_URL, identity)),

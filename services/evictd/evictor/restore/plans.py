@@ -47,7 +47,8 @@ def plan_restores(
     ) and not choice.process
     if not (is_planned and is_auto_restorable(signal)) or rules.mode is not Mode.ACT:
         return state
-    restores, requested = state.restores, _list_requested(state)
+    restores = state.restores
+    requested = _list_requested(state)
     for plan in _plan_unit(context, state, choice, signal):
         if plan.pod.uid not in requested:
             restores = restores.with_parts(qualified_name(plan.pod), plan=plan)
@@ -74,7 +75,8 @@ def _update_earlier_yields(restores: RestoreState, cause: Cause, signal: str) ->
 
 def age_plans(state: EvictorState, now: Now) -> EvictorState:
     """Note which workloads are still down, and forget the plans of those that stayed healthy."""
-    restores, requested = state.restores, _list_requested(state)
+    restores = state.restores
+    requested = _list_requested(state)
     for name, plan in restores.plans.items():
         if plan.pod.uid in requested or restores.plan_of(name) or plan.last_down_time is None:
             if (yielded_to := plan.yielded_to) and (workload := restores.absent.get(name)):
@@ -91,7 +93,8 @@ def _plan_unit(
     context: PassContext, state: EvictorState, choice: VictimChoice, signal: str
 ) -> Iterator[RestorePlan]:
     """Yield the plans of workloads that are evicted together, which share their leader's wait."""
-    shortfall, leader = choice.shortfall, choice.chosen or choice.unit[0]
+    shortfall = choice.shortfall
+    leader = choice.chosen or choice.unit[0]
     cause = shortfall.cause if shortfall and shortfall.rule != Rule.FULL else None
     is_cause = choice.is_writer or signal == RESTART_SIGNAL
     is_cause |= bool(cause and cause.pod == pod_reference(leader))
@@ -99,7 +102,9 @@ def _plan_unit(
         restarted = (p for p in list_leaders(choice.unit) if p.action == EvictionAction.RESTART)
         leader = next(restarted, leader)
     uptime_seconds, previous = _find_last_run(context, state, leader)
-    wait, why, yielded_to = waits.FULL_HOST, "", None
+    wait = waits.FULL_HOST
+    why = ""
+    yielded_to = None
     if choice.is_writer:
         wait = waits.DISK_WRITER
     elif not context.rules.restores_early(signal):
@@ -117,7 +122,8 @@ def _plan_unit(
             previous = previous and 0.0  # Its wait for room was no part of a crash loop.
     elif cause is not None:
         observed = observation_moment(context.update.observation)
-        wait, yielded_to = waits.YIELDED, YieldedTo(cause=cause, changed=observed)
+        wait = waits.YIELDED
+        yielded_to = YieldedTo(cause=cause, changed=observed)
     names = set(map(qualified_name, choice.unit))
     unready = {qualified_name(pod) for pod in context.active_pods if not pod.ready} - names
     is_memory = resource_of(signal) in (None, Resource.MEMORY)
@@ -158,7 +164,8 @@ def _find_last_run(
 ) -> tuple[float, float | None]:
     """Return how long the instance has run, and the plan's `previous_wait_seconds`."""
     earlier = state.restores.record_of(qualified_name(pod)).plan
-    starts, previous = [pod.start_time], None
+    starts = [pod.start_time]
+    previous = None
     if earlier is not None:
         previous = earlier.previous_wait_seconds
         if earlier.pod.uid != pod.uid:  # otherwise that eviction was withdrawn or failed

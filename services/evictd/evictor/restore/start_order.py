@@ -23,7 +23,8 @@ def choose_starts(context: RestoreContext, blockers: Mapping[str, Sequence[Block
     """
     if (first := next((name for name in blockers if not blockers[name]), None)) is None:
         return []
-    restores, incident = context.restores, context.restores.incident_of(first)
+    restores = context.restores
+    incident = context.restores.incident_of(first)
     until = restores.absent[first].due_boot_seconds + ORDER_SECONDS
     may_wait = context.now.boot_seconds < until and not context.overrides.is_requested(first)
     if may_wait and restores.absent[first].stopped.addresses and _is_record_missing(context):

@@ -202,7 +202,8 @@ class _RankingTrial:
 
     def _suggest_detaching(self) -> Iterator[Change]:
         """Suggest how to free a candidate from the exempt workloads that would stop with it."""
-        rules, pod = self._snapshot.rules, self._entry.pod
+        rules = self._snapshot.rules
+        pod = self._entry.pod
         pods = [entry.pod for entry in self._explanation.entries]
         ties = [
             tie

@@ -144,7 +144,8 @@ def apply_relations(
     )
 
     def apply(row: RankedPod) -> RankedPod:
-        pod, members = pods[row.pod.uid], shields.members.get(row.pod.uid)
+        pod = pods[row.pod.uid]
+        members = shields.members.get(row.pod.uid)
         if members is None or row.verdict not in ELIGIBLE_VERDICTS:
             return row
         if not members & blocking:
@@ -180,7 +181,8 @@ def rank_units(
 
     eligible = {row.pod.uid for row in order if row.verdict in ELIGIBLE_VERDICTS}
     units: dict[str, EvictionUnit] = {}
-    compared, compared_count = 0, 0
+    compared = 0
+    compared_count = 0
     for uid in sorted(eligible, key=sort_key):
         members = relations.members.get(uid, 0)
         if members.bit_count() > SMALL_UNIT_MAX:

@@ -50,7 +50,8 @@ def _list_relations(
     holder: Pod, needed: set[str], candidates: Sequence[Pod]
 ) -> Iterator[tuple[set[str], str, str]]:
     """Yield the names to which a workload is tied, how it is tied, and how to undo that."""
-    name, attached = qualified_name(holder), set(holder.attached_to)
+    name = qualified_name(holder)
+    attached = set(holder.attached_to)
     yield (
         attached,
         "shares a network, PID or IPC namespace",

@@ -109,14 +109,16 @@ class ReplicaRecord(Struct, frozen=True, kw_only=True):
         self, pod: PodReference, time: datetime, now: Now, *, is_requested: bool = False
     ) -> "ReplicaRecord":
         """Count a stop, unless a restarted responder has only republished its record."""
-        earlier, first = self.stops, now.boot_seconds
+        earlier = self.stops
+        first = now.boot_seconds
         if earlier and earlier.published.pod.uid == pod.uid:
             return self
         entry = StopHistory(
             pod=pod, count=1, first_time=time, time=time, requested=int(is_requested)
         )
         if earlier and now.boot_seconds - earlier.boot_seconds <= EXPIRY_SECONDS:
-            before, first = earlier.published, earlier.first_boot_seconds
+            before = earlier.published
+            first = earlier.first_boot_seconds
             entry = structs.replace(
                 entry,
                 count=before.count + 1,

@@ -226,7 +226,8 @@ class RestoreState(Struct, frozen=True, kw_only=True):
 
     def follow_renames(self, pods: Sequence[Pod], now: Now) -> "RestoreState":
         """Move the record of each replica that scaling has renamed to its present name."""
-        records, taken = dict(self.records), {*map(qualified_name, pods), *self.absent}
+        records = dict(self.records)
+        taken = {*map(qualified_name, pods), *self.absent}
         for pod in pods:
             if (former := find_former_name(pod)) in records and former not in taken:
                 name = qualified_name(pod)
@@ -256,7 +257,8 @@ class RestoreState(Struct, frozen=True, kw_only=True):
 
     def with_history(self, name: str, **changes: Unpack[HistoryChanges]) -> "RestoreState":
         """Return a copy with the given fields of one workload's stop history replaced."""
-        record, published = self.records[name], structs.replace(self.history_of(name), **changes)
+        record = self.records[name]
+        published = structs.replace(self.history_of(name), **changes)
         stops = record.stops and structs.replace(record.stops, published=published)
         return self.with_parts(name, stops=stops)
 
@@ -267,7 +269,8 @@ class RestoreState(Struct, frozen=True, kw_only=True):
 
     def plan_of(self, name: str) -> RestorePlan | None:
         """Return the plan of a stopped workload's instance, if it has one."""
-        plan, workload = self.record_of(name).plan, self.absent.get(name)
+        plan = self.record_of(name).plan
+        workload = self.absent.get(name)
         return plan if plan and workload and plan.pod.uid == workload.stopped.uid else None
 
     def incident_of(self, name: str) -> PodReference | None:

@@ -53,10 +53,8 @@ def find_outside_step(state: EvictorState, gauge: str, reserve: float) -> Growth
     """Return a large single step outside all workloads, which is reported but is not a cause."""
     if gauge not in TRACKED_SIGNALS or gauge not in state.usage.growth:
         return None
-    growth, unreleased = (
-        state.usage.growth[gauge].growth_of(OUTSIDE),
-        _measure_unreleased(state, gauge),
-    )
+    growth = state.usage.growth[gauge].growth_of(OUTSIDE)
+    unreleased = _measure_unreleased(state, gauge)
     if growth is None or growth.unsettled - unreleased < reserve * NOTABLE_FRACTION:
         return None
     return growth if is_single_step(growth, unreleased) else None
@@ -120,10 +118,8 @@ def _find_exemption(rules: Rules, pod: Pod) -> Exemption:
 
 def _measure_unreleased(state: EvictorState, gauge: str) -> int:
     """Return what the victims of the present shortage have not freed."""
-    now, seconds = (
-        state.usage.samples[gauge].moment,
-        state.usage.growth[gauge].shortage_seconds or 0,
-    )
+    now = state.usage.samples[gauge].moment
+    seconds = state.usage.growth[gauge].shortage_seconds or 0
     return sum(
         max(0, (item.expected or 0) - item.actual)
         for item in state.evictions.reliefs

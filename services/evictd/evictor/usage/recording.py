@@ -22,14 +22,16 @@ HISTORY_KEYS = {ALLOCATABLE_MEMORY_AVAILABLE: MEMORY_AVAILABLE}
 
 def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> EvictorState:
     """Record an observation. All later steps of the pass share the resulting measurements."""
-    moment, pressure = state.last_pass.observed, update.pressure
+    moment = state.last_pass.observed
+    pressure = update.pressure
     if not rules.profile.attributes_growth or moment is None:
         return (
             state.with_usage(samples={}, histories={}, growth={})
             .with_evictions(reliefs=())
             .with_leaks(suspected=())
         )
-    usage, growth = {}, {}
+    usage = {}
+    growth = {}
     thresholds = {
         gauge: [item for item in pressure.thresholds if gauge_of(item.signal) == gauge]
         for gauge in GAUGES
@@ -71,12 +73,14 @@ def _track_starvation(
     state: EvictorState, update: PressureUpdate, now: Moment
 ) -> dict[str, tuple[float, Moment]]:
     """Follow each starved workload. A change is clear if it would meet the threshold by itself."""
-    limit, starved = starvation_limit(update.pressure.thresholds), {}
+    limit = starvation_limit(update.pressure.thresholds)
+    starved = {}
     for pod in update.observation.pods or ():
         if (percent := measure_starvation(pod)) > limit:
             level, since = state.usage.starvation.get(pod.uid, (0, now))
             if abs(percent - level) > limit:
-                level, since = percent, now if percent > level else since
+                since = now if percent > level else since
+                level = percent
             starved[pod.uid] = level, since
     return starved
 

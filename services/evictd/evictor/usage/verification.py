@@ -42,7 +42,9 @@ class ReliefState(StrEnum):
 
 def update_reliefs(before: EvictorState, state: EvictorState) -> EvictorState:
     """Update the relief of recent evictions from the sample that was taken since `before`."""
-    moment, previous, usage = state.last_pass.observed, before.usage.samples, state.usage.samples
+    moment = state.last_pass.observed
+    previous = before.usage.samples
+    usage = state.usage.samples
     if moment is None or not state.evictions.reliefs:
         return state
     requested = {request.pod.uid for request in state.evictions.requests}

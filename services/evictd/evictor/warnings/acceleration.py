@@ -42,7 +42,8 @@ def _find_acceleration(
     context: PassContext, state: EvictorState, name: str
 ) -> GrowthAccelerated | None:
     """Compare the rate before one workload's stop with the slowest of the intervals since."""
-    plan, workload = state.restores.plan_of(name), state.restores.absent[name]
+    plan = state.restores.plan_of(name)
+    workload = state.restores.absent[name]
     if not (plan and (before := plan.cause_rate) and (pod := before.cause.pod)):
         return None
     signal = workload.stopped.signal or ""
@@ -51,7 +52,8 @@ def _find_acceleration(
     is_due = spacing >= SPACINGS_SECONDS[0] and seconds <= STILL_STOPPED_SECONDS
     if not is_due or not (measurement := find_cause_measurement(state, signal, before.cause)):
         return None
-    history, cause = measurement.history, qualified_name(pod)
+    history = measurement.history
+    cause = qualified_name(pod)
     rate = measure_rate(history, cause, spacing, INTERVALS)
     is_noise = rate * seconds < before.cause.usage * DRIFT_FRACTION
     if is_noise or rate < RATE_FACTOR_MIN * before.per_second:
@@ -67,7 +69,8 @@ def _find_acceleration(
 
 def _report(context: PassContext, cause: PodReference, found: list[GrowthAccelerated]) -> Emit:
     victims = tuple(item.victims[0] for item in found[:CONSUMERS_MAX])
-    data, names = structs.replace(found[0], victims=victims), map(qualified_name, victims)
+    data = structs.replace(found[0], victims=victims)
+    names = map(qualified_name, victims)
     message = (
         f"Since the stop of {' and '.join(names)}, {qualified_name(cause)} gains "
         f"{compare_rates(data)}; {suggest_restores(data)}; {CAVEAT}"

@@ -32,7 +32,8 @@ def list_coverage_gaps(context: PassContext, state: EvictorState) -> Iterator[Co
     """Yield the concerns of `COVERAGE_KINDS`. The list of workloads must be complete."""
     if not state.last_pass.is_configured_to_act:
         return
-    rules, now = context.rules, context.now.utc
+    rules = context.rules
+    now = context.now.utc
     services = [pod for pod in context.active_pods if _is_service(pod)]
     unlisted = [pod for pod in services if not _is_covered(rules, pod)]
     if services and not state.restores.absent and _lacks_candidates(context, unlisted):
@@ -64,7 +65,8 @@ def _is_service(pod: Pod) -> bool:
 
 def _lacks_candidates(context: PassContext, unlisted: Sequence[Pod]) -> bool:
     """A host may protect every service on purpose, and only end processes or reclaim space."""
-    rules, pods = context.rules, context.active_pods
+    rules = context.rules
+    pods = context.active_pods
     if any(_can_stop(rules, pod) for pod in pods):
         return False
     has_other_purpose = has_opt_in_reclaim(rules) or any(has_opted_in(rules, pod) for pod in pods)

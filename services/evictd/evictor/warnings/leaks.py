@@ -90,7 +90,8 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
         }
 
     for headroom in _list_headroom(state, update, processes):
-        key, signal = (headroom.pod.uid, headroom.signal), headroom.signal
+        key = (headroom.pod.uid, headroom.signal)
+        signal = headroom.signal
         if (
             key not in known
             and (state.usage.samples[signal].usage_by(key[0]) or 0) < headroom.amount / 2
@@ -166,10 +167,12 @@ def _list_headroom(
     for signal in filter(state.usage.growth.__contains__, TRACKED_SIGNALS):
         sample = state.usage.samples[signal]
         reserved = max((item.quantity or 0 for item in hard if item.signal == signal), default=0)
-        free, reserve = sample.free - reserved, reserve_of(reserved, sample.capacity)
+        free = sample.free - reserved
+        reserve = reserve_of(reserved, sample.capacity)
         shares = _divide_among_replicas(state, signal, update.observation.pods or ())
         for pod in (*(update.observation.pods or ()), *processes):
-            usage, measurement = sample.usage_by(pod.uid), find_measurement(state, signal, pod)
+            usage = sample.usage_by(pod.uid)
+            measurement = find_measurement(state, signal, pod)
             if usage is None or measurement is None:
                 continue
             limit = int(pod.limits.get(MEMORY, 0)) if signal == MEMORY_AVAILABLE else 0
@@ -202,7 +205,8 @@ def _find_suspect_growth(headroom: _Headroom, growth: Growth) -> Growth | None:
 
     Growth that is slight for the workload counts only as the end of a longer rise that is not.
     """
-    evidence, seconds = _measure_evidence(growth), growth.seconds * headroom.amount / growth.amount
+    evidence = _measure_evidence(growth)
+    seconds = growth.seconds * headroom.amount / growth.amount
     if evidence < headroom.amount * (1 - SETTLED_FRACTION) or not 0 < seconds <= NOTICE_SECONDS_MAX:
         return None
     least = growth.levels[-1] * (1 - SIMILAR_FRACTION)

@@ -46,11 +46,14 @@ def check_own_limits(context: PassContext, state: EvictorState) -> Step:
     found = {(pod.uid, item.signal): item for pod in pods for item in _list_reached(pod)}
     if not found and not state.own_limits:
         return state, ()
-    running, now = {pod.uid for pod in pods}, context.now.boot_seconds
-    records, effects = {}, []
+    running = {pod.uid for pod in pods}
+    now = context.now.boot_seconds
+    records = {}
+    effects = []
     for key in sorted(found.keys() | state.own_limits):
         known = state.own_limits.get(key) or LimitRecord(seconds=0, boot_seconds=now)
-        elapsed, reported = max(0, now - known.boot_seconds), known.reported
+        elapsed = max(0, now - known.boot_seconds)
+        reported = known.reported
         seconds = min(STUCK_SECONDS, known.seconds + (elapsed if key in found else -elapsed))
         has_exited = key[0] not in running and context.update.observation.pods_complete
         if key not in found and (seconds <= 0 or has_exited):
@@ -76,7 +79,8 @@ def recover_own_limits(
 def _list_reached(pod: Pod) -> Iterator[_Reached]:
     if pod.stats is None:
         return
-    memory, processes = pod.stats.memory, pod.stats.process_stats
+    memory = pod.stats.memory
+    processes = pod.stats.process_stats
     percent = max(memory.starved_percent or 0, memory.stall_percent or 0) if memory else 0
     if percent >= STALL_PERCENT_MIN and is_at_own_limit(pod):
         effect = f"waits {percent:.0f}% of the time for pages that do not fit"

@@ -76,7 +76,8 @@ class NodeAlarms:
 
     def review(self, problems: Sequence[Problem], settings: Notifications) -> list[Notice]:
         """Return the notices that are due. `problems` are all of the node's open problems."""
-        now, interval = self._situation.now, parse_duration(settings.repeat_interval)
+        now = self._situation.now
+        interval = parse_duration(settings.repeat_interval)
         urgent = [p for p in problems if p.is_urgent and RULES[p.code].kind in settings.events]
         self._opened = {key: self._opened.get(key, now) for key in map(_identify, urgent)}
         topics = {find_topic(p.code, p.subject) for p in problems if p.code in RULES}
@@ -99,7 +100,9 @@ class NodeAlarms:
 
     def overhear(self, notice: Notice) -> None:
         """Take account of an event's notice, which can stand for an alarm or an all-clear."""
-        now, words, topic = self._situation.now, notice.wording, notice.topic
+        now = self._situation.now
+        words = notice.wording
+        topic = notice.topic
         if words.role is Role.END:
             self._announced.pop((topic, Code.STOPPED), None)
         if notice.is_silent:
@@ -119,17 +122,21 @@ class NodeAlarms:
         return words.role in (Role.STOP, Role.END) and all(code in ended for code in codes)
 
     def _raise_alarms(self, urgent: Iterable[Problem], interval: float) -> Iterator[Notice]:
-        now, alarms = self._situation.now, self.record.alarms
+        now = self._situation.now
+        alarms = self.record.alarms
         self.has_delayed_news = False
         for problem in filter(self._is_news, urgent):
-            (topic, cause), rule = _identify(problem), RULES[problem.code]
+            (topic, cause) = _identify(problem)
+            rule = RULES[problem.code]
             if not self._has_passed(self._opened[topic, cause], rule.delay_seconds):
                 self.has_delayed_news = True
                 continue
             alarm = alarms.setdefault(topic, Alarm(problem=problem, time=now))
             if alarm.is_cleared:
                 alarm.is_relapse = not self._has_passed(alarm.time, interval)
-            alarm.problem, alarm.time, alarm.is_cleared = problem, now, False
+            alarm.problem = problem
+            alarm.time = now
+            alarm.is_cleared = False
             alarm.sent[cause] = now
             announced = self._announced.pop((topic, problem.code), None)
             if announced is None or self._has_passed(announced, ANNOUNCEMENT_SECONDS):
@@ -151,7 +158,8 @@ class NodeAlarms:
                 continue
             if alarm.is_cleared or not self._has_passed(closed, CLEAR_SECONDS):
                 continue
-            problem, now = alarm.problem, self._situation.now
+            problem = alarm.problem
+            now = self._situation.now
             self.record.alarms[topic] = Alarm(problem=problem, time=now, is_cleared=True)
             if rule.topic.ending and rule.ending_kind in settings.events:
                 is_running = self._situation.is_running_again(self._node, {problem.subject: ""})

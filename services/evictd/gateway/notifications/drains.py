@@ -65,7 +65,8 @@ class DrainSummaries:
         data = read_data(event)
         if not isinstance(data, Evicted | EvictionCanceled | Restored) or data.drain is None:
             return False
-        key, name = (node, isinstance(data, Restored)), (event.subject or "")[:NAME_LENGTH_MAX]
+        key = (node, isinstance(data, Restored))
+        name = (event.subject or "")[:NAME_LENGTH_MAX]
         drain = self._drains.get(key) or _Drain(
             id=event.id[:NAME_LENGTH_MAX], reason=data.drain[:REASON_LENGTH_MAX], time=now
         )

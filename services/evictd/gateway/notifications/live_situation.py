@@ -54,7 +54,8 @@ class LiveSituation:
         return ""
 
     def has_pressure_ended(self, node: str, signal: str) -> bool:
-        pressure, resource = self._state.cache.get(topics.PRESSURE, node), resource_of(signal)
+        pressure = self._state.cache.get(topics.PRESSURE, node)
+        resource = resource_of(signal)
         related = [
             item
             for item in (pressure.thresholds if pressure and self._state.is_ready else ())

@@ -77,7 +77,8 @@ class Incident:
 
     def has_ended(self, situation: Situation) -> bool:
         """Whether what the `state` of its wordings says no longer holds."""
-        node, status = self.leader.node, self.status
+        node = self.leader.node
+        status = self.status
         if status.is_alarm:
             return situation.find_alarm(node, self.leader.topic) is None
         return bool(
@@ -184,7 +185,8 @@ def compose(incidents: Sequence[Incident], situation: Situation, omitted: int = 
         lines.append(f"For {omitted} more, see `evictd get events`.")
     titles = dict.fromkeys(_label(entry, node) for entry in ranked)
     title = f"{_join_titles(list(titles), omitted)} ({node})"
-    severity, is_urgent = SEVERITIES[main.incident.leader.kind], main.incident.is_urgent
+    severity = SEVERITIES[main.incident.leader.kind]
+    is_urgent = main.incident.is_urgent
     return Message(
         title=title,
         body="\n".join(filter(None, lines)) or title,
@@ -198,7 +200,8 @@ def _rank(entry: _Entry) -> tuple[int, ...]:
     incident = entry.incident
     if incident.is_urgent:
         return (entry.has_ended,)
-    kind, is_loop = list(SEVERITIES).index(incident.leader.kind), bool(incident.find(Role.LOOP))
+    kind = list(SEVERITIES).index(incident.leader.kind)
+    is_loop = bool(incident.find(Role.LOOP))
     return not incident.has_loss, kind, not is_loop and entry.has_ended, not is_loop
 
 
@@ -213,22 +216,29 @@ def _label(entry: _Entry, main_node: str) -> str:
 
 
 def _describe(incident: Incident, situation: Situation) -> _Entry:
-    leader, status, end = incident.leader.wording, incident.status, incident.find(Role.END)
-    title, state = leader.title, status.state
+    leader = incident.leader.wording
+    status = incident.status
+    end = incident.find(Role.END)
+    title = leader.title
+    state = status.state
     has_ended = incident.has_ended(situation)
     if status.role is Role.STOP and (
         wait := situation.explain_wait(incident.leader.node, status.stopped)
     ):
         title = f"{incident.leader.topic} stopped"
-        state, has_ended = f"It stays stopped, because {wait}.", False
+        state = f"It stays stopped, because {wait}."
+        has_ended = False
     elif has_ended and (
         problem := situation.find_alarm(incident.leader.node, incident.leader.topic)
     ):
         alarm = describe_alarm(problem)  # The good news is no longer the whole truth.
-        title, state, has_ended = alarm.title, alarm.state, False
+        title = alarm.title
+        state = alarm.state
+        has_ended = False
     elif has_ended and incident.is_unready(situation):
         title = f"{incident.leader.topic} is not ready after its restart"
-        state, has_ended = f"{UNREADY} {status.past_note}".strip(), False
+        state = f"{UNREADY} {status.past_note}".strip()
+        has_ended = False
     elif has_ended:
         state = leader.state if leader is end else (end or status).past_state
         if end is None or end.stopped or not status.stopped:  # A removed workload stays stopped.
@@ -241,7 +251,8 @@ def _describe(incident: Incident, situation: Situation) -> _Entry:
         (notice.wording for notice in incident.current),
         key=lambda item: (not item.is_urgent, item.role is not Role.STOP),
     )
-    causes, losses = (item.cause for item in wordings), (item.loss for item in wordings)
+    causes = (item.cause for item in wordings)
+    losses = (item.loss for item in wordings)
     text = " ".join(filter(None, dict.fromkeys((*causes, *losses, state))))
     return _Entry(
         incident=incident,

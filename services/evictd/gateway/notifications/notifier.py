@@ -70,7 +70,9 @@ class Notifier:
             self._selector.observe(change.place.node, change.found.message.pods or ())
         if change.place.kind is not topics.EVENT or change.found is None or change.listed:
             return
-        node, event, now_seconds = change.place.node, change.found.message, anyio.current_time()
+        node = change.place.node
+        event = change.found.message
+        now_seconds = anyio.current_time()
         if self._drains.collect(node, event, self._situation.now, now_seconds):
             self._drain_began.set()
             self.deliveries.saved.mark_changed()

@@ -119,12 +119,15 @@ class Outbox:
             tasks.start_soon(self._run_sender, False)
 
     async def _run_sender(self, is_urgent: bool) -> None:
-        added, refilled_seconds = self._added[is_urgent], anyio.current_time()
+        added = self._added[is_urgent]
+        refilled_seconds = anyio.current_time()
         back_off = BackOff(RETRY_SECONDS_MIN, RETRY_SECONDS_MAX)
-        batch_max, is_retry = INCIDENTS_MAX, False
+        batch_max = INCIDENTS_MAX
+        is_retry = False
         while True:
             while not self._list_waiting(is_urgent=is_urgent):
-                batch_max, is_retry = INCIDENTS_MAX, False
+                batch_max = INCIDENTS_MAX
+                is_retry = False
                 added.clear()
                 await added.wait()
             # A whole burst is allowed again at `refilled_seconds`.
@@ -136,7 +139,8 @@ class Outbox:
             batch = fill_message(incidents[:batch_max], self._situation)
             is_sent = await self._send(batch, is_urgent=is_urgent)
             if not is_sent and is_retry and await self._probe(batch, is_urgent=is_urgent):
-                batch_max, is_sent = max(1, len(batch) // 2), True
+                batch_max = max(1, len(batch) // 2)
+                is_sent = True
             if is_sent:
                 refilled_seconds = max(refilled_seconds, anyio.current_time()) + INTERVAL_SECONDS
                 back_off = BackOff(RETRY_SECONDS_MIN, RETRY_SECONDS_MAX)
@@ -170,7 +174,8 @@ class Outbox:
         if not waiting:
             return False
         key = min(reversed(waiting), key=lambda key: self._probes.get(key, 0))
-        alone, probes = [waiting[key]], self._probes.get(key, 0)
+        alone = [waiting[key]]
+        probes = self._probes.get(key, 0)
         self._probes[key] = probes + 1
         if probes < FULL_PROBES:
             return alone != failed and await self._send(alone, is_urgent=is_urgent)
@@ -195,7 +200,8 @@ class Outbox:
 
     async def _send(self, incidents: Sequence[Incident], *, is_urgent: bool) -> bool:
         """Send one message, and return whether it was delivered. Otherwise its notices stay."""
-        omitted, keys = self._omitted[is_urgent], _list_keys(incidents)
+        omitted = self._omitted[is_urgent]
+        keys = _list_keys(incidents)
         message = compose(incidents, self._situation, omitted)
 
         async def deliver() -> bool:

@@ -74,7 +74,8 @@ class ProblemWatch:
                     await self._save()
 
     async def _review_changes(self) -> None:
-        state, sweep_seconds = self._state, anyio.current_time()
+        state = self._state
+        sweep_seconds = anyio.current_time()
         while True:
             with anyio.CancelScope(deadline=sweep_seconds):
                 await self._has_changes.wait()
@@ -89,7 +90,8 @@ class ProblemWatch:
             await anyio.sleep(REVIEW_SECONDS)
 
     def _review(self, node: str) -> None:
-        state, settings = self._state, self._state.configuration.notifications
+        state = self._state
+        settings = self._state.configuration.notifications
         if state.is_ready:
             present = state.read_node(node)
         elif node == state.local_node:

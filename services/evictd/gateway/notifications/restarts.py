@@ -43,7 +43,8 @@ class RestartRounds:
         current = self._rounds.get(key) or _Round()
         if hash(name) in current.replicas or now_seconds - current.latest_seconds > ROUND_SECONDS:
             current = _Round()
-        is_first, current.latest_seconds = not current.replicas, now_seconds
+        is_first = not current.replicas
+        current.latest_seconds = now_seconds
         store_recent(current.replicas, hash(name), None, REPLICAS_MAX)
         store_recent(self._rounds, key, current, SERVICES_MAX)
         return not (is_first or data.warnings)

@@ -128,7 +128,9 @@ class NoticeSelector:
         self, notice: Notice, data: EventData, subject: Subject, now_seconds: float
     ) -> Notice | None:
         """Add what earlier events mean for this one. None if it is to be expected."""
-        node, name, workload = notice.node, subject.name, _name_workload(data, subject.name)
+        node = notice.node
+        name = subject.name
+        workload = _name_workload(data, subject.name)
         offender = self._find_repeat_offender(node, data, workload, now_seconds)
         is_news = self._loops.accept(node, data, name, now_seconds, is_repeat=bool(offender))
         wording = notice.wording

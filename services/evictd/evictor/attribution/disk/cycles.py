@@ -29,7 +29,8 @@ class Cycle(Struct, frozen=True, kw_only=True):
 def list_cycles(history: UsageHistory, available: float) -> list[Cycle]:
     """Return the deleted rises that the present one has not outgrown, and that would fit again."""
     usage = history.series[OUTSIDE].usage
-    times, cycles = history.times[-len(usage) :], []
+    times = history.times[-len(usage) :]
+    cycles = []
     for size, duration in _list_deleted_rises(times, usage):
         seconds = DURATION_RATIO * duration
         written = usage[-1] - min(usage[max(0, bisect_right(times, times[-1] - seconds) - 1) :])

@@ -402,7 +402,8 @@ def _growth_by_part(start: DiskSample, end: DiskSample, signal: str) -> dict[Dis
     Shared volumes count only as far as the pod's own writes exceed its growth elsewhere, so that a
     reader is not blamed for the writes of another workload or a host process.
     """
-    grown, shared = dict.fromkeys(DiskPart, 0), 0
+    grown = dict.fromkeys(DiskPart, 0)
+    shared = 0
     for location, change in _changes(start, end, signal).items():
         if location.shared:
             shared += change
@@ -522,11 +523,14 @@ def _compute_growth(track: GrowthWindow, signal: str) -> DiskGrowth | None:
     samples = [sample for sample in track.samples if sample.held.get(signal)]
     since = _find_sample_before(samples, last, WINDOW_SECONDS)
     previous = _find_sample_before(samples, last, INTERVAL_SECONDS_MIN)
-    seconds, latest_seconds = _seconds_between(since, last), _seconds_between(previous, last)
+    seconds = _seconds_between(since, last)
+    latest_seconds = _seconds_between(previous, last)
     if min(seconds, latest_seconds) <= 0:
         return None
-    parts, changes = _growth_by_part(since, last, signal), _changes(since, last, signal)
-    grown, latest_rate = sum(parts.values()), _growth_rate(previous, last, signal)
+    parts = _growth_by_part(since, last, signal)
+    changes = _changes(since, last, signal)
+    grown = sum(parts.values())
+    latest_rate = _growth_rate(previous, last, signal)
     is_still_writing = latest_rate * STEADY_RATIO >= grown / seconds
     trend = track.trends.get(signal, PeakComparison())
     deleted = sum(change for location, change in changes.items() if location.deleted)

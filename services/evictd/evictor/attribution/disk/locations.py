@@ -93,7 +93,8 @@ def measure_locations(
 
 def may_use_disk(pod: Pod, layout: Layout, signal: str) -> bool:
     """Return false for a data disk that the pod does not use, which saves tracking it there."""
-    name, volumes = file_system_of(signal), pod.stats.volume if pod.stats else ()
+    name = file_system_of(signal)
+    volumes = pod.stats.volume if pod.stats else ()
     is_common = name not in layout.data_disks or name in (layout.layers_on, layout.logs_on)
     return is_common or any(volume.file_system == name for volume in volumes)
 
@@ -111,7 +112,8 @@ def _describe_disk(layout: Layout, signal: str) -> tuple[Collection[str], Collec
     If the collector has not located the logs, they are taken to lie beside the layers, as in most
     container engines. The kubelet's table puts them on nodefs.
     """
-    names, assumed = names_of_disk(layout, signal), parts_measured(layout).get(signal, ())
+    names = names_of_disk(layout, signal)
+    assumed = parts_measured(layout).get(signal, ())
     located = {DiskPart.ROOT: layout.layers_on, DiskPart.LOGS: layout.logs_on}
     return names, [
         part

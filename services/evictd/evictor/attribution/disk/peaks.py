@@ -94,7 +94,8 @@ def _measure_sustained(
     Only a period with a rate comparable to `per_second` counts, so that weeks of slow logging do
     not make a burst look sustained.
     """
-    now, top = times[-1], levels[-1]
+    now = times[-1]
+    top = levels[-1]
     kept = [len(times) - 1]
     for index in reversed(range(len(times) - 1)):
         if index == 0 or times[kept[-1]] - times[index] >= RESOLUTION * (now - times[index]):

@@ -43,10 +43,12 @@ def is_steady(times: Sequence[float], levels: Sequence[float], parts: int, slice
 
 def _list_starts(levels: Sequence[float], parts: int) -> Iterator[int]:
     """Yield each index at which a steady rise may have begun, latest first."""
-    rises, jump = 0, 0.0
+    rises = 0
+    jump = 0.0
     for index in reversed(range(len(levels) - 1)):
         if (step := levels[index + 1] - levels[index]) > 0:
-            rises, jump = rises + 1, max(jump, step)
+            rises = rises + 1
+            jump = max(jump, step)
         if rises >= parts and _is_more_than_a_jump(levels[-1] - levels[index], jump, parts):
             yield index
 
@@ -62,14 +64,16 @@ def _rises_in_each_part(times: Sequence[float], levels: Sequence[float], parts: 
         fraction = (seconds - times[index - 1]) / (times[index] - times[index - 1])
         return levels[index - 1] + (levels[index] - levels[index - 1]) * fraction
 
-    least, duration = (levels[-1] - levels[0]) * STEADY_SHARE, times[-1] - times[0]
+    least = (levels[-1] - levels[0]) * STEADY_SHARE
+    duration = times[-1] - times[0]
     bounds = [level_at(times[0] + duration * part / parts) for part in range(parts)]
     return all(later - earlier >= least for earlier, later in pairwise((*bounds, levels[-1])))
 
 
 def _measure_slices(times: Sequence[float], levels: Sequence[float], slices: int) -> list[float]:
     """Return the seconds that each equal slice of a rise took, from its first tenth up to now."""
-    reached, amount = [], levels[-1] - levels[0]
+    reached = []
+    amount = levels[-1] - levels[0]
     for number in range(slices // PAUSE_SLICES, slices):
         level = levels[0] + amount * number / slices
         index = bisect_left(levels, level) or 1

@@ -61,7 +61,8 @@ def measure_steps(
     if len(sizes) < STEPS_MIN or sum(sizes.values()) < amount / 2:
         return None
     pauses = [times[later] - times[earlier] for earlier, later in pairwise(sizes)]
-    period, last = median(pauses), max(sizes)
+    period = median(pauses)
+    last = max(sizes)
     if any(abs(pause - period) > JITTER_SHARE * period for pause in pauses):
         return None
     return Steps(

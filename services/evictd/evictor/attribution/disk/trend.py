@@ -73,7 +73,8 @@ def _measure_trends(history: UsageHistory, available: float) -> Iterator[DiskTre
     for spacing in SPACINGS_SECONDS:
         if not (bounds := find_bounds(times, spacing, INTERVALS)):
             return
-        rise, seconds = (times[bounds[0] :], floors[bounds[0] :]), times[-1] - times[bounds[0]]
+        rise = (times[bounds[0] :], floors[bounds[0] :])
+        seconds = times[-1] - times[bounds[0]]
         # The first interval may precede the growth, and the last may have a temporary file.
         rate = median(_list_rates(times, floors, bounds))
         if rate <= 0 or not is_steady(*rise, INTERVALS, SLICES):

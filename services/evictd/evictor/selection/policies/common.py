@@ -134,7 +134,8 @@ def build_ranking(
 ) -> Ranking:
     """Rank pods and give each a verdict. `detach` removes dependencies that must not shield."""
     context, threshold = subject.context, subject.threshold
-    rules, signal = context.rules, threshold.rank_by or threshold.signal
+    rules = context.rules
+    signal = threshold.rank_by or threshold.signal
     entries = rank(rules.profile, signal, context.layout, running)
     rows = assign_verdicts(
         rules,
@@ -166,7 +167,8 @@ def name_protected(subject: Subject, selection: VictimChoice) -> VictimChoice:
     names = [qualified_name(row.pod) for row in before if row.pod.uid in protected]
     if not names or not selection.unit:
         return selection
-    shown, more = ", ".join(names[:PROTECTED_NAMES_MAX]), len(names) - PROTECTED_NAMES_MAX
+    shown = ", ".join(names[:PROTECTED_NAMES_MAX])
+    more = len(names) - PROTECTED_NAMES_MAX
     skipped = f"protected workloads skipped: {shown}" + (f" and {more} more" if more > 0 else "")
     return structs.replace(selection, skipped=skipped)
 
@@ -184,10 +186,12 @@ def explain_ranking(subject: Subject, selection: VictimChoice, why: str = "") ->
     if not selection.ranking:
         why = "there is no pod to evict"
     why = why or "no workload is eligible for eviction"
-    signal, reclaimed = subject.threshold.signal, subject.state.disk.reclaim_outcomes
+    signal = subject.threshold.signal
+    reclaimed = subject.state.disk.reclaim_outcomes
     outcomes = map(reclaimed.get, (signal, *signals_on_same_disk(subject.context.layout, signal)))
     steps = next((outcome.steps for outcome in outcomes if outcome is not None), ())
-    kept, releasable = describe_kept(steps), list_releasable(steps)
+    kept = describe_kept(steps)
+    releasable = list_releasable(steps)
     return NoVictim(
         why=f"{why}; {kept}" if kept else why,
         details=NothingLeftToEvict(kept=tuple(releasable)),
@@ -198,7 +202,8 @@ def explain_shortfall(
     subject: Subject, selection: VictimChoice, reason: str, advice: str
 ) -> NoVictim:
     """Add a Shortfall's figures to the `reason` why candidates were skipped, and the `advice`."""
-    result, shortfall = explain_ranking(subject, selection), selection.shortfall
+    result = explain_ranking(subject, selection)
+    shortfall = selection.shortfall
     if shortfall is None:
         return result
     figures = describe_shortfall(subject.threshold.signal, shortfall)

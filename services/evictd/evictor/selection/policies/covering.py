@@ -176,7 +176,8 @@ def _find_largest_needed(sizes: Mapping[str, int], needed: int) -> str | None:
 
     The largest goes first, because it may suffice alone, or turn out to be blocked.
     """
-    total, first = 0, []
+    total = 0
+    first = []
     for uid, size in sizes.items():
         total += size
         first.append(uid)

@@ -64,7 +64,9 @@ def select(subject: Subject) -> VictimChoice:
 
 
 def explain(subject: Subject, selection: VictimChoice) -> NoVictim:
-    context, state, signal = subject.context, subject.state, subject.threshold.signal
+    context = subject.context
+    state = subject.state
+    signal = subject.threshold.signal
     if eligible_uids(selection.ranking) and writers.is_scan_pending(
         context, state, subject.threshold
     ):
@@ -94,7 +96,8 @@ def explain(subject: Subject, selection: VictimChoice) -> NoVictim:
 
 def _is_known_dip(subject: Subject) -> bool:
     """Return whether the disk is below its threshold only for a cycle that fits."""
-    threshold, available = subject.threshold, subject.threshold.available or 0
+    threshold = subject.threshold
+    available = subject.threshold.available or 0
     key = signals_on_same_disk(subject.context.layout, threshold.signal)[0]
     if (history := subject.state.usage.histories.get(key)) is None or not history.series:
         return False
@@ -104,11 +107,13 @@ def _is_known_dip(subject: Subject) -> bool:
 
 def _explain_wait(subject: Subject, diagnosis: descriptions.Diagnosis) -> str:
     """Explain why finding no victim is not a failure; empty if it is one."""
-    disk, signal = subject.state.disk, subject.threshold.signal
+    disk = subject.state.disk
+    signal = subject.threshold.signal
     is_truncated = diagnosis.writer is not None and diagnosis.writer.truncated
     if is_truncated or diagnosis.outlook is DiskForecast.UNCONFIRMED:
         return diagnosis.text
-    stopped, running = disk.stopped_writers.get(signal), subject.context.active_pods
+    stopped = disk.stopped_writers.get(signal)
+    running = subject.context.active_pods
     if stopped is None and signal not in disk.removal_boot_seconds:
         return ""
     if diagnosis.writer:

@@ -67,7 +67,8 @@ def describe_forecast(
         )
         return any(find_hold(holds, pod, hard=hard, utc=item.expected_time) for pod in victims)
 
-    when, notes = _format_time(seconds), [_describe_figures(item)]
+    when = _format_time(seconds)
+    notes = [_describe_figures(item)]
     if item.outcome == Outcome.KILL:
         limit = _format(item, item.level)
         action = f"the kernel will kill it at its limit of {limit} {when}"
@@ -98,7 +99,8 @@ def describe_forecast(
 
 def describe_grower(item: GrowthForecast) -> str:
     """Say what is growing, such as "shop/web is filling the disk"."""
-    name, resource = item.service or qualified_name(item.pod), resource_of(item.signal)
+    name = item.service or qualified_name(item.pod)
+    resource = resource_of(item.signal)
     if item.exemption == Obstacle.UNATTRIBUTED:
         name = "Something other than a measured workload"
     place = describe_place(item.signal)

@@ -58,10 +58,8 @@ def forecast_disk(
     if not services:
         return None
     seconds = min(trend.find_seconds(disk.available), YEAR_SECONDS)
-    full_time, fastest = (
-        add_seconds(context.now.utc, seconds),
-        max(services.values(), key=_sum_rates),
-    )
+    full_time = add_seconds(context.now.utc, seconds)
+    fastest = max(services.values(), key=_sum_rates)
     item: GrowthForecast | None = _forecast_inaction(disk, fastest[0], full_time)
     if disk.has_threshold:
         projected = state.with_disk(declines=(_project_loss(context, state, disk, trend, writers),))
@@ -102,7 +100,8 @@ def _list_writers(
     A job that writes in steps need not run between them. There are also none while most of the
     growth awaits a scan.
     """
-    history, tracker = state.usage.histories.get(disk.key), state.disk.growth_tracker
+    history = state.usage.histories.get(disk.key)
+    tracker = state.disk.growth_tracker
     if history is None or not history.series:
         return []
     tracks = tracker.tracks if tracker else {}
@@ -117,7 +116,8 @@ def _list_writers(
         return []
     writers = []
     for name in sorted(rates, key=rates.__getitem__, reverse=True):
-        usage, growth = int(history.series[name].usage[-1]), rates[name] * trend.seconds
+        usage = int(history.series[name].usage[-1])
+        growth = rates[name] * trend.seconds
         track = find_log_track(state, disk.key, pods[name].uid)
         is_logging = track is not None and track.has_logged(disk.key, growth, trend.seconds)
         size = find_truncation_size(context.rules, state, track) if track and is_logging else None

@@ -205,15 +205,19 @@ def _find_writer(context: PassContext, state: EvictorState, disk: Disk) -> Growt
 
 def _report_full(context: PassContext, state: EvictorState, disk: Disk) -> Emit:
     left, capacity = (format_rounded(disk.signal, part) for part in (disk.available, disk.capacity))
-    place, is_inodes = describe_place(disk.signal), resource_of(disk.signal) is Resource.INODES
+    place = describe_place(disk.signal)
+    is_inodes = resource_of(disk.signal) is Resource.INODES
     opening = f"No inode is left{place}" if is_inodes else f"The disk{place} is full"
     amount = f"{left} of {capacity}"
     reading = f"it has {amount} free" if place else f"{disk.signal} is {amount}"
     sentences = [f"{opening}, so writes fail: {reading}."]
-    subject, growth, offender = None, None, build_disk_offender(disk.signal, None)
+    subject = None
+    growth = None
+    offender = build_disk_offender(disk.signal, None)
     if writer := _find_writer(context, state, disk):
         subject = qualified_name(writer.pod)
-        written, seconds = max(0, int(writer.grown)), round(writer.seconds)
+        written = max(0, int(writer.grown))
+        seconds = round(writer.seconds)
         growth = CauseGrowth(workload=subject, amount=written, seconds=seconds)
         if pod := next((pod for pod in context.active_pods if pod.uid == writer.pod.uid), None):
             offender = describe_writer(disk.signal, pod, writer)

@@ -97,16 +97,16 @@ def list_disks(context: PassContext) -> Iterator[Disk]:
 
 def update_disk_trends(context: PassContext, state: EvictorState) -> EvictorState:
     """After each scan, and at least once a minute, record the usage and look for steady growth."""
-    moment, tracker = state.last_pass.observed, state.disk.growth_tracker
+    moment = state.last_pass.observed
+    tracker = state.disk.growth_tracker
     if moment is None or not context.rules.profile.stop_one_growing_writer:
         return state.with_disk(trends={}) if state.disk.trends else state
     pause = INTERVAL_SECONDS_MIN if tracker and tracker.scanned == moment else WINDOW_SECONDS
-    histories, trends = {**state.usage.histories}, {}
+    histories = {**state.usage.histories}
+    trends = {}
     for disk in list_disks(context):
-        history, found = (
-            histories.get(disk.key, UsageHistory()),
-            state.disk.trends.get(disk.key, ()),
-        )
+        history = histories.get(disk.key, UsageHistory())
+        found = state.disk.trends.get(disk.key, ())
         if _is_record_due(history, disk, moment, pause):
             sample = _take_sample(context, disk, moment)
             histories[disk.key] = record_disk(history, sample, context.update.observation)

@@ -53,10 +53,12 @@ def find_growers(
     leaks = {leak.pod.uid: leak for leak in state.leaks.suspected if leak.signal == signal}
     forecast_uids = {item.pod.uid for item in state.forecasts.published if item.signal == signal}
     for pod in (*context.active_pods, *(context.host_processes if is_memory else ())):
-        name, known = qualified_name(pod), state.forecasts.trends.get((signal, pod.uid))
+        name = qualified_name(pod)
+        known = state.forecasts.trends.get((signal, pod.uid))
         if (measurement := find_measurement(state, signal, pod)) is None:
             continue
-        history, leak = measurement.history, leaks.get(pod.uid)
+        history = measurement.history
+        leak = leaks.get(pod.uid)
         if not (known or leak or trends.has_just_risen(history, name)):
             continue
         if is_own_process(pod) and not leak:  # On a slow host, a command's startup looks steady.

@@ -44,7 +44,8 @@ def forecast_own_boundary(
     context: PassContext, state: EvictorState, grower: Grower
 ) -> GrowthForecast | None:
     """Forecast a workload's restart for `restartAbove`, or else its kill at its memory limit."""
-    pod, rate = grower.pod, grower.trend.per_second
+    pod = grower.pod
+    rate = grower.trend.per_second
     to_level, to_limit = measure_own_headroom(state, pod, grower.usage)
     if not is_heading_for([grower], min(to_level, to_limit)):
         return None
@@ -123,11 +124,15 @@ class _Breach:
 
     def describe(self, growers: Sequence[Grower]) -> GrowthForecast:
         """Build the forecast for the grower that is evicted, or else for the fastest."""
-        context, state, threshold = self._context, self._state, self._threshold
+        context = self._context
+        state = self._state
+        threshold = self._threshold
         unit, process = self.choice.unit, self.choice.process
         victims = {process.workload_uid if process else pod.uid: pod for pod in unit}
         grower = max(growers, key=lambda item: (item.pod.uid in victims, item.trend.per_second))
-        pod, outcome, is_steered = grower.pod, Outcome.NONE, False
+        pod = grower.pod
+        outcome = Outcome.NONE
+        is_steered = False
         returns_soon = False
         if process:
             outcome = Outcome.END_PROCESS

@@ -36,7 +36,8 @@ def update_forecasts(
     context: PassContext, state: EvictorState, *, has_requested: bool
 ) -> EvictorState:
     """Update the forecasts. A pass that `has_requested` an eviction only drops outdated ones."""
-    earlier, now = state.forecasts, context.now
+    earlier = state.forecasts
+    now = context.now
     if has_requested or not context.rankable:
         kept = tuple(item for item in earlier.published if not _is_under_way(state, item))
         return structs.replace(state, forecasts=structs.replace(earlier, published=kept))

@@ -33,7 +33,8 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
 
 def _describe_forecast(data: DiskFilling, subject: Subject) -> Wording:
     signal = data.signal or ""
-    place, is_inodes = describe_place(signal), resource_of(signal) is Resource.INODES
+    place = describe_place(signal)
+    is_inodes = resource_of(signal) is Resource.INODES
     title = f"inodes are running out{place}" if is_inodes else f"the disk{place} is filling up"
     cause = f"something other than a measured workload adds {data.rate}"
     if subject.name:

@@ -49,7 +49,9 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
 
 
 def _describe_leak(data: LeakSuspected, subject: Subject) -> Wording:
-    signal, cause, state = data.signal or "", "", ""
+    signal = data.signal or ""
+    cause = ""
+    state = ""
     if data.expected_time is not None:
         growth = CauseGrowth(
             workload=subject.name, before=data.before, amount=data.usage, seconds=data.seconds
@@ -59,7 +61,8 @@ def _describe_leak(data: LeakSuspected, subject: Subject) -> Wording:
             end = f"reaches its limit of {format_amount(signal, data.limit)}"
         seconds = (data.expected_time - subject.time).total_seconds()
         when = f"in about {format_period(seconds)}" if seconds >= 60 else "at any time"
-        cause, state = describe_growth(signal, growth, subject), f"at that rate, it {end} {when}"
+        cause = describe_growth(signal, growth, subject)
+        state = f"at that rate, it {end} {when}"
     return Wording(
         title=f"{subject} may be leaking {'PIDs' if signal == PID_AVAILABLE else 'memory'}",
         cause=quote_message(data, cause),
@@ -83,7 +86,8 @@ def _describe_kill(data: SystemOOM, subject: Subject) -> Wording:
         else "Its other processes keep running."
     )
     if not subject.name:
-        title, state = f"the kernel killed {processes}", "`dmesg` shows the victim."
+        title = f"the kernel killed {processes}"
+        state = "`dmesg` shows the victim."
     return Wording(
         title=title,
         cause=quote_message(data, cause if data.killed else ""),

@@ -62,7 +62,8 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
 
 
 def _describe_preview(data: WouldEvict | EvictionRequested, subject: Subject) -> Wording:
-    growth, title = data.growth, f"{subject} would have been stopped"
+    growth = data.growth
+    title = f"{subject} would have been stopped"
     if growth and growth.restart_above is not None:
         title = f"{subject} would have been restarted"
     if (offender := data.offender) and offender.program and not offender.is_pool:

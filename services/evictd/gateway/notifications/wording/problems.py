@@ -28,8 +28,10 @@ def describe_alarm(problem: Problem) -> Wording:
 
 def describe_all_clear(problem: Problem, *, is_running: bool) -> Wording:
     """A workload's problem also ends if an operator gives the workload up."""
-    topic, name = RULES[problem.code].topic, problem.subject
-    title, state = topic.ending.format(name), f'This ends the alarm "{problem.message}".'
+    topic = RULES[problem.code].topic
+    name = problem.subject
+    title = topic.ending.format(name)
+    state = f'This ends the alarm "{problem.message}".'
     if topic is WORKLOAD and not is_running:
         title = f"{name} is no longer expected to run"
         state = f"It has been stopped, removed, replaced or forgotten. {state}"

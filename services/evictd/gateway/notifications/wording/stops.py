@@ -141,9 +141,11 @@ def _describe_process_failure(data: ProcessEvictionFailed, subject: Subject) -> 
 
 
 def _describe_loop(data: EvictionLoop, subject: Subject) -> Wording:
-    title, counted = f"{subject} keeps being evicted", "evictions"
+    title = f"{subject} keeps being evicted"
+    counted = "evictions"
     if data.service is not None:
-        title, counted = f"{subject} keeps having runaway processes", "ended processes"
+        title = f"{subject} keeps having runaway processes"
+        counted = "ended processes"
     elif data.owner and data.pod:
         title = f"pods of {data.pod.namespace}/{data.owner} keep being evicted"
     count = f"that makes {data.evictions} {counted} in {format_period(data.seconds)}"

@@ -43,7 +43,10 @@ class Breach:
         settled: Collection[str] = (),
     ) -> None:
         self._settled = settled
-        self.context, self.state, self.threshold, self.sample = context, state, threshold, sample
+        self.context = context
+        self.state = state
+        self.threshold = threshold
+        self.sample = sample
         self.signal = threshold.signal
         self.amount = threshold.quantity or 0
         self.deficit = max(0, int(self.amount - (threshold.available or 0)))
@@ -155,7 +158,8 @@ def find_breach(
     """Return the breach of a memory or PID threshold; None if it is not met or has no reading."""
     if not threshold.met or threshold.quantity is None or threshold.available is None:
         return None
-    gauge, observation = gauge_of(threshold.signal), context.update.observation
+    gauge = gauge_of(threshold.signal)
+    observation = context.update.observation
     sample = state.usage.samples.get(gauge) or take_sample(
         context.rules, observation, gauge, observation_moment(observation)
     )

@@ -116,7 +116,8 @@ def explain(subject: Subject, selection: VictimChoice) -> NoVictim:
 
 def _is_refilling(subject: Subject) -> bool:
     """Return whether a stop is so recent that workloads are still reading their pages back in."""
-    state, now = subject.state, subject.state.last_pass.observed
+    state = subject.state
+    now = subject.state.last_pass.observed
     return now is not None and any(
         elapsed_seconds(stop.observed, now) < REFILL_SECONDS
         for stop in completed_stops(state, subject.threshold.signal)
@@ -129,7 +130,8 @@ def _retry_restarted_causes(subject: Subject, breach: Breach | None) -> Subject:
     The delay avoids a fight over a workload that must stay stopped. There is none over a cause
     that evictd would restore itself.
     """
-    context, uids = subject.context, breach.cause_uids if breach else ()
+    context = subject.context
+    uids = breach.cause_uids if breach else ()
     causes = (pod for pod in context.active_pods if pod.uid in uids)
     names = {qualified_name(pod) for pod in causes if pod.restore == RestorePolicy.AUTO}
     failures = {

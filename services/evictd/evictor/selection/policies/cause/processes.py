@@ -54,7 +54,8 @@ def select_process(
     if resource_of(breach.signal) is not Resource.MEMORY or shortfall.cause is None:
         return None
     if shortfall.process is not None:  # The evictor has published it; see `Breach.published`.
-        uid, pods = shortfall.process.workload_uid, breach.context.active_pods
+        uid = shortfall.process.workload_uid
+        pods = breach.context.active_pods
         workload = next((pod for pod in pods if pod.uid == uid), None)
         if workload is None:
             return None
