@@ -29,7 +29,8 @@ from evictd.evictor.inputs import (
     RetainedRequest,
     StoppedUpdate,
 )
-from evictd.evictor.selection.groups import apply_relations, find_relations, rank_units
+from evictd.evictor.selection.groups import apply_relations, rank_units
+from evictd.evictor.selection.relations import find_relations
 from evictd_schemas import (
     Condition,
     EvictionRequest,

@@ -5,6 +5,7 @@ import pytest
 from evictd.core.workloads.pods import pod_reference
 from evictd.evictor.eligibility import Verdict
 from evictd.evictor.selection import groups
+from evictd.evictor.selection.relations import find_relations
 from evictd_schemas import Pod, RankedPod
 
 COUNT = 2_000
@@ -31,7 +32,7 @@ def test_large_units_are_complete_and_bounded(shape: str, size: int, last: Verdi
         )
         for pod in pods
     ]
-    relations, by_uid = groups.find_relations(pods), {pod.uid: pod for pod in pods}
+    relations, by_uid = find_relations(pods), {pod.uid: pod for pod in pods}
     rows = groups.apply_relations(relations, by_uid, order)
     sizes = [*map(len, groups.rank_units(relations, by_uid, rows).values())]
     assert sizes[:1] == ([size] if last is Verdict.CANDIDATE else [])

@@ -25,8 +25,8 @@ from evictd.evictor.attribution.samples import gauge_of
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.restore import waits
 from evictd.evictor.restore.headroom import WARM_UP_SECONDS
-from evictd.evictor.selection.groups import list_leaders
 from evictd.evictor.selection.policies.common import VictimChoice
+from evictd.evictor.selection.relations import list_leaders
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.restores import RestoreState
 from evictd.evictor.usage.lookup import find_cause_measurement, find_measurement, has_cause_ended

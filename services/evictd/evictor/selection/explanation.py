@@ -23,8 +23,9 @@ from evictd.evictor.disk import reclaim
 from evictd.evictor.disk.selection import find_loss, stops_only_writer
 from evictd.evictor.eligibility import Verdict, is_evictable
 from evictd.evictor.inputs import PassContext, PressureUpdate, sort_by_urgency
-from evictd.evictor.selection.groups import Relations, detach_inferred, find_relations
+from evictd.evictor.selection.inferred_dependencies import detach_inferred
 from evictd.evictor.selection.ranking import RankingEntry, explain_order, rank
+from evictd.evictor.selection.relations import Relations, find_relations
 from evictd.evictor.selection.ties import find_ties
 from evictd.evictor.selection.victim import select_victim
 from evictd.evictor.state import EvictorState

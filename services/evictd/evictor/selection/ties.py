@@ -11,7 +11,8 @@ from evictd.core.compiled_config import Rules
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.evictor.eligibility import is_evictable
-from evictd.evictor.selection.groups import Relations, detach_inferred, list_alternatives
+from evictd.evictor.selection.inferred_dependencies import detach_inferred
+from evictd.evictor.selection.relations import Relations, list_alternatives
 from evictd_schemas import Pod
 
 

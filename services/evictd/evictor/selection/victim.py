@@ -6,9 +6,10 @@ from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.reporting.decision import ROWS_MAX
 from evictd.evictor.selection.candidates import next_victim
-from evictd.evictor.selection.policies import covering, disk_writer, kubelet
+from evictd.evictor.selection.policies import disk_writer, kubelet
 from evictd.evictor.selection.policies.cause import policy as cause
 from evictd.evictor.selection.policies.common import NoVictim, Selector, Subject, VictimChoice
+from evictd.evictor.selection.policies.covering import policy as covering
 from evictd.evictor.state import EvictorState
 from evictd_schemas import ThresholdStatus
 

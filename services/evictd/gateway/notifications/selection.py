@@ -1,9 +1,12 @@
-"""Decide which events become notices, given those before them. Does no I/O."""
+"""Decide which events become notices, given those before them. Does no I/O.
+
+`NoticeSelector.select` shows the steps. An event is dropped if earlier ones make it expected
+(`loops`, `restarts`, `recurrence`), if its kind is not wanted, or it was sent lately (`repeats`).
+"""
 
 from collections.abc import Iterable
 
 from evictd.core import structs
-from evictd.core.bounded import store_recent
 from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import read_data
 from evictd.core.events.evictions import (
@@ -22,18 +25,16 @@ from evictd.core.events.restores import (
     StillDrained,
 )
 from evictd.core.events.warnings import DiskFilling, LeakSuspected
-from evictd.core.protocol.offender import Excess, Offender
-from evictd.core.signals.names import PID_AVAILABLE
+from evictd.core.protocol.offender import Offender
 from evictd.core.signals.quantities import parse_duration
 from evictd.core.text.advice import advise
 from evictd.core.text.formatting import format_period
-from evictd.core.usage.history import DAY_SECONDS
-from evictd.core.workloads.identity import is_unnamed_job
-from evictd.core.workloads.names import qualified_name
 from evictd.gateway.notifications.alarm_rules import PROXY
 from evictd.gateway.notifications.drains import DRAIN_TOPIC, describe_reminder
+from evictd.gateway.notifications.job_labels import JobLabels
 from evictd.gateway.notifications.loops import LOOP_NOTE, LoopFilter, shows_loop
 from evictd.gateway.notifications.notices import NAME_LENGTH_MAX, Notice, Role
+from evictd.gateway.notifications.recurrence import OffenderHistory
 from evictd.gateway.notifications.repeats import Keys, RepeatFilter, build_keys
 from evictd.gateway.notifications.restarts import RESTART_NOTE, RestartRounds, is_replica_restart
 from evictd.gateway.notifications.situation import Situation
@@ -42,9 +43,6 @@ from evictd.gateway.notifications.wording.sentences import Subject, join_sentenc
 from evictd_schemas import Event, Pod
 from evictd_schemas.integrations import Notifications
 
-RECURRENCE_SECONDS = 7 * DAY_SECONDS
-"""A problem that returns within this time is a repeated one, which gets advice."""
-ENTRIES_MAX = 1_000
 RECLAIM_NOTE = "For {}, further such cleanups appear only in evictd's log."
 INCIDENT_EVENTS = (
     LeakSuspected,
@@ -71,8 +69,8 @@ class NoticeSelector:
         self._repeats = RepeatFilter(0.0)
         self._loops = LoopFilter()
         self._restarts = RestartRounds()
-        self._images: dict[tuple[str, str], str] = {}
-        self._incidents: dict[int, tuple[float, Offender]] = {}
+        self._labels = JobLabels()
+        self._offenders = OffenderHistory(self._labels)
         self.configure(settings)
 
     def configure(self, settings: Notifications) -> None:
@@ -83,10 +81,7 @@ class NoticeSelector:
 
     def observe(self, node: str, pods: Iterable[Pod]) -> None:
         """Note the images of unnamed jobs, whose events can arrive after they are gone."""
-        for pod in pods:
-            if is_unnamed_job(pod):
-                key = node, qualified_name(pod)
-                store_recent(self._images, key, pod.image[:NAME_LENGTH_MAX], ENTRIES_MAX)
+        self._labels.observe(node, pods)
 
     def select(
         self, node: str, event: Event, now_seconds: float, *, is_demo: bool = False
@@ -100,7 +95,7 @@ class NoticeSelector:
         if kind is None:
             return None
         name = (event.subject or "")[:NAME_LENGTH_MAX]
-        subject = Subject(name=name, label=self._identify(node, name), time=event.time)
+        subject = Subject(name=name, label=self._labels.identify(node, name), time=event.time)
         wording = describe_event(data, subject)
         if isinstance(data, StillDrained):
             wording = describe_reminder(node, data)
@@ -112,10 +107,16 @@ class NoticeSelector:
             topic=_choose_topic(data, name),
             wording=structs.replace(wording, is_urgent=False) if is_demo else wording,
         )
-        if news := self._find_news(notice, data, subject, now_seconds):
+        offender = self._offenders.record(node, data, _name_workload(data, name), now_seconds)
+        is_repeat = offender is not None
+        if self._track_news(node, data, name, now_seconds, is_repeat=is_repeat):
+            news = structs.replace(notice, note=self._choose_note(data, is_repeat=is_repeat))
             keys = build_keys(data, name, event.id)
+            advised = None if data.has_advice else offender
+            if advised is not None:
+                news = self._add_advice(news, advised)
             if subject.label != name:  # The first repeat of a job passes, for its advice.
-                keys = (f"{news.wording.title} {news.wording.advice != wording.advice}",)
+                keys = (f"{wording.title} {advised is not None}",)
             if self.accept(news, DEMO_KEYS if is_demo else keys, now_seconds):
                 return _add_names(news, subject)
         return structs.replace(notice, is_silent=True) if wording.role is Role.END else None
@@ -124,28 +125,23 @@ class NoticeSelector:
         """Return whether the operator wants a notice of this kind, and it is no repeat."""
         return notice.kind in self.kinds and self._repeats.accept(notice, keys, now_seconds)
 
-    def _find_news(
-        self, notice: Notice, data: EventData, subject: Subject, now_seconds: float
-    ) -> Notice | None:
-        """Add what earlier events mean for this one. None if it is to be expected."""
-        node = notice.node
-        name = subject.name
-        workload = _name_workload(data, subject.name)
-        offender = self._find_repeat_offender(node, data, workload, now_seconds)
-        is_news = self._loops.accept(node, data, name, now_seconds, is_repeat=bool(offender))
-        wording = notice.wording
+    def _track_news(
+        self, node: str, data: EventData, name: str, now_seconds: float, *, is_repeat: bool
+    ) -> bool:
+        """Record an event, and return whether the earlier ones leave it worth reporting."""
+        # Both filters must see every event, also one that the other drops.
+        is_news = self._loops.accept(node, data, name, now_seconds, is_repeat=is_repeat)
         if self._restarts.is_expected(node, data, name, now_seconds):
             self._loops.hide_restore(node, name)
-            return None
-        if not is_news or isinstance(data, Forgotten):
-            return None
-        if isinstance(data, LeakSuspected) and self._is_known_leak(node, data, name, now_seconds):
-            return None
-        if offender and not data.has_advice:
-            fix = f"To fix {self._identify(node, offender.workload)}: {advise(offender)}"
-            wording = structs.replace(wording, advice=join_sentences(wording.advice, fix))
-        note = self._choose_note(data, is_repeat=bool(offender))
-        return structs.replace(notice, wording=wording, note=note)
+            return False
+        if isinstance(data, LeakSuspected) and "evicted" in self.kinds:
+            return is_news and not self._offenders.was_evicted_for(node, data, name, now_seconds)
+        return is_news and not isinstance(data, Forgotten)
+
+    def _add_advice(self, notice: Notice, offender: Offender) -> Notice:
+        label = self._labels.identify(notice.node, offender.workload)
+        advice = join_sentences(notice.wording.advice, f"To fix {label}: {advise(offender)}")
+        return structs.replace(notice, wording=structs.replace(notice.wording, advice=advice))
 
     def _choose_note(self, data: EventData, *, is_repeat: bool) -> str:
         # The pods of a Kubernetes owner have changing names, so each of them is reported.
@@ -155,43 +151,6 @@ class NoticeSelector:
         if data.notification_kind == "reclaimed" and self._repeat_seconds:
             return RECLAIM_NOTE.format(format_period(self._repeat_seconds))
         return RESTART_NOTE if is_replica_restart(data) else ""
-
-    def _identify(self, node: str, name: str) -> str:
-        return f"a container of {image}" if (image := self._images.get((node, name))) else name
-
-    def _find_repeat_offender(
-        self, node: str, data: EventData, workload: str, now_seconds: float
-    ) -> Offender | None:
-        """Record an event's offender, and return it if it has had the same effect before."""
-        if isinstance(data, EvictionLoop):
-            stop = Evicted if data.service is None else ProcessEvicted
-            return self._recall(self._key(node, stop, workload), now_seconds)
-        key = self._key(node, type(data), workload)
-        earlier = self._recall(key, now_seconds)
-        if (offender := next(iter(data.offenders), None)) is None:
-            self._incidents.pop(key, None)
-            return None
-        store_recent(self._incidents, key, (now_seconds, offender), ENTRIES_MAX)
-        if earlier is None or earlier.excess is not offender.excess:
-            return None
-        is_same = self._identify(node, earlier.workload) == self._identify(node, offender.workload)
-        return offender if is_same else None
-
-    def _is_known_leak(
-        self, node: str, leak: LeakSuspected, workload: str, now_seconds: float
-    ) -> bool:
-        """Return whether an eviction for the same leak has been reported."""
-        offender = self._recall(self._key(node, Evicted, workload), now_seconds)
-        excess = Excess.PIDS if leak.signal == PID_AVAILABLE else Excess.MEMORY
-        is_known = offender and (offender.workload, offender.excess) == (workload, excess)
-        return bool(is_known) and "evicted" in self.kinds
-
-    def _key(self, node: str, definition: type[EventData], workload: str) -> int:
-        return hash((node, definition.reason, self._identify(node, workload)))
-
-    def _recall(self, key: int, now_seconds: float) -> Offender | None:
-        known = self._incidents.get(key)
-        return known[1] if known and now_seconds - known[0] < RECURRENCE_SECONDS else None
 
 
 def _name_workload(data: EventData, name: str) -> str:

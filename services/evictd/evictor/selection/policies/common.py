@@ -20,8 +20,9 @@ from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import PassContext, is_hard_threshold
 from evictd.evictor.selection import groups
 from evictd.evictor.selection.candidates import assign_verdicts
-from evictd.evictor.selection.groups import EvictionUnit, Relations
+from evictd.evictor.selection.inferred_dependencies import detach_inferred
 from evictd.evictor.selection.ranking import RankingEntry, rank
+from evictd.evictor.selection.relations import EvictionUnit, Relations, find_relations, list_leaders
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Pod, RankedPod, Shortfall, ThresholdStatus
 from evictd_schemas.processes import WorkloadProcess
@@ -86,7 +87,7 @@ class VictimChoice(Struct, frozen=True, kw_only=True):
         """The member of `unit` for whose sake it is evicted; None without a victim."""
         cause = self.shortfall and self.shortfall.cause
         grown = (pod for pod in self.unit if cause and cause.pod and cause.pod.uid == pod.uid)
-        return next(iter((*grown, *groups.list_leaders(self.unit), *self.unit)), None)
+        return next(iter((*grown, *list_leaders(self.unit), *self.unit)), None)
 
 
 class NoVictim(Struct, frozen=True, kw_only=True):
@@ -148,12 +149,12 @@ def build_ranking(
         described_max=subject.described_max,
     )
     ranked = [entry.pod for entry in entries]
-    pods = {pod.uid: pod for pod in groups.detach_inferred(ranked)}
+    pods = {pod.uid: pod for pod in detach_inferred(ranked)}
     relations = shields = Relations()
     if rules.profile.goes_together:
-        relations = shields = groups.find_relations(tuple(pods.values()))
+        relations = shields = find_relations(tuple(pods.values()))
         if any(pod.inferred_dependencies for pod in ranked):
-            shields = groups.find_relations(detach(ranked))
+            shields = find_relations(detach(ranked))
     non_blocking = frozenset({Verdict.FAILED} if retry_failed else ())
     rows = groups.apply_relations(relations, pods, rows, shields=shields, non_blocking=non_blocking)
     return Ranking(entries=entries, rows=rows, pods=pods, relations=relations)

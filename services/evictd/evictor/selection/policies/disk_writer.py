@@ -13,8 +13,8 @@ from evictd.evictor.attribution.disk.forecast import DiskForecast
 from evictd.evictor.disk import descriptions
 from evictd.evictor.disk import selection as writers
 from evictd.evictor.eligibility import eligible_uids
-from evictd.evictor.selection import groups
 from evictd.evictor.selection.candidates import mark_victim
+from evictd.evictor.selection.inferred_dependencies import detach_inferred
 from evictd.evictor.selection.policies.common import (
     NoVictim,
     Subject,
@@ -34,9 +34,7 @@ def select(subject: Subject) -> VictimChoice:
     context, state, threshold = subject.context, subject.state, subject.threshold
     signal = threshold.rank_by or threshold.signal
     # Every victim is a cause, so no inferred dependency shields it.
-    ranking = build_ranking(
-        subject, context.active_pods, detach=groups.detach_inferred, retry_failed=True
-    )
+    ranking = build_ranking(subject, context.active_pods, detach=detach_inferred, retry_failed=True)
     loss = writers.find_loss(context.layout, state, signal)
     rows = descriptions.annotate_write_rates(loss, signal, ranking.rows)
     candidates = eligible_uids(rows)

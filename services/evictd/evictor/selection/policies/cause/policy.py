@@ -26,9 +26,8 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import RestorePolicy
 from evictd.evictor.attribution.samples import expected_relief
 from evictd.evictor.inputs import is_hard_threshold
-from evictd.evictor.selection import groups
 from evictd.evictor.selection.candidates import mark_victim
-from evictd.evictor.selection.groups import EvictionUnit
+from evictd.evictor.selection.inferred_dependencies import detach_causes
 from evictd.evictor.selection.policies.cause.breach import Breach, find_breach
 from evictd.evictor.selection.policies.cause.last_resort import admit_causes
 from evictd.evictor.selection.policies.cause.processes import select_process
@@ -54,6 +53,7 @@ from evictd.evictor.selection.policies.common import (
     name_protected,
     wait_for_list,
 )
+from evictd.evictor.selection.relations import EvictionUnit
 from evictd.evictor.state.failures import delay_retry
 from evictd.evictor.usage.verification import completed_stops
 from evictd_schemas import Cause, RankedPod, Shortfall
@@ -84,7 +84,7 @@ def select(subject: Subject) -> VictimChoice:
 
 def select_workload(subject: Subject, uid: str, cause: Cause) -> VictimChoice:
     """Select a known cause whether or not the threshold is still met, if it may be evicted."""
-    detach = partial(groups.detach_causes, cause_uids=(uid,))
+    detach = partial(detach_causes, cause_uids=(uid,))
     ranking = build_ranking(
         subject, admit_causes(subject, (uid,)), detach=detach, retry_failed=True
     )
@@ -159,7 +159,7 @@ def _rank(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> Ran
     return build_ranking(
         subject,
         subject.context.active_pods if breach is None else admit_causes(subject, breach.cause_uids),
-        detach=partial(groups.detach_causes, cause_uids=breach.cause_uids if breach else ()),
+        detach=partial(detach_causes, cause_uids=breach.cause_uids if breach else ()),
         retry_failed=retry_failed,
     )
 

@@ -42,7 +42,6 @@ from evictd.evictor.attribution.causes import (
 )
 from evictd.evictor.attribution.growth import HORIZON_SECONDS
 from evictd.evictor.inputs import is_hard_threshold
-from evictd.evictor.selection.groups import EvictionUnit
 from evictd.evictor.selection.policies.cause.breach import LARGE_FRACTION, Breach
 from evictd.evictor.selection.policies.cause.delays import is_cause_stopping, may_cause_be_unlisted
 from evictd.evictor.selection.policies.cause.restraints import (
@@ -55,6 +54,7 @@ from evictd.evictor.selection.policies.cause.restraints import (
     YieldingDidNotHelp,
 )
 from evictd.evictor.selection.policies.cause.situation import Situation, sum_rates
+from evictd.evictor.selection.relations import EvictionUnit
 from evictd.evictor.usage.verification import ReliefState
 from evictd_schemas import Cause, Relief
 

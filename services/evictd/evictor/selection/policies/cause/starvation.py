@@ -15,7 +15,8 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_critical, priority
 from evictd.evictor.attribution.causes import GrowingConsumer
 from evictd.evictor.inputs import PassContext
-from evictd.evictor.selection.groups import detach_inferred, find_relations
+from evictd.evictor.selection.inferred_dependencies import detach_inferred
+from evictd.evictor.selection.relations import find_relations
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Pod, ThresholdStatus
 
