@@ -11,6 +11,11 @@ The submodules are internal:
 - `from_config`, `in_process_supervisor`: running configured responders in the worker
 - `builtin`: the default responder, which stops workloads through a runtime
 
+A responder registers on the bus and watches the Evictions. When the controller makes it *Active*,
+its *handler* runs, and its *reports* carry heartbeats, progress and finally completion. The next
+responder then takes over. Read `api` first and `handler_state_machine` next, or begin with the
+overview in `builtin` for the worker that stops workloads.
+
 Importing this package loads no runtime, worker or MQTT client.
 """
 

@@ -63,7 +63,15 @@ class Growth(Struct, frozen=True, kw_only=True, dict=True):
 
     @cached_property
     def unsettled(self) -> float:
-        """The amount without the largest rise that has settled."""
+        """The amount without the largest rise that has settled.
+
+        Each rise is credited with what it gained in the first quarter of the time since it began.
+
+        For example, a service goes from 100Mi to 500Mi in its first minute, and leaks to 700Mi from
+        minute 10 to minute 20. The first rise had gained 400Mi by minute 5, and the leak 50Mi by
+        minute 12.5. The larger is settled, which leaves 200Mi of the 600Mi. An even leak from 100Mi
+        to 700Mi would leave 450Mi.
+        """
         end = self.fitted_until
         settled = (
             self._level_at(time + (end - time) * SETTLED_FRACTION) - level
@@ -172,6 +180,10 @@ class Timeline:
 
         One that was inherited from an instance that was cut short applies until two days are known.
         The start of the next instance is no guide, because it may be leaking already.
+
+        For example, a service has peaked at 300Mi, 900Mi and 320Mi on three days, and at 800Mi in
+        the last 24 hours. Its baseline is 300Mi. Another has leaked evenly from 100Mi to 600Mi in
+        the 50 minutes of its life. Its periods last 10 minutes, so its baseline is 200Mi.
         """
         start, end = self.times[0], self.fitted_until
         days = (end - number * DAY_SECONDS for number in range(1, BASELINE_DAYS + 1))
@@ -198,6 +210,10 @@ class Timeline:
 
         Unlike the baseline, this is never a point on a ramp. A level that was reached during the
         present growth counts only if it is under `below`.
+
+        For example, a service uses 100Mi for 30 minutes and 400Mi for 15, and then leaks to 900Mi
+        in 5. The result is 400Mi, or 100Mi if `below` is 300Mi. One that has leaked evenly from
+        100Mi to 600Mi since its start has a baseline of 200Mi, but no steady usage.
         """
         baseline = self.baseline
         rise = self._end_at_final_peak().measure_growth(baseline)

@@ -10,5 +10,11 @@ An event passes through these modules:
 A lasting state takes another first step. `problem_watch` passes each node's open problems to
 `alarms`, which makes a Notice of each difference from what the operator has been told.
 
-`notifier` connects them to the gateway.
+- A *notice* is one occurrence, in parts that a later one can replace.
+- Its *topic* is what it concerns, usually a workload. It is not an MQTT topic.
+- An *incident* consists of the waiting notices with the same node and topic.
+- An *alarm* records that the operator knows of an urgent problem, until its *all-clear*.
+- The *situation* is what holds on the nodes when a message is sent.
+
+Read `notices` first, then `notifier`, which connects these modules to the gateway.
 """
