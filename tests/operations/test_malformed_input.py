@@ -7,10 +7,10 @@ import pytest
 from tests.views.bus import NODE, NOW, FakeBus
 
 from evictd.app import credentials
-from evictd.app.credentials import SIGNATURE
 from evictd.cli.ranking_input import read_observation
 from evictd.core.errors import InputError
 from evictd.core.protocol.holds import CommandVerb
+from evictd.core.protocol.older_releases import OPTION_FILE_SIGNATURE
 from evictd.operations.eviction_requests import RequestHandle, RequestWatcher
 from evictd.operations.operator_commands import AddressedCommand, ReplyWatcher
 from evictd.simulation.recording import read_recording
@@ -82,7 +82,7 @@ def test_saved_options_with_invalid_port_are_ignored(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, port: str
 ) -> None:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
-    (tmp_path / "mosquitto_pub").write_text(f"{SIGNATURE}-h localhost\n-p {port}\n")
+    (tmp_path / "mosquitto_pub").write_text(f"{OPTION_FILE_SIGNATURE}-h localhost\n-p {port}\n")
     assert credentials.saved_client_address() is None
 
 

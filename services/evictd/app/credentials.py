@@ -11,6 +11,7 @@ from evictd.client import Cache, connect
 from evictd.config import SYSTEM_STATE, default_state_directory, is_owned
 from evictd.config.validation.responders import responder_topics
 from evictd.core.errors import HostError, InputError, PeerError
+from evictd.core.protocol.older_releases import is_own_option_file
 from evictd.infra.broker import owned_address
 from evictd.infra.broker.acl import OPERATOR, TopicResponder
 from evictd.infra.broker.bridge import BridgeSettings
@@ -22,8 +23,6 @@ from evictd_schemas.connections import Tls
 
 CLIENTS = ("mosquitto_pub", "mosquitto_sub")
 TLS_FLAGS = {"ca": "--cafile", "certificate": "--cert", "key": "--key"}
-SIGNATURE = "# written by evictd client-config\n"
-"""Marks option files written by evictd. The Mosquitto clients ignore it as a comment."""
 NO_LOGIN = "\0"
 """The broker password while the login or TLS files are unusable. No file or variable can set it."""
 
@@ -134,7 +133,7 @@ def saved_client_address() -> Address | None:
         text = (client_options_directory() / CLIENTS[0]).read_text(encoding="utf-8")
     except (OSError, UnicodeDecodeError):
         return None
-    if not text.startswith(SIGNATURE):
+    if not is_own_option_file(text):
         return None
     options = dict(line.partition(" ")[::2] for line in text.splitlines())
     port = try_parse_number(options.get("-p", ""), PORT_MAX)

@@ -11,7 +11,6 @@ import click
 
 from evictd.app.credentials import (
     CLIENTS,
-    SIGNATURE,
     TLS_FLAGS,
     client_options_directory,
     operator_address,
@@ -22,6 +21,7 @@ from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Choice
 from evictd.core import structs
 from evictd.core.errors import HostError, InputError
+from evictd.core.protocol.older_releases import OPTION_FILE_SIGNATURE, is_own_option_file
 from evictd.infra import files
 from evictd.infra.broker.acl import OPERATOR, VIEWER, WORKLOAD
 from evictd.infra.bus.address import PORT_MAX, Address
@@ -176,7 +176,7 @@ def format_script(address: Address, directory: Path | None, *, force: bool) -> s
         directory=shlex.quote(str(directory)) if directory else "${XDG_CONFIG_HOME:-$HOME/.config}",
         protected="" if force else " ".join(CLIENTS),
         clients=" ".join(CLIENTS),
-        signature=shlex.quote(SIGNATURE.strip()),
+        signature=shlex.quote(OPTION_FILE_SIGNATURE.strip()),
         options=shlex.quote(format_option_file(address)),
     )
 
@@ -195,7 +195,7 @@ def format_option_file(address: Address) -> str:
             raise InputError(f"-o script needs brokerTls.{name} as a path; use --folder instead")
         if value:
             options.append(f"{TLS_FLAGS[name]} {Path(value).absolute()}")
-    return SIGNATURE + "\n".join(options) + "\n"
+    return OPTION_FILE_SIGNATURE + "\n".join(options) + "\n"
 
 
 def check_overwritable(path: Path) -> None:
@@ -206,7 +206,7 @@ def check_overwritable(path: Path) -> None:
         return
     except OSError as error:
         raise HostError(f"{path}: cannot be read: {error.strerror}") from error
-    if not text.startswith(SIGNATURE):
+    if not is_own_option_file(text):
         raise InputError(
             f"{path} was not written by evictd; use --force to overwrite it, or --folder "
             "to write to another directory and point XDG_CONFIG_HOME at that"

@@ -10,6 +10,8 @@ from evictd.app.host_discovery import host_identity, node_name_for_checks
 from evictd.config import rules_of
 from evictd.core import structs
 from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.text.diagnosis import Diagnosis
+from evictd.core.workloads.names import qualified_name
 from evictd.doctor.checks import broker, disks, engine, logs, oom, running_workers
 from evictd.doctor.checks import config as config_checks
 from evictd.doctor.checks import host as host_checks
@@ -66,6 +68,7 @@ class InstallationFacts:
     sysctls: Sysctls
     engine: EngineFacts
     label_problems: tuple[str, ...]
+    unread_labels: Diagnosis | None = None
     broker: BrokerFacts
     broker_file: tuple[str, str] | None
     state: StateFacts
@@ -109,7 +112,7 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
     engine_facts, listing, broker_facts, log_facts = asyncio.run(
         _probe_services(configuration, engine_settings, running, responder)
     )
-    problems, workloads = (listing.problems, listing.workloads) if listing else ((), ())
+    workloads = listing.workloads if listing else ()
     layer = next(filter(None, (item.whereabouts.writable_layer for item in workloads)), None)
     stack = None
     if broker_facts.trial is not None and broker_facts.trial.failure is None:
@@ -129,7 +132,12 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
         stalls=host.probe_psi(sources),
         sysctls=host.probe_sysctls(proc),
         engine=engine_facts,
-        label_problems=tuple(text for text in problems if "label" in text),
+        label_problems=tuple(
+            f"{qualified_name(item.pod)}: {text}"
+            for item in workloads
+            for text in item.pod.label_problems
+        ),
+        unread_labels=listing.unread_labels if listing else None,
         broker=broker_facts,
         broker_file=read_broker_config(configuration, mosquitto, brokers),
         state=host.probe_state_directory(state_directory_of(configuration), proc),
@@ -225,7 +233,7 @@ def _check_host(facts: InstallationFacts) -> Iterator[Finding]:
     yield from engine.check_engine(facts.engine)
     yield from check_engine_choice(facts.engine_choice)
     yield from engine.check_engine_info(probe)
-    yield from engine.check_labels(probe, facts.label_problems)
+    yield from engine.check_labels(probe, facts.label_problems, facts.unread_labels)
     yield from engine.check_restart_tools(probe)
     yield from engine.check_duplicate_instances(probe, facts.instances)
     yield from engine.check_cpu_quota(probe)

@@ -14,6 +14,7 @@ import anyio
 from msgspec import Struct
 
 from evictd.core.effects import StartOutcome, StopOutcome, StopResult
+from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.workloads.outages import ExitStatus
 from evictd.core.workloads.restore_waits import Surroundings
 from evictd.infra.scheduling import URGENCY, Urgency
@@ -149,6 +150,8 @@ class Listing(Struct, frozen=True, kw_only=True):
     unread: frozenset[tuple[str, str]] | None = None
     """Namespace and name of each workload missing from an incomplete listing. Any other unlisted
     workload has ended. None if the runtime cannot tell which are missing."""
+    unread_labels: Diagnosis | None = None
+    """Why some labels cannot be read, as on a Swarm worker node. It is also among `problems`."""
 
 
 class ChangeKind(StrEnum):

@@ -56,7 +56,8 @@ async def test_unreadable_task_gets_the_default_with_a_warning(double, docker, m
     listing = await docker.list()
     assert listing.complete
     assert listing.workloads[0].pod.termination_grace_period_seconds == 10
-    (finding,) = check_labels(EngineProbe(), listing.problems)
+    assert listing.problems == (str(listing.unread_labels),)
+    (finding,) = check_labels(EngineProbe(), (), listing.unread_labels)
     assert finding.state is Severity.NOTE
     assert "evictd.stop-grace-period" in finding.remedy
 

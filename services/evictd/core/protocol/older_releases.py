@@ -13,6 +13,12 @@ from evictd_schemas.events import WorkerFault
 
 FAILURE_PREFIX = "failed: "
 """Starts a failed responder's message. It is still written, for consumers that ignore `failed`."""
+OPTION_FILE_SIGNATURE = "# written by evictd client-config\n"
+"""Starts the option files of every release. The Mosquitto clients ignore it as a comment."""
+
+
+def is_own_option_file(text: str) -> bool:
+    return text.startswith(OPTION_FILE_SIGNATURE)
 
 
 def read_responder_error(entry: ResponderStatus) -> str:

@@ -14,12 +14,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from evictd.app.host_discovery import PODMAN_SOCKET
+from evictd.core.text.diagnosis import Diagnosis
 from evictd.doctor.checks.engine_choice import ENABLE_PODMAN
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.doctor.probes.engine_api import Container, EndpointResult, EngineProbe, environment
 from evictd.doctor.probes.processes import EvictdInstance
 from evictd.runtimes import engine_mount, engine_socket
-from evictd.runtimes.docker import swarm
 from evictd.runtimes.docker.client import REFUSED_STATUSES
 from evictd.runtimes.docker.labels import KNOWN_LABELS
 from evictd.runtimes.docker.naming import PROJECT
@@ -75,7 +75,9 @@ class OnlineWorker(Struct, frozen=True, kw_only=True):
     machine: str
 
 
-def check_labels(probe: EngineProbe, problems: Sequence[str]) -> Iterator[Finding]:
+def check_labels(
+    probe: EngineProbe, problems: Sequence[str], unread: Diagnosis | None = None
+) -> Iterator[Finding]:
     """Report invalid evictd labels and labels mistakenly set as environment variables."""
     misplaced = [
         (container, name)
@@ -93,14 +95,8 @@ def check_labels(probe: EngineProbe, problems: Sequence[str]) -> Iterator[Findin
                 f"use labels: {{{label}: …}} in the Compose file, or `docker run --label {label}=…`"
             ),
         )
-    for text in problems:
-        if text.startswith(swarm.UNREADABLE):  # normal on a worker node
-            yield note(
-                "labels",
-                text.removesuffix(f"; {swarm.UNREADABLE_REMEDY}"),
-                remedy=swarm.UNREADABLE_REMEDY,
-            )
-    problems = [text for text in problems if not text.startswith(swarm.UNREADABLE)]
+    if unread is not None:  # normal on a Swarm worker node
+        yield note("labels", unread.problem, remedy=unread.remedy)
     for text in problems[:NAMES_MAX]:
         yield problem(
             "labels",

@@ -12,6 +12,7 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.errors import PeerError
+from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.text.host_features import NO_MEMORY_ACCOUNTING
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
@@ -351,9 +352,10 @@ class ContainerDiscovery:
         read = partial(self._build_workloads, containers, context)
         while True:  # A reload may happen meanwhile.
             generation = self._settings_generation
-            workloads, label_problems = await self._run_blocking(read)
+            listing = await self._run_blocking(read)
             if generation == self._settings_generation:
                 break
+        workloads = listing.workloads
         self._record_container_ids(workloads, names)
         self._forget_removed(summaries)
         self._record_instances(workloads, containers, errors)
@@ -368,7 +370,8 @@ class ContainerDiscovery:
         return Listing(
             workloads=workloads,
             complete=not errors,
-            problems=(*sorted(errors.values()), *label_problems),
+            problems=(*sorted(errors.values()), *listing.problems),
+            unread_labels=listing.unread_labels,
             unread=frozenset(unread) if errors else None,
         )
 
@@ -456,7 +459,7 @@ class ContainerDiscovery:
 
     def _build_workloads(
         self, containers: tuple[NamedContainer, ...], context: ListingContext
-    ) -> tuple[tuple[Workload, ...], tuple[str, ...]]:
+    ) -> Listing:
         """Convert inspected containers to workloads and problem messages. Blocks on file reads."""
         hierarchies = mounts.locate(self._paths.cgroup)
         self._cgroup_search.set_running(item.container for item in containers)
@@ -490,11 +493,15 @@ class ContainerDiscovery:
             problems += (f"{qualified_name(pod)}: {text}" for text in pod.label_problems)
             if item.container.id in context.swarm and not is_stop_forbidden(pod):
                 has_unread_task |= STOP_GRACE_PERIOD not in pod.labels
+        unread_labels = None
         if has_unread_task and context.swarm_failure:
-            problems.append(f"{UNREADABLE} ({context.swarm_failure}); {UNREADABLE_REMEDY}")
+            unread_labels = Diagnosis(f"{UNREADABLE} ({context.swarm_failure})", UNREADABLE_REMEDY)
+            problems.append(str(unread_labels))
         if not context.information.memory_limit:
             problems.append(NO_MEMORY_ACCOUNTING)
-        return tuple(workloads), tuple(problems)
+        return Listing(
+            workloads=tuple(workloads), problems=tuple(problems), unread_labels=unread_labels
+        )
 
     def _recall_paths(self, pod: Pod, container: ContainerDetails) -> WorkloadPaths | None:
         """Return the paths that were found for this same inspection, unless they lack a cgroup."""

@@ -166,6 +166,7 @@ def test_failed_stop_backs_off_up_to_ten_minutes() -> None:
         assert setback.next_try_time is not None
         assert reported_time is not None
         assert (setback.cause, setback.attempts) == ("Failed", attempt)
+        assert report(effects).message.endswith(f": {setback.cause_detail}")
         assert (setback.next_try_time - reported_time).total_seconds() == pauses[-1]
         responder(Tick(), after=pauses[-1])
         again = responder(LookupResult(uid=UID, pod=POD))
