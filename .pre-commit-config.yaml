@@ -37,7 +37,7 @@ repos:
         files: ^\.github/workflows/
       - id: shellcheck
         name: ShellCheck
-        entry: .ci/tool shellcheck --external-sources --check-sourced install deploy/evictd-command.sh
+        entry: .ci/shellcheck
         language: system
-        files: ^(install$|deploy/installer/|deploy/evictd-command)
+        types: [shell]
         pass_filenames: false

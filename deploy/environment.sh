@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Installs evictd's dependencies on Debian and Ubuntu. POSIX sh, sourced by ./up and ./test.
 
 log() { printf '%s\n' "$*" >&2; }

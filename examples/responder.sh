@@ -75,6 +75,7 @@ handle_eviction() { # topic, Eviction as JSON, command...
 
 cleanup() {
     trap '' TERM INT
+    # shellcheck disable=SC2013 # each file has one word
     for job in $(cat "$state_dir"/*-* 2>/dev/null); do
         [ "$job" = finished ] || kill "$job"
     done

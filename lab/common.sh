@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Shell functions shared by engine.sh, podman.sh and .ci/run.
 
 export DEBIAN_FRONTEND=noninteractive
@@ -42,6 +43,7 @@ remove_cgroups() { # FOLDER...
   for directory; do
     [ -d "$directory" ] || continue
     for _ in $(seq 100); do
+      # shellcheck disable=SC2038 # xargs reads PIDs, not file names
       find "$directory" -name cgroup.procs -exec cat {} + 2>/dev/null | xargs -r kill -KILL 2>/dev/null || true
       find "$directory" -depth -type d -exec rmdir {} + 2>/dev/null || true
       [ -d "$directory" ] || break

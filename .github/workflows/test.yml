@@ -35,7 +35,7 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - {command: ./test, python: "3.11"}
+          - {command: .ci/coverage ./test, python: "3.11"}
           - {command: ./test, python: "3.12"}
           - {command: ./test, python: "3.14"}
           - {command: ./test integration, python: "3.11"}

@@ -63,6 +63,7 @@ export DOCKER_HOST=unix://$ENGINE_FOLDER/docker.sock DOCKER_CONFIG=$ENGINE_CACHE
 . "$HERE/../common.sh"
 
 mirror() {
+  # shellcheck disable=SC2016 # apt expands it
   apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Component: main' | head -n 1
 }
 
@@ -196,12 +197,14 @@ launch() {
   [ -z "${ENGINE_LIVE_RESTORE:-}" ] || arguments+=(--live-restore)
   if [ -n "$ENGINE_DATA_MIB" ]; then
     mkdir -p "$DATA"
+    # shellcheck disable=SC2016 # the inner shell expands it
     mounted=(sh -c 'mount -t tmpfs -o "$1" small "$2" && shift 2 && exec "$@"' mounted
       "size=${ENGINE_DATA_MIB}m,nr_inodes=$ENGINE_DATA_INODES" "$DATA")
   fi
   if [ -n "${ENGINE_REMAP:-}" ]; then
     # Only dockerd's mount namespace gets the range of subordinate IDs.
     echo daemon:200000:65536 >"$ENGINE_FOLDER/subid"
+    # shellcheck disable=SC2016 # the inner shell expands it
     mounted+=(sh -c 'mount --bind "$1" /etc/subuid && mount --bind "$1" /etc/subgid && shift && exec "$@"' mounted
       "$ENGINE_FOLDER/subid")
     arguments+=(--userns-remap daemon)

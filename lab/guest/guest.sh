@@ -30,6 +30,7 @@ IMAGE_SIZE=4G # sparse
 export DEBIAN_FRONTEND=noninteractive
 
 mirror() {
+  # shellcheck disable=SC2016 # apt expands it
   apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Component: main' | head -n 1
 }
 
@@ -140,6 +141,7 @@ systemctl disable --quiet apparmor.service docker.service docker.socket containe
 systemctl mask --quiet serial-getty@ttyS0.service getty@tty1.service
 PROGRAM
   # Copy the host's CA bundle, since the package index may use a private CA.
+  # shellcheck disable=SC2016 # the hook's shell expands it
   mmdebstrap --quiet --variant=minbase --mode=root --format=directory --include="$INCLUDED" \
     --aptopt='APT::Install-Recommends "0"' \
     --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' \

@@ -15,7 +15,7 @@ LINTERS = [
     "ruff format --check .",
     "tool biome lint --error-on-warnings",
     "tool actionlint",
-    "tool shellcheck --external-sources --check-sourced install deploy/evictd-command.sh",
+    "shellcheck",
     "mypy",
     "lint-imports",
     "mkdocs build --strict",
@@ -34,9 +34,13 @@ def checkout(tmp_path: Path) -> Path:
     """The two scripts, among programs that only record their calls."""
     shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
     programs = [f".venv/bin/{name}" for name in ("ruff", "mypy", "lint-imports", "mkdocs")]
-    files = dict.fromkeys([*programs, ".ci/tool", "test", "lab/engine/engine.sh"], RECORDER)
+    files = dict.fromkeys(
+        [*programs, ".ci/tool", ".ci/shellcheck", "test", "lab/engine/engine.sh"], RECORDER
+    )
     files["lab/common.sh"] = "install_missing() { :; }"
-    files["deploy/environment.sh"] = 'virtual_environment() { :; }; log() { echo "$*" >&2; }'
+    files["deploy/environment.sh"] = (
+        'virtual_environment() { :; }; pip_install() { :; }; log() { echo "$*" >&2; }'
+    )
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
@@ -45,7 +49,8 @@ def checkout(tmp_path: Path) -> Path:
 
 
 def run(checkout: Path, *arguments: str, failing: str = "") -> subprocess.CompletedProcess[str]:
-    command, environment = [checkout / ".ci/run", *arguments], {**os.environ, "FAILING": failing}
+    command = [checkout / ".ci/run", *arguments]
+    environment = {**os.environ, "FAILING": failing, "PYTEST_PLUGINS": ""}
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
 
 
@@ -100,10 +105,41 @@ def test_unknown_arguments_start_nothing(checkout: Path, arguments: list[str]) -
     assert not (checkout / "calls").exists()
 
 
+@pytest.mark.parametrize(("arguments", "measured"), [([], "test"), (["full"], "test all")])
+def test_one_stage_reports_coverage(checkout: Path, arguments: list[str], measured: str) -> None:
+    script = (
+        '#!/bin/sh\n[ "$PYTEST_PLUGINS" != tests.coverage_report ] || echo test "$@" >>measured'
+    )
+    (checkout / "test").write_text(script)
+    assert run(checkout, *arguments).returncode == 0
+    assert (checkout / "measured").read_text().splitlines() == [measured]
+
+
+def test_shellcheck_finds_scripts_by_their_suffix_or_first_line(checkout: Path) -> None:
+    scripts = {
+        "new.sh": "true",
+        "entry point": "#!/bin/sh -e",
+        "lab/run": "#!/usr/bin/env bash",
+        "install": '#!/bin/sh\n. "$CHECKOUT/part.sh"',
+    }
+    others = {
+        "part.sh": "true",
+        "quoting.py": "#!/usr/bin/python3\n#!/bin/sh",
+        ".venv/ignored.sh": "true",
+    }
+    for name, text in (scripts | others).items():
+        (checkout / name).write_text(f"{text}\n")
+    (checkout / ".ci/tool").write_text('#!/bin/sh\nprintf "%s\\n" "$@"; exit 1')
+    command = shutil.copy(ROOT / ".ci/shellcheck", checkout / ".ci")
+    result = subprocess.run([command], capture_output=True, text=True, check=False)
+    assert set(result.stdout.splitlines()) & {*scripts, *others} == set(scripts)
+    assert result.returncode != 0
+
+
 def test_workflow_runs_the_stages_that_need_no_engine() -> None:
     jobs = yaml.safe_load((ROOT / ".github/workflows/test.yml").read_text())["jobs"]
     commands = {entry["command"] for entry in jobs["test"]["strategy"]["matrix"]["include"]}
-    assert commands == {"./test", "./test integration"}
+    assert commands == {"./test", ".ci/coverage ./test", "./test integration"}
     assert {"run": ".ci/lint"} in jobs["lint"]["steps"]
 
 

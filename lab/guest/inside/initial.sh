@@ -15,6 +15,7 @@ for _ in $(/bin/busybox seq 200); do
   sleep 0.05
 done
 mount -t ext4 /dev/vda /root
+# shellcheck disable=SC2013 # split into parameters
 for word in $(cat /proc/cmdline); do
   case $word in guest.init=*) init=${word#guest.init=} ;; esac
 done

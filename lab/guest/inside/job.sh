@@ -5,7 +5,7 @@ export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/r
 mkdir -p /job /tmp
 mount -t tmpfs tmpfs /tmp
 tar -xf /dev/vdb -C /job --no-same-owner
-cd /job
+cd /job || exit
 modprobe -a loop overlay
 stty -F /dev/ttyS1 raw -echo
 echo "guest: up after $(cut -d ' ' -f 1 /proc/uptime) s, kernel $(uname -r), process 1 is $(cat /proc/1/comm)"

@@ -93,6 +93,7 @@ start() {
   # Podman writes here even when configured with other directories.
   mkdir -p /var/lib/containers /run/containers
   for directory in $(groups); do echo $$ >"$directory/cgroup.procs"; done
+  # shellcheck disable=SC2016 # the inner shell expands it
   setsid unshare --mount --propagation private sh -c '
     mount --bind "$1/lib" /var/lib/containers
     mount --bind "$1/lib" /run/containers
@@ -111,6 +112,7 @@ start() {
 stop() {
   docker ps --all --quiet 2>/dev/null | xargs -r timeout 30 docker rm --force >/dev/null 2>&1 || true
   # This also kills the service and its helpers, which run in the same cgroups.
+  # shellcheck disable=SC2046 # split into directories
   remove_cgroups $(groups)
   rm -rf "$PODMAN_FOLDER"
 }
