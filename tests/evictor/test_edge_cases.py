@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 from msgspec import structs
-from tests.evictor.disk.test_disk_victim_selection import DISK, host, observe_disk, writer
+from tests.evictor.harnesses.disk_samples import DISK, host, limited, observe_disk, writer
 from tests.evictor.harnesses.evictor import (
     START,
     EvictorHarness,
@@ -15,7 +15,6 @@ from tests.evictor.harnesses.evictor import (
     uid_of,
 )
 from tests.evictor.harnesses.restore import restore_harness, restored_names
-from tests.evictor.pressure.test_reclaim import limited
 
 from evictd.core.effects import Emit
 from evictd.core.time import Now

@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 import pytest
-from tests.evictor.test_service import context_of, observation, pressure
+from tests.evictor.harnesses.service import context_of, observation, pressure
 from tests.infra.failing_disk import fail_reads
 
 from evictd.evictor.commands import holds

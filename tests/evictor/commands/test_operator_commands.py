@@ -3,6 +3,7 @@
 from datetime import timedelta, timezone
 
 import pytest
+from tests.evictor.harnesses.disk_samples import limited
 from tests.evictor.harnesses.evictor import START, StepResult, uid_of
 from tests.evictor.harnesses.restore import (
     HARD,
@@ -11,7 +12,6 @@ from tests.evictor.harnesses.restore import (
     restore_harness,
     restored_names,
 )
-from tests.evictor.pressure.test_reclaim import limited
 
 from evictd.evictor.inputs import NodeRemoved, ReportedUpdate
 from evictd_schemas import OperatorCommandStatus, Order

@@ -4,8 +4,8 @@ from collections.abc import Callable
 
 import pytest
 from msgspec import Struct, structs
+from tests.evictor.harnesses.disk_samples import MIB, with_volume
 from tests.evictor.harnesses.evictor import EvictorHarness, rules_of
-from tests.evictor.warnings.test_disk_forecast import MIB, with_volume
 
 Usage = Callable[[int], float]
 """Maps the time in seconds to a usage in MiB."""

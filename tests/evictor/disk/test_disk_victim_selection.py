@@ -1,9 +1,15 @@
 """Tests that the host profile stops only workloads that are filling the disk."""
 
-from collections.abc import Iterator
 from datetime import timedelta
 
 from msgspec import structs
+from tests.evictor.harnesses.disk_samples import (
+    DISK,
+    host,
+    observe_disk,
+    observe_second_writer,
+    writer,
+)
 from tests.evictor.harnesses.evictor import (
     START,
     EvictorHarness,
@@ -16,34 +22,6 @@ from tests.evictor.harnesses.evictor import (
 
 from evictd.core.compiled_config import Mode
 from evictd_schemas import ContainerStatistics, FileSystemStatistics, Layout, Pod, PodStatistics
-
-DISK = "nodefs.available<2Gi"
-
-
-def writer(name: str, wrote: str, logs: str = "0") -> Pod:
-    """Build a pod with the given writable layer and log sizes."""
-    entry = ContainerStatistics(
-        name="c",
-        rootfs=FileSystemStatistics(used_bytes=amount(wrote)),
-        logs=FileSystemStatistics(used_bytes=amount(logs)),
-    )
-    return pod_of(name, stats=PodStatistics(containers=(entry,)))
-
-
-def host(mode: Mode = Mode.ACT) -> EvictorHarness:
-    """Create a host without reclaim steps, with an idle pod `big` and a writer `small`."""
-    harness = EvictorHarness(rules_of(DISK, reclaim_steps=(), mode=mode))
-    harness.pods = [writer("big", "9Gi"), writer("small", "1Mi")]
-    return harness
-
-
-def observe_disk(
-    harness: EvictorHarness, nodefs: str, small: str, *, logs: str = "0", after: float = 30
-) -> StepResult:
-    """Observe `nodefs` free space and the given layer size of the pod `small`."""
-    harness.pods = [pod for pod in harness.pods if pod.name != "small"]
-    harness.pods.append(writer("small", small, logs))
-    return harness.observe(signals={"nodefs.available": nodefs}, after=after)
 
 
 def test_growing_pod_is_evicted_instead_of_largest() -> None:
@@ -298,13 +276,6 @@ def breached_harness(mode: Mode = Mode.ACT) -> EvictorHarness:
     observe_disk(harness, "4Gi", "1Mi")
     assert observe_disk(harness, "1Gi", "3Gi").victims == ["small"]
     return harness
-
-
-def observe_second_writer(harness: EvictorHarness) -> Iterator[StepResult]:
-    """Yield the steps during which a second workload fills the disk."""
-    for size, left in (("3000Mi", "900Mi"), ("3300Mi", "600Mi"), ("3600Mi", "300Mi")):
-        harness.pods = [writer("big", "9Gi"), writer("other", size)]
-        yield harness.observe(signals={"nodefs.available": left}, after=30)
 
 
 def test_later_writer_is_stopped_after_restart() -> None:

@@ -7,34 +7,21 @@ from msgspec import structs
 from tests.evictor.harnesses.default_host import (
     HARD,
     HOUR,
-    DefaultHost,
     bump,
     flat,
     leak,
     ramp,
     started,
 )
+from tests.evictor.harnesses.listed_host import FREE, PROTECTED, host_with, steered
 
 from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.workloads.host_processes import explain_exemption
 from evictd.evictor.inputs import CommandUpdate
 from evictd_schemas import OperatorCommand, TrackedProcess
 
-PROTECTED = {"protected": True}
-FIELDS = {"db": PROTECTED, "web": {"labelled": True}}
-HEALTHY = {"db": flat(6_000), "web": flat(900)}
-FREE = 3_000
 LEAK = leak(50, 100, 60, 10)
 """Meets the hard threshold after 280 s, and exhausts the host after 360 s."""
-
-
-def host_with(curves=None, settings="", fields=None, free=FREE, **options):
-    settings = f"candidates: labelled\n{settings}"
-    return DefaultHost(free, HEALTHY | (curves or {}), FIELDS | (fields or {}), settings, **options)
-
-
-def steered(host):
-    return [cause.pod.name for cause in host.harness.state.decision.steered]
 
 
 def test_host_process_is_chosen_by_growth_and_only_near_the_threshold():

@@ -2,6 +2,7 @@
 
 import pytest
 from msgspec import structs
+from tests.evictor.harnesses.disk_samples import limited
 from tests.evictor.harnesses.evictor import (
     EvictorHarness,
     StepResult,
@@ -15,7 +16,6 @@ from evictd.core.compiled_config import Mode
 from evictd.core.signals.thresholds import Share
 from evictd.evictor.inputs import OrderStatusUpdate
 from evictd_schemas import (
-    Container,
     ContainerStatistics,
     FileSystemStatistics,
     Layout,
@@ -23,8 +23,6 @@ from evictd_schemas import (
     Pod,
     PodStatistics,
     StepOutcome,
-    Volume,
-    VolumeStatistics,
 )
 
 DISK = "nodefs.available<2Gi"
@@ -195,19 +193,6 @@ def test_restart_resumes_waiting_for_reclaim() -> None:
     assert harness.restart().wakes == [harness.seconds + 60]
     harness.finish(order)
     assert observe_disk(harness, after=1).victims == ["hog"]
-
-
-def limited(name: str, used: str, limit: str, **fields: object) -> Pod:
-    """Build a pod with an emptyDir volume of the given usage and size limit."""
-    volume = Volume(name="scratch", kind="emptyDir", size_limit=amount(limit))
-    entry = VolumeStatistics(name="scratch", used_bytes=amount(used))
-    return pod_of(
-        name,
-        stats=PodStatistics(volume=(entry,)),
-        volumes=(volume,),
-        containers=(Container(name="c"),),
-        **fields,
-    )
 
 
 def over_limits(**fields: object) -> EvictorHarness:

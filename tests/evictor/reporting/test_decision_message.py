@@ -1,38 +1,12 @@
 """Tests of the Decision's reason: composite thresholds, memory views and skipped pods."""
 
 from msgspec import structs
-from tests.evictor.disk.test_disk_victim_selection import host, observe_disk
+from tests.evictor.harnesses.disk_samples import host, observe_disk
 from tests.evictor.harnesses.evictor import EvictorHarness, amount, rules_of
+from tests.evictor.harnesses.explanations import STALL, SWAP, reason_of, rules_with
 
-from evictd.core.compiled_config import Mode, Rules
-from evictd.core.signals.thresholds import Amount, Part, Threshold
+from evictd.core.compiled_config import Mode
 from evictd_schemas import SignalReading
-
-SWAP = Part(signal="swap.available", value=Amount(quantity=amount("1Gi"), text="1Gi"))
-STALL = Part(signal="psi.memory.full.avg10", value=Amount(quantity=80, text="80"))
-
-
-def rules_with(**fields: object) -> Rules:
-    """Build rules with one hard 2Gi memory threshold that has extra fields."""
-    rule = Threshold(
-        **{
-            "signal": "memory.available",
-            "value": Amount(quantity=amount("2Gi"), text="2Gi"),
-            **fields,
-        }
-    )
-    return structs.replace(rules_of(), thresholds=(rule,))
-
-
-def reason_of(rules: Rules, memory: str, **signals: str) -> str:
-    """Return the Decision's reason for these signal values, after one healthy observation."""
-    harness = EvictorHarness(rules)
-    harness.pod("web", uses="512Mi")
-    harness.observe("8Gi")
-    named = {"swap.available": "4Gi", "psi.memory.full.avg10": "99", **signals}
-    decision = harness.observe(memory, signals=named).decision
-    assert decision is not None
-    return decision.reason
 
 
 def test_partly_met_threshold_names_unmet_alternatives() -> None:

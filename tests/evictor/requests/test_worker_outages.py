@@ -4,9 +4,9 @@ import asyncio
 
 import msgspec
 import pytest
-from tests.evictor import test_service
+from tests.evictor.harnesses import service
 from tests.evictor.harnesses.evictor import rules_of, uid_of
-from tests.evictor.test_service import GI, observation, publish, serving
+from tests.evictor.harnesses.service import GI, observation, publish, serving
 
 from evictd.evictor.requests.outages import WorkerOutages
 from evictd.infra.bus import Router
@@ -28,7 +28,7 @@ PODS = [
 async def test_no_further_victim_during_an_outage(
     worker: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(test_service, "rules_of", lambda _: rules_of("memory.available<1Gi"))
+    monkeypatch.setattr(service, "rules_of", lambda _: rules_of("memory.available<1Gi"))
     router, seconds = Router(), 0
 
     async def count_requests(status: str, samples: int) -> int:

@@ -1,120 +1,18 @@
 """When a workload with `restartAbove` is restarted, on a host without pressure."""
 
-from datetime import timedelta
-
 import pytest
-from msgspec import structs
 from tests.evictor.harnesses.default_host import MIB, bump, flat, leak, ramp
-from tests.evictor.harnesses.evictor import NODE, START, pod_of
-from tests.evictor.harnesses.restore import RestoreHarness, only_order, restored_names
+from tests.evictor.harnesses.restart_above_host import RestartAboveHost
 
-from evictd.config import load_text, rules_of
-from evictd.core.workloads.policy import is_restarted
-from evictd.core.workloads.restart_level import MemoryUse, measure_memory_use
+from evictd.core.workloads.restart_level import MemoryUse
 from evictd.evictor.state.excess import Excess
-from evictd_schemas import MemoryStatistics, PodStatistics
 
 FAST = leak(20, 25, 0, 1)
 """Reaches 320Mi after 12 s, and 400Mi after 15.2 s."""
 
 
-class Host:
-    """Samples `app` as often as the evaluator asks. Its curve gives Mi by an instance's age.
-
-    It has a limit of 400Mi and a level of 80%, and exits `stop_seconds` after a soft request. With
-    `swap`, it may swap that many Mi, and does so once it has reached its limit.
-    """
-
-    def __init__(self, curve, settings="mode: act", *, stop_seconds=0, memory=(), **fields):
-        self.harness = RestoreHarness(rules_of(load_text(settings, "test").configuration, NODE))
-        self.curve, self.stop_seconds, self.memory = curve, stop_seconds, dict(memory)
-        self.swap = fields.pop("swap", None)
-        self.fields = {"restart_above": "80%", "limits": {"memory": 400 * MIB}, **fields}
-        self.instance, self.started, self.exit_seconds = 1, 0, None
-        self.requests, self.events, self.lifetimes, self.downtimes = [], [], [], []
-        self._polls = ()
-        self.peak, self.interval, self._stopped = 0, 0, 0
-
-    def run(self, until):
-        harness = self.harness
-        while harness.seconds < until:
-            harness.pods = [] if self.started is None else [self._build_pod()]
-            result = harness.observe("8Gi", after=self.interval, interval_seconds=10)
-            self.interval = self._poll_until(harness.pressure.next_observation_seconds)
-            self.events += result.event_data
-            for request in result.requests:
-                self.requests.append(spec := request.spec)
-                if spec.intent == "Eviction" and not spec.dry_run:
-                    wait = 0 if spec.grace_period_seconds == 0 else self.stop_seconds
-                    self.exit_seconds = harness.seconds + wait
-            if self.exit_seconds is not None and harness.seconds >= self.exit_seconds:
-                self._stop()
-            if self.started is None and (asked := harness.state.decision.next_observation_seconds):
-                self.interval = min(self.interval, asked)
-            if restored_names(result):
-                harness.status(only_order(result), "Finished")
-                self._start()
-        return self
-
-    def _poll_until(self, planned):
-        """Return the seconds until the next sample, which the collector's polls can shorten."""
-        use, self._polls = next(map(measure_memory_use, self.harness.pods), None), ()
-        if use is None or use.headroom is None or use.usage > use.level:
-            return planned
-        age = self.harness.seconds - self.started
-        for seconds in range(1, int(planned)):
-            gain, rate = (
-                MIB * (self.curve(age + seconds) - self.curve(age + earlier))
-                for earlier in (0, seconds - 1)
-            )
-            polled = structs.replace(use, usage=use.usage + gain, headroom=use.headroom - gain)
-            if polled.needs_sample(rate):
-                return seconds
-            self._polls += ((self.harness.seconds + seconds, int(polled.usage)),)
-        return planned
-
-    def messages(self, reason):
-        return [data["message"] for data in self.events if data["reason"] == reason]
-
-    def _build_pod(self):
-        usage = self.curve(self.harness.seconds + self.interval - self.started)
-        self.peak = max(self.peak, usage)
-        memory = {"rss_bytes": int(usage * MIB), "working_set_bytes": 399 * MIB, **self.memory}
-        pod = pod_of(
-            "app",
-            uid=f"{self.instance:08}-0000-4000-8000-000000000000",
-            start_time=START + timedelta(seconds=self.started),
-            **self.fields,
-        )
-        if self.swap is not None:
-            swapped = max(0, memory["rss_bytes"] - 400 * MIB)
-            memory |= {"rss_bytes": memory["rss_bytes"] - swapped, "swap_bytes": swapped}
-        statistics = PodStatistics(
-            memory=MemoryStatistics(**memory),
-            swap_limit_bytes=self.swap and self.swap * MIB,
-            polls=self._polls,
-        )
-        return structs.replace(pod, stats=statistics)
-
-    def _stop(self):
-        harness, (pod,), reason = self.harness, self.harness.pods, self.requests[-1].reason
-        self.lifetimes.append(harness.seconds - self.started)
-        self.started, self.exit_seconds, self._stopped = None, None, harness.seconds
-        self.events += harness.answer("app").event_data
-        if is_restarted(pod, reason):
-            self._start()
-        else:
-            harness.record_stop(
-                "app", used="200Mi", uid=pod.uid, signal=reason.signal, restore=pod.restore
-            )
-
-    def _start(self):
-        self.instance, self.started, self.interval = self.instance + 1, self.harness.seconds, 1
-        self.downtimes.append(self.started - self._stopped)
-
-
 def test_workload_that_stays_above_its_level_is_restarted_softly():
-    host = Host(bump(flat(100), 250, 1_000, 100)).run(1_100)
+    host = RestartAboveHost(bump(flat(100), 250, 1_000, 100)).run(1_100)
     (spec,) = host.requests
     assert (spec.requester, spec.type) == ("evictd.io/restart-above", "Soft")
     assert spec.grace_period_seconds is None
@@ -129,15 +27,17 @@ def test_workload_that_stays_above_its_level_is_restarted_softly():
 @pytest.mark.parametrize("height", [230, 290])
 def test_repeated_short_spikes_restart_nothing(height):
     spikes = bump(flat(100), height, 60, 25, period=60)
-    assert not Host(lambda age: spikes(age) + age % 1).run(600).requests
+    assert not RestartAboveHost(lambda age: spikes(age) + age % 1).run(600).requests
 
 
 def test_file_cache_does_not_count():
-    assert not Host(flat(100)).run(100).requests
+    assert not RestartAboveHost(flat(100)).run(100).requests
 
 
 def test_swap_counts_toward_the_level_but_not_toward_the_limit():
-    host = Host(leak(100, 1, 0, 1), memory={"swap_bytes": 310 * MIB}, stop_seconds=5).run(37)
+    host = RestartAboveHost(
+        leak(100, 1, 0, 1), memory={"swap_bytes": 310 * MIB}, stop_seconds=5
+    ).run(37)
     assert [spec.type for spec in host.requests] == ["Soft"]
     assert host.lifetimes == [pytest.approx(36, abs=1)]
 
@@ -145,13 +45,15 @@ def test_swap_counts_toward_the_level_but_not_toward_the_limit():
 @pytest.mark.parametrize(("start", "rate"), [(0, 2), (0.3, 25), (0.7, 25), (0, 50), (64.5, 50)])
 @pytest.mark.parametrize("stop_seconds", [0, 90])
 def test_leak_is_stopped_before_its_limit(start, rate, stop_seconds):
-    host = Host(leak(20, rate, start, 1), stop_seconds=stop_seconds).run(start + 500 / rate)
+    host = RestartAboveHost(leak(20, rate, start, 1), stop_seconds=stop_seconds).run(
+        start + 500 / rate
+    )
     assert host.requests[0].type == "Soft"
     assert 320 < host.peak < 400
 
 
 def test_leak_in_chunks_that_ignores_sigterm_is_killed_before_its_limit():
-    host = Host(lambda age: 25 * int(age), stop_seconds=10).run(20)
+    host = RestartAboveHost(lambda age: 25 * int(age), stop_seconds=10).run(20)
     terms = [(spec.type, spec.grace_period_seconds) for spec in host.requests]
     assert terms == [("Soft", None), ("Hard", 0)]
     assert host.peak < 400
@@ -169,7 +71,7 @@ def staircase(*usages, seconds=0.25):
     [(330, 341), (330, 341, 348), (330, 338, 346, 354), (330, 390), (330, 390, 390.2, 390.4)],
 )
 def test_brief_rise_overrides_neither_a_hold_nor_the_grace_period(usages, seconds, is_held):
-    host = Host(staircase(*usages, seconds=seconds), stop_seconds=60, protected=True)
+    host = RestartAboveHost(staircase(*usages, seconds=seconds), stop_seconds=60, protected=True)
     if is_held:
         host.harness.command("Hold", "shop/app")
     types = [spec.type for spec in host.run(60).requests]
@@ -197,7 +99,7 @@ def test_leak_that_ignores_sigterm_is_killed_in_time(size, rate, chunk, phase, i
     def curve(age):
         return size + chunk * int(max(0, age - 15 - phase) * rate / chunk)
 
-    host = Host(curve, stop_seconds=1_000)
+    host = RestartAboveHost(curve, stop_seconds=1_000)
     if is_held:
         host.harness.command("Hold", "shop/app")
     assert host.run(17 + (400 - size) / rate).requests[-1].type == "Hard"
@@ -206,21 +108,23 @@ def test_leak_that_ignores_sigterm_is_killed_in_time(size, rate, chunk, phase, i
 
 @pytest.mark.parametrize("rate", [100, 150, 190])
 def test_very_fast_leak_under_a_large_limit_is_killed_in_time(rate):
-    host = Host(leak(20, rate, 0, 1), stop_seconds=1_000, limits={"memory": 8_000 * MIB})
+    host = RestartAboveHost(
+        leak(20, rate, 0, 1), stop_seconds=1_000, limits={"memory": 8_000 * MIB}
+    )
     host.harness.command("Hold", "shop/app")
     assert [spec.type for spec in host.run(8_100 / rate).requests] == ["Hard"]
     assert host.peak < 8_000
 
 
 def test_workload_that_can_swap_keeps_its_grace_period():
-    host = Host(FAST, stop_seconds=10, swap=400).run(30)
+    host = RestartAboveHost(FAST, stop_seconds=10, swap=400).run(30)
     assert [spec.type for spec in host.requests] == ["Soft"]
     assert host.lifetimes == [pytest.approx(23, abs=1)]
 
 
 @pytest.mark.parametrize("is_held", [False, True])
 def test_leak_is_killed_just_before_it_has_filled_its_swap(is_held):
-    host = Host(FAST, stop_seconds=1_000, swap=400)
+    host = RestartAboveHost(FAST, stop_seconds=1_000, swap=400)
     if is_held:
         host.harness.command("Hold", "shop/app")
     assert host.run(33).requests[-1].type == "Hard"
@@ -229,18 +133,20 @@ def test_leak_is_killed_just_before_it_has_filled_its_swap(is_held):
 
 def test_request_stays_soft_unless_hard_requesters_allows_otherwise():
     settings = "{mode: act, hardRequesters: [evictd.io/node-pressure]}"
-    assert [spec.type for spec in Host(FAST, settings, stop_seconds=9).run(20).requests] == ["Soft"]
+    assert [
+        spec.type for spec in RestartAboveHost(FAST, settings, stop_seconds=9).run(20).requests
+    ] == ["Soft"]
 
 
 @pytest.mark.parametrize("lacks_restart_policy", [False, True])
 def test_recurring_leak_is_restarted_at_once_every_time(lacks_restart_policy):
-    host = Host(FAST, lacks_restart_policy=lacks_restart_policy).run(200)
+    host = RestartAboveHost(FAST, lacks_restart_policy=lacks_restart_policy).run(200)
     assert host.downtimes[:10] == [0] * 10
     assert host.messages("EvictionLoop")
 
 
 def test_container_backs_off_as_in_a_crash_loop():
-    host = Host(leak(220, 25, 0, 1)).run(250)
+    host = RestartAboveHost(leak(220, 25, 0, 1)).run(250)
     assert max(host.downtimes[:7]) < 10 < host.downtimes[7] < 20
     assert host.peak < 400
 
@@ -254,18 +160,20 @@ def test_container_backs_off_as_in_a_crash_loop():
     ],
 )
 def test_back_off_delays_the_start_and_never_the_stop(settings, runtime):
-    host = Host(leak(220, 25, 0, 1), f"mode: act\n{settings}", runtime=runtime).run(1_100)
+    host = RestartAboveHost(leak(220, 25, 0, 1), f"mode: act\n{settings}", runtime=runtime).run(
+        1_100
+    )
     assert list(map(round, host.downtimes[:7])) == [10, 20, 40, 80, 160, 300, 300]
     assert host.peak < 400
 
 
 def test_instance_that_ran_for_ten_minutes_is_restarted_without_back_off():
-    assert Host(leak(20, 25, 600, 1)).run(3_200).downtimes == [0] * 5
+    assert RestartAboveHost(leak(20, 25, 600, 1)).run(3_200).downtimes == [0] * 5
 
 
 @pytest.mark.parametrize(("limits", "raised"), [({}, "385Mi"), ({"memory": 400 * MIB}, "375Mi")])
 def test_workload_that_needs_more_than_its_level_is_restarted_only_once(limits, raised):
-    host = Host(flat(350), restart_above="320Mi", limits=limits).run(1_000)
+    host = RestartAboveHost(flat(350), restart_above="320Mi", limits=limits).run(1_000)
     assert len(host.requests) == 1
     (message,) = host.messages("RestartAboveIgnored")
     assert message == (
@@ -277,23 +185,23 @@ def test_workload_that_needs_more_than_its_level_is_restarted_only_once(limits, 
 
 
 def test_leak_without_a_limit_is_restarted_every_time():
-    host = Host(leak(20, 10, 0, 1), restart_above="300Mi", limits={}).run(230)
+    host = RestartAboveHost(leak(20, 10, 0, 1), restart_above="300Mi", limits={}).run(230)
     assert len(host.lifetimes) == 3
 
 
 def test_workload_that_evictd_cannot_start_is_only_stopped():
-    host = Host(FAST, restore="never").run(100)
+    host = RestartAboveHost(FAST, restore="never").run(100)
     assert (len(host.lifetimes), host.downtimes) == (1, [])
     assert host.requests[0].reason.message.startswith("The workload is stopped: it uses ")
 
 
 def test_swarm_task_is_said_to_be_replaced():
-    reason = Host(FAST, restore="never", kind="SwarmTask").run(100).requests[0].reason
+    reason = RestartAboveHost(FAST, restore="never", kind="SwarmTask").run(100).requests[0].reason
     assert reason.message.startswith("The task is stopped, and Swarm replaces it: it uses ")
 
 
 def test_setting_overrides_the_owners_protection():
-    assert Host(FAST, protected=True).run(20).downtimes == [0]
+    assert RestartAboveHost(FAST, protected=True).run(20).downtimes == [0]
 
 
 @pytest.mark.parametrize(
@@ -315,14 +223,14 @@ def test_setting_overrides_the_owners_protection():
     ],
 )
 def test_setting_without_effect_is_reported_once(fields, why):
-    host = Host(FAST, **fields).run(100)
+    host = RestartAboveHost(FAST, **fields).run(100)
     (message,) = host.messages("RestartAboveIgnored")
     assert message.partition(": ")[2] == why
     assert not host.requests
 
 
 def test_observe_mode_only_reports():
-    host = Host(flat(350), "mode: observe").run(200)
+    host = RestartAboveHost(flat(350), "mode: observe").run(200)
     assert host.messages("WouldEvict") == [
         "Would restart shop/app: it uses 350Mi, above restartAbove (320Mi) for 30 s"
     ]
@@ -330,7 +238,7 @@ def test_observe_mode_only_reports():
 
 
 def test_dry_run_is_requested_once_and_cleared_when_usage_has_fallen():
-    host = Host(bump(flat(100), 250, 0, 100), "mode: dry-run").run(40)
+    host = RestartAboveHost(bump(flat(100), 250, 0, 100), "mode: dry-run").run(40)
     host.harness.answer("app", "Failed", "DryRun")
     assert [spec.dry_run for spec in host.run(100).requests] == [True]
     assert not host.run(140).harness.retained
@@ -341,14 +249,14 @@ def test_dry_run_is_requested_once_and_cleared_when_usage_has_fallen():
     [(flat(350), False, []), (FAST, False, ["Hard"]), (FAST, True, [])],
 )
 def test_hold_lasts_until_the_kernel_is_about_to_kill(curve, include_hard, types):
-    host = Host(curve)
+    host = RestartAboveHost(curve)
     host.harness.command("Hold", "shop/app", include_hard=include_hard)
     assert [spec.type for spec in host.run(20 if types else 100).requests] == types
 
 
 @pytest.mark.parametrize("change", ["hold", "falls", "unset"])
 def test_waiting_request_is_withdrawn(change):
-    host = Host(flat(350), stop_seconds=1_000).run(40)
+    host = RestartAboveHost(flat(350), stop_seconds=1_000).run(40)
     if change == "hold":
         host.harness.command("Hold", "shop/app")
     elif change == "falls":
@@ -359,13 +267,13 @@ def test_waiting_request_is_withdrawn(change):
 
 
 def test_request_survives_a_restart_of_the_evictor():
-    host = Host(flat(350), stop_seconds=60).run(40)
+    host = RestartAboveHost(flat(350), stop_seconds=60).run(40)
     host.harness.restart()
     assert len(host.run(100).requests) == len(host.lifetimes) == 1
 
 
 def test_failed_restart_is_retried_after_ten_minutes():
-    host = Host(flat(350), stop_seconds=10_000).run(40)
+    host = RestartAboveHost(flat(350), stop_seconds=10_000).run(40)
     host.harness.answer("app", "Failed", "NoFurtherResponder")
     assert len(host.run(630).requests) == 1
     assert len(host.run(650).requests) == 2
@@ -384,4 +292,4 @@ def test_failed_restart_is_retried_after_ten_minutes():
     ],
 )
 def test_sampling_interval_shrinks_near_the_limit(usage, fields, seconds):
-    assert Host(flat(usage), **fields).run(0.1).interval == seconds
+    assert RestartAboveHost(flat(usage), **fields).run(0.1).interval == seconds

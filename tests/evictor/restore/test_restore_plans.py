@@ -19,7 +19,7 @@ SPARE_MIB = 3_000
 """What is available while `app` has its normal usage."""
 
 
-class Host:
+class RestoringHost:
     """A node with a hard threshold of 1Gi, on which the test carries out stops and starts."""
 
     def __init__(self, settings="", **fields):
@@ -111,7 +111,7 @@ UNIT = {"runtime": "systemd"}
 
 @pytest.mark.parametrize("restart", [False, True])
 def test_cause_is_restored_on_the_next_sample(restart):
-    host = Host()
+    host = RestoringHost()
     host.leak()
     if restart:
         host.harness.restart_with_records()
@@ -126,7 +126,7 @@ def test_cause_is_restored_on_the_next_sample(restart):
 
 @pytest.mark.parametrize(("action", "downtime"), [("stop", 5), ("restart", 0)])
 def test_recurring_leak_is_reported_but_never_backs_off(action, downtime):
-    host = Host(app={"action": action}, other={})
+    host = RestoringHost(app={"action": action}, other={})
     for _ in range(30):
         host.leak()
         assert host.wait_for("app") == downtime
@@ -134,7 +134,7 @@ def test_recurring_leak_is_reported_but_never_backs_off(action, downtime):
 
 
 def test_spikes_that_are_hours_apart_are_no_loop():
-    host = Host(app={"lacks_restart_policy": True})
+    host = RestoringHost(app={"lacks_restart_policy": True})
     for _ in range(8):
         assert host.spike() == 5
         for _ in range(18):
@@ -145,7 +145,7 @@ def test_spikes_that_are_hours_apart_are_no_loop():
 
 @pytest.mark.parametrize("action", ["stop", "restart"])
 def test_short_runs_back_off_until_ten_healthy_minutes_have_passed(action):
-    host = Host(app={"action": action, **UNIT})
+    host = RestoringHost(app={"action": action, **UNIT})
     host.spike()
     assert [host.spike() for _ in range(7)] == [10, 20, 40, 80, 160, 300, 300]
     assert host.annotations["back_off"] == "it ran for only 5 s"
@@ -163,7 +163,7 @@ def planned_wait(host):
 
 @pytest.mark.parametrize("action", ["stop", "restart"])
 def test_crash_loop_of_a_container_waits_as_under_docker(action):
-    host, waits, notified = Host(app={"action": action, "runtime": "docker"}), [], []
+    host, waits, notified = RestoringHost(app={"action": action, "runtime": "docker"}), [], []
     host.spike()
     for _ in range(14):
         host.spike()
@@ -183,7 +183,7 @@ def test_crash_loop_of_a_container_waits_as_under_docker(action):
     "fields", [UNIT, {"managed_by": "systemd unit app.service"}, {"lacks_restart_policy": True}]
 )
 def test_units_and_jobs_wait_ten_seconds_after_a_short_run(fields):
-    host = Host(app=fields)
+    host = RestoringHost(app=fields)
     assert [host.spike() for _ in range(3)] == [5, 10, 20]
 
 
@@ -196,7 +196,7 @@ def test_crash_loop_does_not_continue_a_wait_for_room():
 
 
 def test_short_wait_is_timed_from_the_stop_and_asks_for_a_sample_at_its_end():
-    host = Host()
+    host = RestoringHost()
     host.spike()
     harness = host.harness
     harness.pods = []
@@ -213,7 +213,7 @@ def test_short_wait_is_timed_from_the_stop_and_asks_for_a_sample_at_its_end():
 
 
 def test_back_off_survives_a_restart_and_asks_for_a_sample_at_its_end():
-    host = Host(app=UNIT)
+    host = RestoringHost(app=UNIT)
     assert [host.spike() for _ in range(3)] == [5, 10, 20]
     host.usage["app"] += 2_500
     host.run(10)
@@ -229,7 +229,7 @@ def test_back_off_survives_a_restart_and_asks_for_a_sample_at_its_end():
 
 @pytest.mark.parametrize(("healthy_seconds", "back_off"), [(60, 120), (700, 0)])
 def test_stalling_the_host_is_harm_if_the_cause_is_evicted_again(healthy_seconds, back_off):
-    host = Host()
+    host = RestoringHost()
     host.spike()
     host.run(healthy_seconds)
     harness, (pod,) = host.harness, host.harness.pods
@@ -242,7 +242,7 @@ def test_stalling_the_host_is_harm_if_the_cause_is_evicted_again(healthy_seconds
 
 
 def test_job_backs_off_when_it_is_evicted_again():
-    host = Host(app={"lacks_restart_policy": True})
+    host = RestoringHost(app={"lacks_restart_policy": True})
     for seconds in (5, 10, 20, 40):
         host.leak()
         assert host.wait_for("app") == seconds
@@ -258,7 +258,7 @@ def test_job_backs_off_when_it_is_evicted_again():
     ],
 )
 def test_cause_backs_off_for_minutes_after_the_kernel_killed_another(victim, limit, age, downtime):
-    host = Host()
+    host = RestoringHost()
     pod = PodReference(namespace="shop", name=victim, uid=uid_of(victim))
     host.kills = (OomKill(pod=pod, time=host.harness.now.utc, limit=limit),)
     host.run(age)
@@ -268,7 +268,7 @@ def test_cause_backs_off_for_minutes_after_the_kernel_killed_another(victim, lim
 @pytest.mark.parametrize(("inferred", "is_restored"), [(("shop/db",), True), ((), False)])
 def test_cause_waits_for_an_unready_dependency_only_if_that_is_explicit(inferred, is_restored):
     needs = {"depends_on": ("shop/db",), "inferred_dependencies": inferred}
-    host = Host(app=needs, db={})
+    host = RestoringHost(app=needs, db={})
     host.leak()
     host.fields["db"] = {"ready": False}
     host.run(5)
@@ -276,18 +276,18 @@ def test_cause_waits_for_an_unready_dependency_only_if_that_is_explicit(inferred
 
 
 def test_cause_does_not_wait_for_the_previous_restore():
-    host = Host(other={"ready": False})
+    host = RestoringHost(other={"ready": False})
     assert (host.spike("other"), host.spike()) == (5, 5)
 
 
 def test_restart_with_a_manual_restore_becomes_a_stop_only_the_third_time():
-    host = Host(app={"action": "restart", "restore": "manual"})
+    host = RestoringHost(app={"action": "restart", "restore": "manual"})
     assert [host.spike() > 0 for _ in range(3)] == [False, False, True]
 
 
 def full_host(**fields):
     """Return a host without a cause, which has just evicted `app` for a lack of 10Mi."""
-    host = Host(app=fields)
+    host = RestoringHost(app=fields)
     host.total = 1_300
     host.run(600)
     host.total = 1_114
@@ -334,7 +334,7 @@ def test_restart_that_did_not_relieve_a_full_host_is_not_repeated():
     ],
 )
 def test_workloads_stopped_with_the_cause_are_back_within_a_minute(fields):
-    host = Host(**fields)
+    host = RestoringHost(**fields)
     host.leak()
     host.run(90)
     assert len(host.stops) == len(host.fields)
@@ -350,7 +350,7 @@ def test_workloads_stopped_with_the_cause_are_back_within_a_minute(fields):
     ],
 )
 def test_configured_transition_period_and_kubelet_profile_delay_the_cause(settings, seconds):
-    host = Host(settings)
+    host = RestoringHost(settings)
     host.leak()
     host.run(seconds - 40)
     assert host.why() == "MemoryPressure is active until its transition period ends; 40 s left"
@@ -359,7 +359,7 @@ def test_configured_transition_period_and_kubelet_profile_delay_the_cause(settin
 
 
 def test_cause_waits_until_its_earlier_usage_fits():
-    host = Host()
+    host = RestoringHost()
     host.leak()
     host.total = 1_200
     host.run(2_000)
@@ -374,7 +374,7 @@ def test_cause_waits_until_its_earlier_usage_fits():
 
 def yielding_host(settings="", usage=1_500, **fields):
     """Return a host on which `app` has just yielded to the protected `db`."""
-    host = Host(settings, db={"protected": True}, **fields)
+    host = RestoringHost(settings, db={"protected": True}, **fields)
     host.total += 2 * usage * len(fields)
     host.usage |= dict.fromkeys(("app", *fields), usage)
     host.run(600)
@@ -424,7 +424,7 @@ def test_workload_that_yields_repeatedly_does_not_back_off():
 
 
 def test_workload_that_yielded_to_a_candidate_is_restored_when_that_is_evicted():
-    host = Host(batch={"priority": -10})
+    host = RestoringHost(batch={"priority": -10})
     host.usage["batch"] = 1_500
     host.run(4_000)
     while len(host.stops) < 2:
@@ -449,7 +449,7 @@ def test_two_that_yielded_follow_each_other_if_both_fit(total, restored):
 
 @pytest.mark.parametrize("is_tracked", [True, False])
 def test_workload_that_yielded_to_the_host_is_restored_when_that_growth_ends(is_tracked):
-    host = Host(app={"priority": -10})
+    host = RestoringHost(app={"priority": -10})
     host.usage["app"] = 1_500
     host.run(600)
     total = host.total
@@ -496,7 +496,7 @@ def test_configured_transition_period_and_kubelet_profile_delay_a_bystander(sett
 @pytest.mark.parametrize(("own", "other"), [({}, DEPENDENT), (GROUP, GROUP)])
 @pytest.mark.slow
 def test_workloads_stopped_with_a_restarted_one_follow_it_every_time(settings, own, other):
-    host = Host(settings, app={"action": "restart", **own}, web=other, api=other)
+    host = RestoringHost(settings, app={"action": "restart", **own}, web=other, api=other)
     for _ in range(3):
         host.leak()
         host.run(4_000)
@@ -505,7 +505,7 @@ def test_workloads_stopped_with_a_restarted_one_follow_it_every_time(settings, o
 
 
 def test_dependents_follow_a_restarted_workload_that_was_not_the_cause():
-    host = Host(app={"action": "restart"}, web=DEPENDENT, db={"protected": True})
+    host = RestoringHost(app={"action": "restart"}, web=DEPENDENT, db={"protected": True})
     host.usage["app"] = 1_500
     host.run(4_000)
     host.leak("db")
@@ -519,7 +519,7 @@ def test_dependents_follow_a_restarted_workload_that_was_not_the_cause():
 @pytest.mark.parametrize("profile", ["host", "kubelet"])
 def test_with_a_transition_period_every_repeated_stop_backs_off(profile, action, downtimes):
     settings = f"profile: {profile}\nevictionPressureTransitionPeriod: 30s"
-    host = Host(settings, app={"action": action})
+    host = RestoringHost(settings, app={"action": action})
     for seconds in downtimes:
         host.leak()
         assert host.wait_for("app") == seconds
@@ -529,7 +529,7 @@ def test_with_a_transition_period_every_repeated_stop_backs_off(profile, action,
 def test_victim_that_was_still_starting_waits_for_room_for_its_last_usage(age_seconds, is_restored):
     """Four workloads grow together, as after a reboot. Only the victim's median would fit."""
     started = {"start_time": START - timedelta(seconds=age_seconds)}
-    host = Host(app={"priority": -1, **started}, b=started, c=started, d=started)
+    host = RestoringHost(app={"priority": -1, **started}, b=started, c=started, d=started)
     host.run(120)
     while not host.stops:
         host.usage = {name: usage + 100 for name, usage in host.usage.items()}

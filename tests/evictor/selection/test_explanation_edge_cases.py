@@ -2,10 +2,9 @@
 
 import pytest
 from msgspec import structs
-from tests.evictor.disk.test_disk_victim_selection import DISK
+from tests.evictor.harnesses.disk_samples import DISK
 from tests.evictor.harnesses.evictor import EvictorHarness, amount, pod_of, rules_of
-from tests.evictor.reporting.test_decision_message import STALL, SWAP, reason_of, rules_with
-from tests.evictor.selection.test_ranking_explanation import snapshot_of
+from tests.evictor.harnesses.explanations import STALL, SWAP, reason_of, rules_with, snapshot_of
 
 from evictd.core.compiled_config import Candidates, Mode
 from evictd.core.signals.names import Resource

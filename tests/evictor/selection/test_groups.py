@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
-from tests.evictor.disk.test_disk_victim_selection import DISK, observe_second_writer, writer
+from tests.evictor.harnesses.disk_samples import DISK, observe_second_writer, writer
 from tests.evictor.harnesses.evictor import (
     NODE,
     START,

@@ -4,23 +4,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tests.evictor.harnesses.evictor import EvictorHarness, pod_of, rules_of, uid_of
+from tests.evictor.harnesses.explanations import MEMORY, snapshot_of
 
 from evictd.core.compiled_config import Candidates, Mode
-from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking, suggest_changes
-from evictd_schemas import Pod
-
-MEMORY = "memory.available<1Gi"
-
-
-def snapshot_of(*pods: Pod, memory: str = "900Mi", **fields: object) -> NodeSnapshot:
-    """Return a snapshot of a node in observe mode after one evaluated observation."""
-    harness = EvictorHarness(rules_of(MEMORY, **{"mode": Mode.OBSERVE, **fields}))
-    harness.pods += pods
-    update = harness.evaluate(memory)
-    assert isinstance(update, PressureUpdate)
-    return NodeSnapshot(rules=harness.rules, state=harness.state, update=update, now=harness.now)
-
 
 POD = st.fixed_dictionaries(
     {

@@ -4,35 +4,17 @@ from collections.abc import Callable
 
 import pytest
 from msgspec import structs
-from tests.evictor.harnesses.evictor import EvictorHarness, pod_of, rules_of
+from tests.evictor.harnesses.disk_samples import MIB, with_volume
+from tests.evictor.harnesses.evictor import EvictorHarness, rules_of
 
-from evictd_schemas import Layout, Pod, PodStatistics, VolumeStatistics
+from evictd_schemas import Layout
 
-MIB = 1 << 20
 Rate = Callable[[int], float]
 """Maps the time in seconds to a write rate in MiB/s."""
 
 
 def writes(rate: float, start: int = 0, end: int = 10_000, otherwise: float = 0) -> Rate:
     return lambda second: rate if start <= second < end else otherwise
-
-
-def with_volume(
-    name: str,
-    used: int | None,
-    written: int | None = None,
-    *,
-    shared: bool = False,
-    file_system: str = "nodefs",
-) -> Pod:
-    """Build a pod with an empty volume and one of `used` bytes. The pod `db` is protected."""
-    volumes = (
-        VolumeStatistics(name="empty", used_bytes=0, file_system="nodefs"),
-        VolumeStatistics(name="data", used_bytes=used, file_system=file_system, shared=shared),
-    )
-    return pod_of(
-        name, protected=name == "db", stats=PodStatistics(volume=volumes, written_bytes=written)
-    )
 
 
 def run(

@@ -4,8 +4,6 @@ from datetime import timedelta
 
 import pytest
 from msgspec import structs
-from tests.evictor.disk.test_disk_victim_selection import host as disk_host
-from tests.evictor.disk.test_disk_victim_selection import observe_disk
 from tests.evictor.harnesses.default_host import (
     HARD,
     HOUR,
@@ -18,8 +16,10 @@ from tests.evictor.harnesses.default_host import (
     leak,
     ramp,
 )
+from tests.evictor.harnesses.disk_samples import host as disk_host
+from tests.evictor.harnesses.disk_samples import observe_disk
 from tests.evictor.harnesses.evictor import START, EvictorHarness, pod_of, rules_of
-from tests.evictor.restarts.test_restart_above import Host as RestartHost
+from tests.evictor.harnesses.restart_above_host import RestartAboveHost
 
 from evictd.core.compiled_config import Mode
 from evictd.evictor.inputs import CommandUpdate
@@ -248,7 +248,7 @@ def test_host_process_is_named():
 
 @pytest.mark.parametrize("rate", [1, 5])
 def test_restart_above_is_forecast(rate):
-    host = RestartHost(leak(20, rate, 0, 1)).run(260 / rate)
+    host = RestartAboveHost(leak(20, rate, 0, 1)).run(260 / rate)
     (forecast,) = host.harness.state.decision.forecasts
     assert (forecast.boundary, forecast.outcome) == ("RestartAbove", "Restart")
     assert host.run(seconds_of(forecast) - 2).requests == []
@@ -256,7 +256,7 @@ def test_restart_above_is_forecast(rate):
 
 
 def test_restart_above_in_observe_mode_leaves_the_kill():
-    host = RestartHost(leak(20, 5, 0, 1), "mode: observe").run(50)
+    host = RestartAboveHost(leak(20, 5, 0, 1), "mode: observe").run(50)
     assert [item.outcome for item in host.harness.state.decision.forecasts] == ["Kill"]
 
 
