@@ -1,4 +1,4 @@
-"""Receive notifications on the loopback interface of a lab engine."""
+"""Receive notifications on the loopback interface of a lab engine, or in a container."""
 
 import json
 import subprocess
@@ -26,6 +26,16 @@ print(server.server_port, flush=True)
 server.serve_forever()
 """
 """Prints its port, and then the body of each request."""
+CONTAINER_RECEIVER = """
+from http.server import BaseHTTPRequestHandler, HTTPServer
+class Handler(BaseHTTPRequestHandler):
+    def do_POST(self):
+        print(self.rfile.read(int(self.headers["Content-Length"])).decode(), flush=True)
+        self.send_response(200)
+        self.end_headers()
+HTTPServer(("", 8000), Handler).serve_forever()
+"""
+"""Listens on port 8000 of its container, and prints the body of each request."""
 
 
 @contextmanager

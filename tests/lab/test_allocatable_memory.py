@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Any
 
-from tests.lab.test_memory_pressure import allocate_until_eviction, settings
+from tests.lab.memory_pressure import allocate_until_eviction, settings
 from tests.lab.workloads import MemoryLoad, workloads
 
 from lab.cgroups import CAP_BYTES

@@ -10,11 +10,11 @@ from unittest.mock import patch
 from uuid import uuid4
 
 import pytest
-from tests.lab.test_cgroup_runtime import CgroupBench
-from tests.lab.test_memory_pressure import settings
+from tests.lab.cgroup_bench import CgroupBench
+from tests.lab.memory_pressure import settings
 from tests.lab.workloads import MIB, MemoryLoad, workloads
+from tests.runtimes.changes import watching
 from tests.runtimes.runtime_contract import listed, running
-from tests.runtimes.test_operation_counts import watching
 from tests.waiting import until
 
 from evictd.infra.concurrency import in_thread

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.test_kubectl import Release, wait
+from tests.lab.helm_release import Release, wait
 
 from evictd.infra.openssl import run_openssl
 from lab.kubernetes.control_plane import CHART, ControlPlane

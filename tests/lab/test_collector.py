@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from tests.lab.cgroup_sampling import cgroup_sources, eventually
 
 from evictd.collector.schedule import KernelPsiTrigger, register_trigger
 from evictd.collector.service import Collector
@@ -26,8 +27,7 @@ from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.inbox import Inbox
 from evictd.runtimes.cgroup.runtime import CgroupRuntime
 from evictd_schemas import Event, Observation, Pod, topics
-from evictd_schemas.sources import MemorySource, PidSource, Sources
-from lab.timeouts import TIMEOUT_FACTOR
+from evictd_schemas.sources import Sources
 
 NODE = "lab"
 MIB = 1 << 20
@@ -118,15 +118,6 @@ class Watcher:
         return next((pod for pod in pods if pod.name == name), None)
 
 
-async def eventually(condition: Callable[[], object], seconds: float = 10.0) -> None:
-    """Wait for the condition, failing after `seconds` scaled for slow hosts."""
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + seconds * TIMEOUT_FACTOR
-    while not condition():
-        assert loop.time() < deadline, f"not within {seconds * TIMEOUT_FACTOR:g} s"
-        await asyncio.sleep(0.02)
-
-
 @asynccontextmanager
 async def collecting(sources: Sources, runtimes: tuple[Any, ...] = ()) -> AsyncIterator[Watcher]:
     """Run a collector with real threads, the system clock and kernel PSI triggers."""
@@ -150,15 +141,6 @@ async def collecting(sources: Sources, runtimes: tuple[Any, ...] = ()) -> AsyncI
     finally:
         context.inbox.close()
         await task
-
-
-def cgroup_sources(name: str, interval_seconds: float = 0.2) -> Sources:
-    """Return sources that treat the cgroup as the whole node."""
-    return Sources(
-        memory=MemorySource(cgroup=f"/{name}"),
-        pids=PidSource(cgroup=f"/{name}"),
-        interval_seconds=interval_seconds,
-    )
 
 
 @pytest.fixture

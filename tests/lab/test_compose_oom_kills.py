@@ -17,20 +17,12 @@ from tests.lab.compose_checkout import (
     subscribe,
     wait_until_observed,
 )
+from tests.lab.notification_receiver import CONTAINER_RECEIVER
 
 from lab.compose_stack import ComposeStack
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 
-RECEIVER = """
-from http.server import BaseHTTPRequestHandler, HTTPServer
-class Handler(BaseHTTPRequestHandler):
-    def do_POST(self):
-        print(self.rfile.read(int(self.headers["Content-Length"])).decode(), flush=True)
-        self.send_response(200)
-        self.end_headers()
-HTTPServer(("", 8000), Handler).serve_forever()
-"""
 APP = "shop/app reached its 400Mi limit and was killed"
 CHILD = "_/parent reached its 100Mi limit, and the kernel killed a process in it"
 HOST = "the host ran out of memory, and the kernel killed"
@@ -56,7 +48,7 @@ def test_kills_are_explained_everywhere(stack: ComposeStack, tmp_path: Path) -> 
     docker = stack.engine.docker
     network = next(iter(stack.inspect("gateway")["NetworkSettings"]["Networks"]))
     docker("run", "-d", "--name=inbox", f"--network={network}", stack.engine.image,
-           "python3", "-c", RECEIVER)  # fmt: skip
+           "python3", "-c", CONTAINER_RECEIVER)  # fmt: skip
     with subscribe(stack, tmp_path) as events:
 
         def kills(name: str) -> list[str]:

@@ -8,14 +8,14 @@ from unittest.mock import patch
 import anyio
 import pytest
 from msgspec import structs
-from tests.lab.projects import first_exit_code
-from tests.lab.test_docker_runtime import (
+from tests.lab.docker_bench import (
     SLOW_ENGINE_SECONDS,
     DockerBench,
     allow_slow_engine,
     is_sigterm_trapped,
 )
-from tests.lab.test_eviction_order import engine_process, suspended
+from tests.lab.hung_engine import engine_process, suspended
+from tests.lab.projects import first_exit_code
 from tests.runtimes.runtime_contract import listed, running
 from tests.waiting import until
 

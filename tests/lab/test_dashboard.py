@@ -4,12 +4,9 @@ import json
 import re
 import shlex
 import signal
-import socket
 import subprocess
 import tempfile
 import uuid
-from collections.abc import Iterator
-from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -27,51 +24,16 @@ from tests.lab.browser import (
     panel,
     sign_in,
 )
+from tests.lab.dashboard import EXAMPLES, evictd, observe, run_evictd, visit
 from tests.views.bus import EVICTED
 from tests.walkthrough import SECTIONS
 
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
-from lab.ports import free_port
 from lab.worker_processes import TIMEOUT_SECONDS, WorkerProcesses, until
 
-__all__ = ["browser", "expected_errors", "forbid_blocking_calls", "page"]
+__all__ = ["browser", "evictd", "expected_errors", "forbid_blocking_calls", "page"]
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(180)]
-
-EXAMPLES = Path(__file__).parents[2] / "examples/messages"
-
-
-@contextmanager
-def run_evictd(
-    directory: Path, extra: dict[str, Any] | None = None, **gateway: str
-) -> Iterator[WorkerProcesses]:
-    broker_port, port = free_port(), free_port()
-    settings = {
-        "broker": f"owned:{broker_port}",
-        "gateway": {"listen": f"127.0.0.1:{port}", **gateway},
-        "sources": {"runtimes": {"docker": {"enabled": False}}},
-        **(extra or {}),
-    }
-    processes = WorkerProcesses(directory=directory, settings=settings, node="host-1")
-
-    def is_listening() -> bool:
-        with socket.socket() as client:
-            return client.connect_ex(("127.0.0.1", port)) == 0
-
-    with processes.started("up"):
-        until("the gateway listens", is_listening)
-        yield processes
-
-
-@pytest.fixture(autouse=True)
-def evictd() -> Iterator[WorkerProcesses]:
-    """Run evictd. As an autouse fixture it outlives the page, which would log its shutdown."""
-    with tempfile.TemporaryDirectory() as directory, run_evictd(Path(directory)) as processes:
-        yield processes
-
-
-def visit(page: Page, evictd: WorkerProcesses, route: str = "node=host-1") -> None:
-    page.goto(f"http://{evictd.settings['gateway']['listen']}/#{route}")
 
 
 def tab_to(page: Page, target: Locator) -> None:
@@ -96,17 +58,6 @@ def publish_example(page: Page, label: str, file: str) -> str:
     expect(page.locator("#command")).to_have_text(command)
     assert json.loads(shlex.split(command)[-1]) == json.loads((EXAMPLES / file).read_text())
     return command
-
-
-def observe(
-    evictd: WorkerProcesses, node: str, usage_mib: dict[str, int], available: str = "2Gi"
-) -> None:
-    pods = [
-        {"namespace": "shop", "name": name, "stats": {"memory": {"workingSetBytes": f"{mib}Mi"}}}
-        for name, mib in usage_mib.items()
-    ]
-    signals = {"memory.available": {"available": available, "capacity": "4Gi"}}
-    evictd.send(f"evictd/v1/{node}/observation", {"signals": signals, "pods": pods}, retain=False)
 
 
 def test_try_it_evicts_and_so_does_the_shown_command(page: Page, evictd: WorkerProcesses) -> None:

@@ -17,8 +17,7 @@ from tests.lab.browser import (
     page,
     panel,
 )
-from tests.lab.test_dashboard import run_evictd, visit
-from tests.lab.test_dashboard_overview import add_problem
+from tests.lab.dashboard import add_problem, run_evictd, visit
 
 from lab.worker_processes import WorkerProcesses
 

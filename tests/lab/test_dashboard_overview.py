@@ -6,7 +6,7 @@ import shlex
 import time
 import uuid
 from collections.abc import Callable, Iterator
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 from typing import Any
 
 import msgspec
@@ -22,7 +22,7 @@ from tests.lab.browser import (
     page,
     panel,
 )
-from tests.lab.test_dashboard import EXAMPLES, evictd, visit
+from tests.lab.dashboard import EXAMPLES, Json, add_problem, ago, evictd, visit
 from tests.views.bus import EVICTED, FORECAST
 
 from evictd.views.predictions.next_eviction import find_next_eviction
@@ -44,17 +44,12 @@ SIGNALS = {
     "disk:mnt:data.available": {"available": "100Gi", "capacity": "500Gi"},
     "pid.available": {"available": 4_000_000, "capacity": 4_194_304},
 }
-Json = dict[str, Any]
 
 
 @pytest.fixture(autouse=True)
 def remove_routes(evictd: WorkerProcesses, page: Page) -> Iterator[None]:
     yield
     page.unroute_all(behavior="ignoreErrors")
-
-
-def ago(seconds: int) -> str:
-    return (datetime.now(UTC) - timedelta(seconds=seconds)).isoformat()
 
 
 def make_pod(name: str, mib: int, **fields: Any) -> Json:
@@ -75,14 +70,6 @@ def amend_response(page: Page, path: str, amend: Callable[[Json], None]) -> None
         route.fulfill(json=body)
 
     page.route(f"**/api/v1/nodes/{NODE}{path}", handle)
-
-
-def add_problem(
-    detail: Json, message: str, remedy: str = "wait", severity: str = "routine"
-) -> None:
-    """Add an open problem, which a demo node never has."""
-    problem = {"severity": severity, "message": message, "remedy": remedy, "since": ago(60)}
-    detail["summary"]["problems"].append(problem | {"detail": ""})
 
 
 def add_forecast(detail: Json, name: str, *, is_victim: bool = False, **fields: str) -> None:

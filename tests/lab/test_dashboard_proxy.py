@@ -1,7 +1,6 @@
 """Operate real containers from the dashboard, in Chromium behind nginx."""
 
 import re
-import socket
 import subprocess
 import tempfile
 from collections.abc import Iterator
@@ -21,6 +20,7 @@ from tests.lab.browser import (
     panel,
     sign_in,
 )
+from tests.lab.dashboard import is_listening
 from tests.lab.projects import act_mode_settings, compose_project, service
 
 from lab.docker_engine import DockerEngine
@@ -54,11 +54,6 @@ HOST_DIRECTIVES = {
 class Site:
     node: Node
     url: str
-
-
-def is_listening(port: int) -> bool:
-    with socket.socket() as client:
-        return client.connect_ex(("127.0.0.1", port)) == 0
 
 
 @contextmanager

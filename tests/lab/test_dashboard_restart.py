@@ -22,8 +22,8 @@ from tests.lab.browser import (
     panel,
     sign_in,
 )
+from tests.lab.dashboard import is_listening
 from tests.lab.projects import act_mode_settings, compose_project, service
-from tests.lab.test_dashboard_proxy import is_listening
 
 from lab.docker_engine import DockerEngine
 from lab.node import Node, request

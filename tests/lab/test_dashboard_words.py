@@ -5,7 +5,7 @@ import re
 import pytest
 from playwright.sync_api import Page, expect
 from tests.lab.browser import browser, expected_errors, forbid_blocking_calls, page, panel
-from tests.lab.test_dashboard import evictd, observe, visit
+from tests.lab.dashboard import evictd, observe, visit
 
 from evictd.core.signals.quantities import format_rounded
 from lab.worker_processes import WorkerProcesses

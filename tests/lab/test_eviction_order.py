@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.lab.hung_engine import engine_process, suspended
 from tests.lab.projects import (
     Compose,
     act_mode_settings,
@@ -195,23 +196,6 @@ def test_hung_engine_does_not_hold_up_a_hard_eviction(docker_engine: Any, tmp_pa
             "the engine notices", lambda: home.states() == {"db": "running", "batch": "exited"}
         )
         node.until("the worker status clears", lambda: not worker_status_message(node), 15)
-
-
-@contextmanager
-def suspended(process: int) -> Iterator[None]:
-    """Suspend a process with SIGSTOP to simulate a hang."""
-    os.kill(process, signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        os.kill(process, signal.SIGCONT)
-
-
-def engine_process(engine: Any) -> int:
-    """Return dockerd's PID, after verifying that it belongs to this engine."""
-    process = int((Path(engine.environment["ENGINE_FOLDER"]) / "dockerd.pid").read_text())
-    assert str(engine.socket) in Path(f"/proc/{process}/cmdline").read_text()
-    return process
 
 
 def subjects(node: Node, reason: str) -> list[str]:

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.test_kubectl import WITH_RESPONDER, Release, wait
+from tests.lab.helm_release import WITH_RESPONDER, Release, wait
 
 from lab.kubernetes.control_plane import CHART, ControlPlane
 from lab.kubernetes.mock_kubelet import MockKubelet, run_mock_kubelet

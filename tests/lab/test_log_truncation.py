@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.lab.test_disk_and_pid_pressure import BYTES, DISK_MIB, IDLE, IMAGE, Machine, node_on
+from tests.lab.small_engine import BYTES, DISK_MIB, IDLE, IMAGE, Machine, node_on
 
 from lab.docker_engine import ENGINE_SCRIPT, make_engine
 from lab.node import Node

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.test_collector import cgroup_sources, eventually
+from tests.lab.cgroup_sampling import cgroup_sources, eventually
 from tests.lab.workloads import MIB, MemoryLoad, workloads
 
 from evictd.collector import memory_watcher, schedule

@@ -15,9 +15,9 @@ import yaml
 from playwright.sync_api import expect
 from tests.lab.browser import check_layout, forbid_blocking_calls, launch_beside_engine, panel
 from tests.lab.compose_checkout import run_cli, run_stack
+from tests.lab.notification_receiver import CONTAINER_RECEIVER
 from tests.lab.projects import compose_project
 from tests.lab.single_container import run_single_container
-from tests.lab.test_compose_oom_kills import RECEIVER
 
 from lab.compose_stack import ComposeStack, build_stack
 from lab.docker_engine import DockerEngine
@@ -94,7 +94,14 @@ def host(
     request: pytest.FixtureRequest, engine: DockerEngine, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Host]:
     engine.docker(
-        "run", "-d", "--name=inbox", "--network=host", engine.image, "python3", "-c", RECEIVER
+        "run",
+        "-d",
+        "--name=inbox",
+        "--network=host",
+        engine.image,
+        "python3",
+        "-c",
+        CONTAINER_RECEIVER,
     )
     if request.param == "stack":
         settings = build_settings(engine, "host.docker.internal")

@@ -6,9 +6,9 @@ from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
 import pytest
+from tests.lab.docker_bench import DockerBench, allow_slow_engine
 from tests.lab.podman.service import PodmanService, podman_service
 from tests.lab.projects import act_mode_settings, compose_project, service
-from tests.lab.test_docker_runtime import DockerBench, allow_slow_engine
 from tests.runtimes.runtime_contract import RuntimeContract, listed, running
 
 from evictd.core.effects import StopResult

@@ -12,8 +12,8 @@ import pytest
 import yaml
 from tests.lab.compose_checkout import CANDIDATE, run_on_host, running_workloads, start_workload
 from tests.lab.fleet import LONG_TIMEOUT, Network, run_center
+from tests.lab.hung_engine import engine_process
 from tests.lab.single_container import CONNECT, SingleContainer, find_example, run_single_container
-from tests.lab.test_eviction_order import engine_process
 
 from lab.compose_stack import ComposeStack, build_stack
 from lab.paths import ROOT

@@ -14,7 +14,7 @@ from unittest.mock import Mock
 import anyio
 import pytest
 from msgspec import structs
-from tests.lab.test_docker_runtime import DockerBench, is_sigterm_trapped
+from tests.lab.docker_bench import DockerBench, is_sigterm_trapped
 from tests.runtimes.runtime_contract import listed
 from tests.waiting import until
 
