@@ -19,6 +19,8 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 from looptime._internal import plugin as looptime_plugin
 
+pytest.register_assert_rewrite("tests.infra.bus_contract", "tests.runtimes.runtime_contract")
+
 # Ignore the developer's own evictd and container engine settings.
 for name in tuple(os.environ):
     if name.startswith(("EVICTD_", "XDG_")) or name in {

@@ -34,6 +34,8 @@ VARIANTS_TARGET = 600
 
 FileWriter = Callable[[str, str], None]
 """Writes a file, given its relative path and its contents."""
+JUNK = [None, True, -1, 0.5, 10**400, "", "{", [], [None], [[]], {}, {"uid": 1}, [{"step": 1}]]
+"""JSON values to put in place of a valid field."""
 
 
 def write_files(directory: Path, texts: Mapping[str, str]) -> FileWriter:

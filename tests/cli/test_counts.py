@@ -10,8 +10,8 @@ import msgspec
 import pytest
 from click.testing import Result
 from tests.cli.journals import journal_with
-from tests.cli.test_report import event, pressure, record
-from tests.cli.test_status import offline_screen
+from tests.cli.recorded_incidents import event, pressure, record
+from tests.cli.status_screens import offline_screen
 from tests.views.bus import EVICTED, NODE, failed
 
 from evictd.app import event_log

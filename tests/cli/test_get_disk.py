@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from click.testing import Result
-from tests.cli.test_status import screen
+from tests.cli.status_screens import screen
 from tests.views.bus import FORECAST, MIB, NODE, FakeBus, ago, pod
 
 from evictd.cli.connection import BusOptions

@@ -1,9 +1,8 @@
 """`evictd report`, from bus messages through the pressure log to its output."""
 
-import asyncio
 import json
 from collections.abc import Callable
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
@@ -11,51 +10,22 @@ from uuid import uuid4
 import msgspec
 import pytest
 from click.testing import Result
+from tests.cli.recorded_incidents import NODE, NOW, event, pressure, record
 
 from evictd.app import event_log
-from evictd.app.pressure_log import CONDITIONS, PressureLog
+from evictd.app.pressure_log import CONDITIONS
 from evictd.collector.oom_kills.reports import KillReporter
 from evictd.core.errors import NotFoundError
 from evictd.core.protocol.offender import Excess
 from evictd.core.text.advice import build_disk_offender, build_offender
 from evictd.infra.bus import Delivery
-from evictd_schemas import Event, NodeCondition, OomKill, Pod, PodReference, Pressure, topics
+from evictd_schemas import OomKill, Pod, PodReference, topics
 
 Run = Callable[..., Result]
-NODE = "edge"
-NOW = datetime.now(UTC)
-
-
-def pressure(hours_ago: float, status: str, node: str = NODE) -> Delivery:
-    time = NOW - timedelta(hours=hours_ago)
-    condition = NodeCondition(
-        type="MemoryPressure",
-        status=status,
-        reason="",
-        message="low\x1b",
-        last_transition_time=time,
-    )
-    message = Pressure(node=node, time=time, sequence=1, conditions=(condition,), thresholds=())
-    return Delivery(topic=topics.PRESSURE.at(node), payload=msgspec.json.encode(message))
 
 
 def last_at(hours_ago: float) -> str:
     return f"(last at {NOW - timedelta(hours=hours_ago):%Y-%m-%dT%H:%M:%SZ})"
-
-
-def event(
-    hours_ago: float, reason: str, signal: object = "memory.available", **details: object
-) -> Delivery:
-    message = Event(
-        id=f"{reason} {hours_ago}",
-        source="test",
-        type=f"evictd.{reason}.v1",
-        time=NOW - timedelta(hours=hours_ago),
-        subject="shop/web",
-        data={"reason": reason, "message": "", "signal": signal, **details},
-    )
-    topic = topics.EVENT.at(NODE, worker="evictor", reason=reason)
-    return Delivery(topic=topic, payload=msgspec.json.encode(message))
 
 
 def oom_kill(hours_ago: float, limit: str = "host") -> Delivery:
@@ -63,18 +33,6 @@ def oom_kill(hours_ago: float, limit: str = "host") -> Delivery:
     kill = OomKill(pod=victim, time=NOW - timedelta(hours=hours_ago), limit=limit)
     (effect,) = KillReporter(NODE).report(kill, None)
     return Delivery(topic=effect.topic, payload=msgspec.json.encode(effect.event))
-
-
-def record(host_root: Path, *deliveries: Delivery) -> None:
-    """Record messages as one run of the controller would."""
-    log = PressureLog(host_root / "state", NODE, "+")
-
-    async def deliver() -> None:
-        for delivery in deliveries:
-            log.deliver(delivery)
-            await log.flush()
-
-    asyncio.run(deliver())
 
 
 def report(run: Run, *options: str) -> Any:

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 from click.testing import Result
-from tests.cli.test_init import SHIPPED
 from tests.doctor.host_processes import (
     PTRACE,
     UNIT_CAPABILITIES,
@@ -25,6 +24,7 @@ from evictd.cli.ranking_input import build_snapshot
 from evictd.config import load
 from evictd.doctor.probes import engine_choice
 from evictd_schemas import Observation, Pod
+from lab.paths import ROOT
 
 Run = Callable[..., Result]
 WEB = Pod(namespace="shop", name="web", uid="a")
@@ -41,7 +41,7 @@ def service_file(offline_run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPat
     monkeypatch.delenv("SUDO_USER", raising=False)
     monkeypatch.chdir(tmp_path)
     (tmp_path / "e t c").mkdir()
-    return Path(shutil.copy(SHIPPED, tmp_path / "e t c"))
+    return Path(shutil.copy(ROOT / "deploy/evictd.yaml", tmp_path / "e t c"))
 
 
 @pytest.mark.parametrize("source", ["state directory", "unit", "variable"])

@@ -4,15 +4,14 @@ import os
 import subprocess
 import time
 from collections.abc import Callable
-from datetime import datetime
 from pathlib import Path
-from typing import Any
 
 import msgspec
 import pytest
 from click.testing import Result
 from msgspec import structs
 from tests.cli.journals import evictions, journal_with
+from tests.cli.status_screens import CONFIGURATION, node_status, offline_screen, sample, screen
 from tests.views.bus import (
     DRAIN,
     EVICTED,
@@ -27,7 +26,6 @@ from tests.views.bus import (
     pod,
 )
 
-from evictd.app.host_sample import HostSample
 from evictd.cli import offline_status, status
 from evictd.config import load_text, rules_of
 from evictd.core.errors import HostError, PeerError
@@ -46,16 +44,6 @@ AUTOMATIC = "when there is enough headroom"
 LATER = "in 60s at the earliest"
 MANUAL = "only manually"
 IF_RUNNING = "if evictd runs again and it still exists"
-CONFIGURATION = Configuration(candidates="all", profile="kubelet")
-
-
-def screen(bus: FakeBus) -> list[str]:
-    """Return the text output for the node."""
-    return [*status.format_status(node_status(bus), NOW)]
-
-
-def node_status(bus: FakeBus) -> NodeStatus:
-    return build_status(bus.cache, rules_of(CONFIGURATION, NODE), NODE, NOW)
 
 
 def test_pressure_shows_condition_eviction_and_next_victim() -> None:
@@ -242,24 +230,6 @@ def test_other_nodes_are_listed_up_to_a_limit() -> None:
 def write_heartbeat(host_root: Path, worker: str, seconds_ago: float) -> None:
     moment = time.clock_gettime(time.CLOCK_BOOTTIME) - seconds_ago
     (host_root / "run" / f"{worker}.alive").write_text(f"{moment:.3f}\n")
-
-
-def sample(*pods: dict[str, Any], complete: bool = True, **found: Any) -> HostSample:
-    """Build a host sample taken at `NOW`."""
-    signals = {"memory.available": {"available": 400 * MIB, "capacity": 4096 * MIB}}
-    message = {"node": NODE, "time": ago(0), "signals": signals, "pods": list(pods)}
-    observation = msgspec.convert({**message, "podsComplete": complete}, Observation)
-    return HostSample(observation=observation, **{"failures": {}, **found})
-
-
-def offline_screen(
-    path: Path, host_sample: HostSample | None = None, now: datetime = NOW
-) -> list[str]:
-    """Return the text output without a broker."""
-    reported = offline_status.build_offline_status(
-        CONFIGURATION, sample() if host_sample is None else host_sample, path, now
-    )
-    return [*status.format_status(reported, now)]
 
 
 def test_offline_status_uses_journal_heartbeats_and_sample(host_root: Path) -> None:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from click.testing import Result
-from tests.cli.test_report import event, pressure, record
+from tests.cli.recorded_incidents import event, pressure, record
 
 from evictd.cli import doctor, status
 from evictd.doctor.checks.findings import problem

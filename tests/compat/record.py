@@ -27,8 +27,8 @@ from pathlib import Path
 from typing import Any
 
 from tests.compat.conftest import FIXTURES
+from tests.compat.stored_formats import STORED_TYPES
 from tests.compat.surface import describe, stored_names
-from tests.compat.test_stored_data import STORED_TYPES
 
 PUBLIC_PACKAGES = ("evictd_schemas", "evictd.client", "evictd.responder", "evictd.testing")
 

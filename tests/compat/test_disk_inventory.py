@@ -6,7 +6,7 @@ from datetime import timedelta
 import msgspec
 import pytest
 from tests.compat.conftest import for_releases_with
-from tests.infra.test_journal_upgrade import find_lost_fields
+from tests.compat.stored_formats import find_lost_fields
 
 from evictd.collector.inventory.accounting import Accountant, DiskConsumer, Survey
 from evictd.collector.inventory.service import FILE_NAME

@@ -5,9 +5,9 @@ import json
 import msgspec
 import pytest
 from tests.compat.conftest import FIXTURES, for_releases_with
+from tests.compat.stored_formats import find_lost_fields
 from tests.evictor.harnesses.evictor import NODE
 from tests.evictor.harnesses.restore import RestoreHarness, only_order, restored_names
-from tests.infra.test_journal_upgrade import find_lost_fields
 
 from evictd.config import load_text, rules_of
 from evictd.evictor.inputs import RecoveredState, StoppedUpdate

@@ -9,45 +9,24 @@ import re
 import sqlite3
 from contextlib import closing
 from pathlib import Path
-from typing import get_args
 
 import msgspec
 import pytest
 from click.testing import CliRunner
 from tests.compat.conftest import for_releases_with
+from tests.compat.stored_formats import JOURNAL_TYPES, STORED_TYPES, find_lost_fields
 from tests.compat.surface import stored_names
-from tests.infra.test_journal_upgrade import KINDS, find_lost_fields
 
-from evictd.app.event_log import LoggedEvent
-from evictd.app.pressure_log import Activity, ConditionChange
 from evictd.cli.simulate import replay_command
-from evictd.controller.state import TargetState
-from evictd.core.effects import ControllerEffect, Publish
-from evictd.fleet.directory import Registry
 from evictd.infra.concurrency import in_thread
 from evictd.infra.journal.sqlite import SqliteJournal
-from evictd.responder.builtin.policy.state import ResponderEffect, StopState
-from evictd.runtimes.docker.reclaim.image_usage_file import ImageUsageStore, _Content, _File
+from evictd.runtimes.docker.reclaim.image_usage_file import ImageUsageStore
 from evictd.runtimes.systemd.dependents import DependentsStore, StopRecord
-from evictd.simulation.recording import RecordedMessage, RecordingHeader, parse_recording
+from evictd.simulation.recording import parse_recording
 from evictd.simulation.replay import replay
 
 RELEASE = Path(__file__).parents[1] / "fixtures" / "release-0.1.0"
 RECORDING = (RELEASE / "recording.jsonl").read_bytes()
-STORED_TYPES = {
-    "controller state": [TargetState],
-    "responder state": [StopState],
-    # msgspec cannot describe the untagged messages in Publish; the journal test covers it.
-    "effects": [
-        kind for kind in get_args(ControllerEffect | ResponderEffect) if kind is not Publish
-    ],
-    "image usage": [_File, _Content],
-    "systemd dependents": [StopRecord],
-    "recording": [RecordingHeader, RecordedMessage],
-    "pressure log": [ConditionChange, Activity],
-    "event log": [LoggedEvent],
-    "fleet": [Registry],
-}
 
 
 @for_releases_with("stored-names.json")
@@ -65,10 +44,10 @@ def stored_rows(release, role, tmp_path):
         return {key: [json.loads(state), json.loads(effects)] for key, state, effects in rows}
 
 
-@pytest.mark.parametrize("role", KINDS)
+@pytest.mark.parametrize("role", JOURNAL_TYPES)
 @for_releases_with("controller.sql")
 async def test_journal_opens_without_loss(role, stored_rows, tmp_path):
-    async with SqliteJournal(tmp_path / "journal", *KINDS[role]) as journal:
+    async with SqliteJournal(tmp_path / "journal", *JOURNAL_TYPES[role]) as journal:
         rows = {row.key: [row.state, row.effects] for row in await journal.rows()}
     assert len(stored_rows) > 1
     assert list(find_lost_fields(stored_rows, json.loads(msgspec.json.encode(rows)))) == []

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 from tests.compat.conftest import for_releases_with
-from tests.infra.test_journal_upgrade import find_lost_fields
-from tests.responder.builtin.test_address_monitor import Shop
+from tests.compat.stored_formats import find_lost_fields
+from tests.responder.builtin.proxied_node import Shop
 
 from evictd.app.saved_references import read_references
 from evictd.gateway.notifications.limitations import Limitations

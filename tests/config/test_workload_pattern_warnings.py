@@ -1,7 +1,7 @@
 """Protection that does not take effect is reported."""
 
 import pytest
-from tests.config.test_host_warnings import observe_host, pod, warnings
+from tests.config.observed_host import observe_host, pod, warnings
 
 
 @pytest.mark.parametrize(

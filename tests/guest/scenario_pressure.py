@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.test_memory_pressure import assert_only_greedy_is_evicted
+from tests.lab.memory_pressure import assert_only_greedy_is_evicted
 from tests.lab.workloads import MIB, MemoryLoad
 
 from evictd.collector.sources import memory as sources_memory

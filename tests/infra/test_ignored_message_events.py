@@ -4,7 +4,7 @@ import asyncio
 
 import msgspec
 import pytest
-from tests.infra.test_messaging import NODE, WISH, MessagingHarness
+from tests.infra.messaging_harness import NODE, WISH, MessagingHarness
 
 from evictd.infra.bus import Delivery
 from evictd.infra.bus.unknown_topic_monitor import TopicMonitor

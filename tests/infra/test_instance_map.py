@@ -3,7 +3,7 @@
 import shutil
 from pathlib import Path
 
-from tests.runtimes.test_cgroup_runtime import Tree, listed
+from tests.runtimes.cgroup_tree import Tree, listed
 
 from evictd.infra.concurrency import in_thread
 from evictd.infra.instance_map import ENDED_MAX, InstanceMap

@@ -2,59 +2,27 @@
 
 import asyncio
 import logging
-from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
 import msgspec
 import pytest
 from msgspec import structs
-from tests.bus_recorder import BusRecorder
+from tests.infra.messaging_harness import NODE, WISH, MessagingHarness
 
 from evictd.core.effects import Publish, Retract, WakeAt
 from evictd.core.events.envelope import emit
 from evictd.core.events.pressure import EvictionThresholdMet
 from evictd.core.events.restores import Restored
 from evictd.core.validation.problem import Problem
-from evictd.infra.bus import Delivery, Router
-from evictd.infra.clock import LoopClock
 from evictd.infra.revision_counter import EPOCH_MAX, Epoch
-from evictd.infra.worker.decoder import REPEAT_SECONDS, MessageDecoder
-from evictd.infra.worker.publisher import Publisher
+from evictd.infra.worker.decoder import REPEAT_SECONDS
 from evictd_schemas import Decision, Event, OperatorCommand, OrderStatus, topics
-from evictd_schemas.topics import PAYLOAD_BYTES_MAX, ParsedTopic, Role
+from evictd_schemas.topics import PAYLOAD_BYTES_MAX, Role
 
 pytestmark = pytest.mark.looptime
 
-NODE = "edge-7"
-WISH = topics.OPERATOR_COMMAND.at(NODE, domain="acme.io", key="person", name="hold")
 DECISION = topics.DECISION.at(NODE)
-EVERYTHING = (f"{topics.ROOT}/#",)
-
-
-class MessagingHarness:
-    """A worker's decoder and publisher on a router, with a subscriber that records all messages."""
-
-    def __init__(self, role: Role = Role.EVICTOR) -> None:
-        self.router, self.subscriber, self.worker = (
-            Router(),
-            BusRecorder(EVERYTHING),
-            BusRecorder(EVERYTHING),
-        )
-        self.router.attach(self.subscriber)
-        self.epoch = Epoch(10)
-        self.woken: list[tuple[str, float]] = []
-        self.publisher = Publisher(
-            self.router, self.epoch, self.worker, lambda key, at: self.woken.append((key, at))
-        )
-        self.decoder = MessageDecoder(role, self.publisher, LoopClock(), self._admit)
-        self.problems: Sequence[Problem] = ()
-
-    def _admit(self, _place: ParsedTopic[Any], _message: Any) -> Sequence[Problem]:
-        return self.problems
-
-    def open(self, payload: bytes, topic: str = WISH) -> Any:
-        return self.decoder.open(Delivery(topic=topic, payload=payload))
 
 
 async def test_valid_message_is_decoded_with_its_parsed_topic() -> None:

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import msgspec
 import pytest
-from tests.infra.test_messaging import NODE, MessagingHarness
+from tests.infra.messaging_harness import NODE, MessagingHarness
 
 from evictd.infra.bus import Router, tombstones
 from evictd.infra.bus.retained_loss_detection import RevisionLedger

@@ -154,3 +154,14 @@ class Deployment(WorkerProcesses):
         until(
             "the subscriber receives the probe", lambda: self.subscriber.state.get(PROBE) == payload
         )
+
+
+@dataclass(kw_only=True)
+class LastValidDeployment(Deployment):
+    """Keeps its last valid configuration, and has further environment `variables`."""
+
+    variables: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def environment(self):
+        return {**super().environment, "EVICTD_KEEP_LAST_VALID_CONFIG": "true", **self.variables}

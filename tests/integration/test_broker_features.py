@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager, closing, suppress
 from pathlib import Path
 
 import pytest
-from tests.integration.test_doctor import parse_findings, run_cli
+from tests.integration.doctor_runs import parse_findings, run_cli
 
 from evictd.doctor.checks.broker_features import check_features
 from evictd.doctor.probes.broker_connection import probe_broker

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from aiomqtt import Client, ProtocolVersion
-from tests.infra import test_bus_contract as suite
+from tests.infra.bus_contract import NODE, BusContract, Pair
 
 from evictd.infra.bus import Router
 from evictd.infra.bus.address import parse_address
@@ -17,11 +17,9 @@ from evictd.infra.bus.presence import Presence, ProcessIdentity
 from evictd.infra.revision_counter import Epoch
 from evictd_schemas.topics import Role
 
-globals().update({name: test for name, test in vars(suite).items() if name.startswith("test_")})
-
 
 @dataclass
-class BrokerPair(suite.Pair):
+class BrokerPair(Pair):
     port: int
 
     async def retained_by_others(self, topic: str, payload: bytes) -> None:
@@ -36,7 +34,7 @@ async def pair(broker: Any) -> AsyncIterator[Any]:
     async with asyncio.TaskGroup() as links:
         for role in (Role.CONTROLLER, Role.RESPONDER):
             identity = ProcessIdentity(
-                node=suite.NODE,
+                node=NODE,
                 worker=role.value,
                 roles=(role,),
                 start_time=datetime.now(UTC),
@@ -50,3 +48,7 @@ async def pair(broker: Any) -> AsyncIterator[Any]:
         yield BrokerPair(*(router for router, _ in endpoints), broker.port)
         for _, link in endpoints:
             link.stop()
+
+
+class TestLinkedRouters(BusContract):
+    """Each message crosses the broker."""

@@ -12,9 +12,9 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
+from tests.integration.cli_user import DB, ROOT, CliUser
 from tests.integration.deployment import LOCAL_NODE, TIMEOUT_SECONDS, Deployment, until
 from tests.integration.scenarios.conftest import DEMO, pod, settings, uid
-from tests.integration.test_cli import DB, ROOT, CliUser
 
 from evictd.core.protocol.constants import CENTRAL_NODE
 

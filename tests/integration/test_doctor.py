@@ -7,14 +7,12 @@ import json
 import os
 import signal
 import socket
-import subprocess
-import sys
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import pytest
 from tests.integration.deployment import Deployment
+from tests.integration.doctor_runs import NODE, parse_findings, run_cli
 from tests.sockets import bind
 
 from evictd.client import connect
@@ -25,8 +23,6 @@ from evictd.infra.bus.address import parse_address
 from evictd_schemas import Registration, WorkerStatus, topics
 from lab.mosquitto import Mosquitto
 
-NODE = "doctor-1"
-AS_CURRENT_USER = "from evictd.cli import main; main()"
 AS_UNPRIVILEGED_USER = """
 import anyio, os, evictd.cli.doctor, evictd.cli.status
 anyio.run(anyio.sleep, 0)
@@ -35,42 +31,6 @@ if os.geteuid() == 0:
 evictd.cli.main()
 """
 """Runs the CLI without root. Imports come first because only root may be able to read them."""
-
-
-def run_cli(
-    directory: Path,
-    *arguments: str,
-    program: str = AS_CURRENT_USER,
-    subcommand: str = "doctor",
-    **variables: str,
-) -> subprocess.CompletedProcess[str]:
-    """Run a subcommand (`doctor` by default) in an isolated environment."""
-    environment = {
-        "PATH": f"{os.environ['PATH']}:/usr/sbin",
-        "HOME": str(directory),
-        "EVICTD_NODE": NODE,
-        "EVICTD_STATEFOLDER": str(directory / "state"),
-        "RUNTIME_DIRECTORY": str(directory / "run"),
-        "DOCKER_HOST": f"unix://{directory}/engine.sock",
-        **variables,
-    }
-    return subprocess.run(
-        [sys.executable, "-c", program, subcommand, *arguments],
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=40,
-        cwd="/",
-        env=environment,
-    )
-
-
-def parse_findings(result: subprocess.CompletedProcess[str]) -> dict[str, list[dict[str, Any]]]:
-    """Group the findings in the JSON output by check name."""
-    findings: dict[str, list[dict[str, Any]]] = {}
-    for finding in json.loads(result.stdout):
-        findings.setdefault(finding["check"], []).append(finding)
-    return findings
 
 
 def test_checks_run_without_engine_or_broker(tmp_path: Path) -> None:

@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 from tests.integration.deployment import Deployment, until
-from tests.integration.test_doctor import parse_findings, run_cli
+from tests.integration.doctor_runs import parse_findings, run_cli
 
 from evictd.infra.journal.store import Store
 

@@ -13,9 +13,18 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from aiomqtt import Client, MqttError, ProtocolVersion
+from aiomqtt import MqttError
 from structlog.contextvars import bound_contextvars, merge_contextvars
 from structlog.testing import capture_logs
+from tests.integration.owned_broker import (
+    DECISION,
+    NODE,
+    OBSERVATION,
+    client,
+    find_broker_uid,
+    read_uid,
+    retained,
+)
 from tests.waiting import until
 
 from evictd.client import connect as connect_cache
@@ -28,10 +37,6 @@ from evictd.infra.bus.address import Address
 from evictd.infra.bus.client import REFUSALS_MAX, connect
 from evictd_schemas import topics
 from evictd_schemas.topics import ALL, Role
-
-NODE = "edge-7"
-OBSERVATION = topics.OBSERVATION.at(NODE)
-DECISION = topics.DECISION.at(NODE)
 
 
 @pytest.fixture
@@ -47,30 +52,6 @@ def directory() -> Iterator[Path]:
 async def broker(directory: Path) -> AsyncIterator[OwnedBroker]:
     async with OwnedBroker(directory) as started:
         yield started
-
-
-def client(address: Address) -> Client:
-    return Client(
-        address.host,
-        address.port,
-        username=address.username,
-        password=address.password,
-        protocol=ProtocolVersion.V5,
-    )
-
-
-async def retained(broker: OwnedBroker) -> dict[str, bytes]:
-    """Return the retained messages that the operator can read."""
-    messages: dict[str, bytes] = {}
-    marker = f"{topics.ROOT}/marker/observation"
-    async with client(broker.address("operator")) as operator:
-        await operator.subscribe("evictd/#", qos=1)
-        await operator.publish(marker, b"x", qos=1)
-        async for message in operator.messages:
-            if message.topic.value == marker:
-                return messages
-            messages[message.topic.value] = bytes(message.payload)
-    raise AssertionError("the connection ended")
 
 
 async def can_publish(broker: OwnedBroker, user: str, topic: str) -> bool:
@@ -256,14 +237,6 @@ async def test_broker_files_are_private(broker: OwnedBroker, directory: Path) ->
 
     assert set((await asyncio.to_thread(modes)).values()) == {0}
     assert broker.port > 0
-
-
-def find_broker_uid() -> int:
-    return pwd.getpwnam("mosquitto").pw_uid if os.geteuid() == 0 else os.geteuid()
-
-
-async def read_uid(broker: OwnedBroker) -> int:
-    return (await asyncio.to_thread(os.stat, f"/proc/{broker.pid}")).st_uid
 
 
 async def test_broker_runs_as_mosquitto_or_current_user(broker: OwnedBroker) -> None:

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 from aiomqtt import Client, ProtocolVersion
-from tests.integration.test_owned_broker import (
+from tests.integration.owned_broker import (
     DECISION,
     OBSERVATION,
     client,

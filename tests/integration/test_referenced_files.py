@@ -2,23 +2,13 @@
 
 import select
 import socket
-from dataclasses import dataclass, field
 
 import pytest
-from tests.integration.deployment import Deployment, until
+from tests.integration.deployment import LastValidDeployment, until
 from tests.integration.fake_cgroups import create_cgroups
 from tests.integration.monitored_node import run_webhook
 
 from lab.ports import free_port
-
-
-@dataclass(kw_only=True)
-class Node(Deployment):
-    variables: dict[str, str] = field(default_factory=dict)
-
-    @property
-    def environment(self):
-        return {**super().environment, "EVICTD_KEEP_LAST_VALID_CONFIG": "true", **self.variables}
 
 
 @pytest.fixture
@@ -36,7 +26,7 @@ def node(tmp_path, cgroups):
         "sources": cgroups.sources,
         "evictionHard": {"memory.available": "200Mi"},
     }
-    return Node(directory=tmp_path, settings=settings)
+    return LastValidDeployment(directory=tmp_path, settings=settings)
 
 
 def check_eviction(cgroups):

@@ -7,10 +7,9 @@ from uuid import uuid4
 import msgspec
 import pytest
 from anyio.from_thread import start_blocking_portal
-from tests.integration.deployment import ROLES, until
+from tests.integration.deployment import ROLES, LastValidDeployment, until
 from tests.integration.fake_cgroups import create_cgroups
 from tests.integration.monitored_node import run_webhook
-from tests.integration.test_referenced_files import Node
 from tests.runtimes.docker.image_engine import ImageEngine
 
 from evictd_schemas import Event
@@ -31,7 +30,7 @@ def node(tmp_path, broker):
             "sources": cgroups.sources,
             "gateway": {"listen": f"127.0.0.1:{free_port()}"},
         }
-        yield Node(directory=tmp_path, settings=settings, broker=broker.url)
+        yield LastValidDeployment(directory=tmp_path, settings=settings, broker=broker.url)
 
 
 def reload(node, **settings):

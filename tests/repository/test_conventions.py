@@ -73,6 +73,21 @@ def test_tests_and_benchmarks_share_only_the_lab(directory, forbidden):
     assert not [path for path in paths if pattern.search(path.read_text())]
 
 
+def test_nothing_imports_a_test_module():
+    """Put what several modules need into a module that is named after its subject."""
+    imports = [
+        (path, f"{getattr(node, 'module', '')}.{alias.name}")
+        for path in (*ROOT.glob("tests/**/*.py"), *ROOT.glob("benchmarks/tests/*.py"))
+        for node in ast.walk(ast.parse(path.read_text()))
+        if isinstance(node, ast.Import | ast.ImportFrom)
+        for alias in node.names
+    ]
+    assert imports
+    assert not [
+        (path, name) for path, name in imports if re.search(r"(?<!^aiohttp)\.test_|^test_", name)
+    ]
+
+
 def test_lab_has_no_fixtures():
     assert not [path for path in ROOT.glob("lab/**/*.py") if "pytest.fixture" in path.read_text()]
 

@@ -1,45 +1,26 @@
 """How many calls the runtimes make for a stop and for an idle listing."""
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from pathlib import Path
 from unittest.mock import patch
 
 import anyio
 import pytest
+from tests.runtimes.cgroup_tree import Tree
+from tests.runtimes.changes import watching
 from tests.runtimes.docker.engine_double import EngineDouble
 from tests.runtimes.docker.lifecycle_engine import LifecycleEngine
 from tests.runtimes.systemd.systemd_double import SystemdDouble, make_runtime
-from tests.runtimes.test_cgroup_runtime import Tree
 from tests.waiting import until
 
 from evictd.core.effects import StopResult
 from evictd.core.errors import PeerError
 from evictd.infra.concurrency import cancel_and_wait, in_thread
 from evictd.responder.builtin.runtime_executor import RuntimeExecutor
-from evictd.runtimes import Change, Runtime
 from evictd.runtimes.cgroup import runtime as cgroup_runtime
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.docker import listing as docker_listing
 from evictd.runtimes.systemd import systemctl_client
-
-
-@asynccontextmanager
-async def watching(runtime: Runtime) -> AsyncIterator[list[Change]]:
-    """Follow the runtime's changes as the collector does, and close it afterwards."""
-    changes: list[Change] = []
-
-    async def record() -> None:
-        async for change in runtime.watch():
-            changes.append(change)  # noqa: PERF401 - read while it grows
-
-    task = asyncio.create_task(record())
-    try:
-        yield changes
-    finally:
-        await cancel_and_wait(task)
-        await runtime.close()
 
 
 async def test_cgroup_at_its_memory_limit_is_not_listed_continuously(

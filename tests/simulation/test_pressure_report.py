@@ -5,7 +5,7 @@ from pathlib import Path
 import anyio
 import pytest
 from tests.simulation.harness import NODE, Harness
-from tests.simulation.test_eviction import rules_of, shop
+from tests.simulation.shop import rules_of, shop
 
 from evictd import config
 from evictd.app import event_log

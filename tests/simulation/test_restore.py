@@ -8,7 +8,7 @@ import anyio
 import msgspec
 import pytest
 from tests.simulation.harness import NODE, EventLog, Harness
-from tests.simulation.test_eviction import rules_of, shop
+from tests.simulation.shop import rules_of, shop
 
 from evictd.infra.bus import Router
 from evictd.simulation.loader import load_scenario

@@ -4,6 +4,7 @@ from datetime import UTC, datetime
 
 import msgspec
 import pytest
+from tests.corruption import JUNK
 
 from evictd.core import structs
 from evictd.core.events.cleanups import ReclaimFinished
@@ -23,7 +24,6 @@ from evictd_schemas.topics import Role
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 POD = PodReference(namespace="shop", name="web", uid="1")
 OFFENDER = Offender(workload="shop/web", excess=Excess.MEMORY, peak=64)
-JUNK = [None, True, -1, 0.5, 10**400, "", "{", [], [None], [[]], {}, {"uid": 1}, [{"step": 1}]]
 
 
 def read(**data):

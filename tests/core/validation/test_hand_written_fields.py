@@ -4,7 +4,7 @@ from typing import Any
 
 import msgspec
 import pytest
-from tests.core.validation.test_message_decoding import NOW, read, report, with_pod
+from tests.core.validation.documents import NOW, read, report, with_pod
 
 from evictd.core.validation.decoding import decode
 from evictd.core.validation.topic_advice import explain_unknown_topic

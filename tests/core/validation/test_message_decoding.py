@@ -1,7 +1,7 @@
 """Decoding of hand-written payloads: shorthand, encodings and safety fields."""
 
 import json
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -10,6 +10,7 @@ import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from tests.core.validation.documents import NOW, read, report, with_pod
 
 from evictd.core.validation import decoding
 from evictd.core.validation.decoding import PROBLEMS_MAX, Decoded, decode
@@ -30,7 +31,6 @@ from evictd_schemas import (
     topics,
 )
 
-NOW = datetime(2026, 1, 1, tzinfo=UTC)
 ROOT = Path(__file__).parents[3]
 EXAMPLES = [
     (group, example)
@@ -39,14 +39,6 @@ EXAMPLES = [
     for example in examples
     if "payload" in example
 ]
-
-
-def read(message_type: type, document: Any) -> Decoded:
-    return decode(message_type, json.dumps(document).encode(), "demo-7", NOW)
-
-
-def with_pod(**fields: Any) -> dict[str, Any]:
-    return {"signals": {}, "pods": [{"namespace": "shop", "name": "web", **fields}]}
 
 
 def test_published_examples_decode_as_documented() -> None:
@@ -154,10 +146,6 @@ def test_command_with_a_mistyped_target_is_rejected(verb: str, fields: dict[str,
 )
 def test_command_may_have_descriptive_fields(fields: dict[str, Any]) -> None:
     assert read(OperatorCommand, {"verb": "Hold", **fields}).problems == ()
-
-
-def report(**fields: Any) -> dict[str, Any]:
-    return {"evictionUid": "a", **fields}
 
 
 @pytest.mark.parametrize(

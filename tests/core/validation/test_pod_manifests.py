@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 import pytest
-from tests.core.validation.test_message_decoding import read
+from tests.core.validation.documents import read
 
 from evictd.core import structs
 from evictd.core.validation.decoding import Decoded, decode

@@ -1,7 +1,7 @@
 """Which events become notices, and which are dropped as repeats."""
 
 import pytest
-from tests.core.events.test_envelope import JUNK
+from tests.corruption import JUNK
 from tests.gateway.notifications.events import API, DISK, MEMORY, event
 
 from evictd.core.events import definition

@@ -16,12 +16,16 @@ from typing import Any
 
 import pytest
 from tests.integration.deployment import LOCAL_NODE, ROLES, Deployment, until
-from tests.integration.fake_cgroups import PARENT, FakeCgroups, Workload
+from tests.integration.fake_cgroups import PARENT, FakeCgroups
+from tests.integration.scenarios.local_node import (
+    DRAIN,
+    ROOT,
+    active_responders,
+    await_samples,
+    observed_uid,
+)
 
-ROOT = f"evictd/v1/{LOCAL_NODE}"
-DRAIN = "acme.io/drain"
 GRACE_SECONDS = 4
-EXTRA_SAMPLES = 3
 Kill = Callable[[Deployment], None]
 Settings = dict[str, Any]
 
@@ -80,16 +84,6 @@ class Scenario:
         assert [workload.sigterm_count for workload in self.others] == [0, 0]
         assert all(workload.is_running for workload in self.others)
         assert deployment.subscriber.events(LOCAL_NODE, "MessageRejected") == []
-
-
-def await_samples(deployment: Deployment) -> None:
-    """Wait for a few more samples, so that an unwanted eviction would have time to occur."""
-
-    def count_samples() -> int:
-        return sum(m.topic == f"{ROOT}/observation" for m in tuple(deployment.subscriber.messages))
-
-    before = count_samples()
-    until("further samples are published", lambda: count_samples() >= before + EXTRA_SAMPLES)
 
 
 def worker_crash(worker: str) -> Kill:
@@ -179,18 +173,6 @@ def check_crash_during_grace_period(deployment: Deployment, scenario: Scenario, 
     )
     kill(deployment)
     scenario.assert_evicted_once(deployment)
-
-
-def active_responders(deployment: Deployment) -> list[str]:
-    """Return the names of the Active responders of all Evictions."""
-    evictions = deployment.subscriber.below(f"{ROOT}/evictions/")
-    return [
-        entry["name"]
-        for topic, eviction in evictions.items()
-        if "/responders/" not in topic
-        for entry in eviction["status"]["targetResponders"]
-        if entry["state"] == "Active"
-    ]
 
 
 @pytest.mark.parametrize("worker", ROLES)
@@ -362,10 +344,3 @@ def test_hung_broker_does_not_delay_eviction(
             assert combined.subscriber.events(LOCAL_NODE, "EvictionRequested") == []
         scenario.assert_evicted_once(combined)
         assert scenario.greedy.sigterm_count == 1
-
-
-def observed_uid(deployment: Deployment, workload: Workload) -> str | None:
-    """Return the workload's UID in the latest observation, or None if it is not listed."""
-    observation = deployment.subscriber.latest(f"{ROOT}/observation") or {}
-    uids = {pod["name"]: pod["uid"] for pod in observation.get("pods", ())}
-    return uids.get(workload.name)

@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 from tests.integration.deployment import LOCAL_NODE, PROBE, TIMEOUT_SECONDS, Deployment, until
 from tests.integration.fake_cgroups import PARENT, FakeCgroups, Workload
+from tests.integration.gateway_api import GATEWAY, Api
 from tests.integration.scenarios.conftest import settings
-from tests.integration.test_gateway import GATEWAY, Api
 
 from lab.mosquitto import Mosquitto
 

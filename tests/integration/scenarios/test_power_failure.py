@@ -5,7 +5,7 @@ from typing import Any
 
 from tests.integration.deployment import Deployment, until
 from tests.integration.fake_cgroups import PARENT, FakeCgroups
-from tests.integration.scenarios.test_crash_recovery import (
+from tests.integration.scenarios.local_node import (
     DRAIN,
     ROOT,
     active_responders,

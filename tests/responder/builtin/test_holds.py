@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 from msgspec import structs
-from tests.responder.builtin.fake_node import NODE, START, WEB, FakeNode, eviction
-from tests.responder.builtin.test_restore import RECORD, evict_web, observation, order, run_order
+from tests.responder.builtin.fake_node import NODE, START, WEB, FakeNode, evict_web, eviction
+from tests.responder.builtin.restore_orders import RECORD, observation, order, run_order
 
 from evictd.core.compiled_config import Mode
 from evictd.core.protocol.holds import parse_hold_file

@@ -8,8 +8,8 @@ from typing import Any
 import msgspec
 import pytest
 from msgspec import structs
+from tests.responder.builtin.fake_disk import Disk, ReclaimingRuntime
 from tests.responder.builtin.fake_node import NODE, START, FakeNode
-from tests.responder.builtin.test_disk_reclaim import Disk, ReclaimingRuntime
 
 from evictd.core.compiled_config import Mode
 from evictd.core.disk.image_gc import ImageGCPolicy

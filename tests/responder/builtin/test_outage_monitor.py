@@ -3,18 +3,17 @@
 import asyncio
 from pathlib import Path
 
-import msgspec
 import pytest
 from tests.responder.builtin.fake_node import NODE, START, WEB, FakeNode, evict_web, eviction, topic
+from tests.responder.builtin.outages import list_events, list_failures, list_running, sample
 
 from evictd.collector.oom_kills.reports import KillReporter
 from evictd.core import structs
-from evictd.core.events.envelope import read_data
-from evictd.core.events.restarts import RestartFailed, RestartFailure
+from evictd.core.events.restarts import RestartFailure
 from evictd.core.workloads.outages import ExitKind, ExitStatus
 from evictd.infra.clock import LoopClock
 from evictd.responder.builtin.service import DefaultResponder
-from evictd_schemas import Event, Observation, OomKill, Order, Pod, PodReference, topics
+from evictd_schemas import OomKill, Order, Pod, PodReference, topics
 
 pytestmark = pytest.mark.looptime
 
@@ -31,33 +30,6 @@ async def restart(node: FakeNode, pod: PodReference, name: str = "web-1") -> Non
     status = structs.replace(message.status, restart=True, reason=None)
     node.publish(structs.replace(message, status=status), topic(name))
     await asyncio.sleep(1)
-
-
-async def list_running(node: FakeNode) -> list[Pod]:
-    return [workload.pod for workload in (await node.runtime.list()).workloads]
-
-
-async def sample(
-    node: FakeNode, times: int = 1, *, complete: bool = True, kills=(), **changes
-) -> None:
-    """Publish the running workloads with some fields changed, every 10 s."""
-    for _ in range(times):
-        pods = tuple(msgspec.structs.replace(pod, **changes) for pod in await list_running(node))
-        message = Observation(
-            node=NODE, time=START, signals={}, pods=pods, pods_complete=complete, oom_kills=kills
-        )
-        node.publish(message, topics.OBSERVATION.at(NODE))
-        await asyncio.sleep(10)
-
-
-def list_events(node: FakeNode) -> list[RestartFailed]:
-    payloads = (item.payload for item in node.received if item.topic.endswith("/RestartFailed"))
-    events = (read_data(msgspec.json.decode(payload, type=Event)) for payload in payloads)
-    return [data for data in events if isinstance(data, RestartFailed)]
-
-
-def list_failures(responder: DefaultResponder) -> list[str]:
-    return [item.failure for item in responder.list_unready_restarts()]
 
 
 async def test_slow_starter_is_listed_without_an_alarm() -> None:

@@ -1,46 +1,25 @@
 """Tests for Restore orders and for detecting workloads that were restarted externally."""
 
 import asyncio
-from datetime import UTC, datetime
-from typing import Any
 
 import pytest
 from msgspec import structs
 from tests.responder.builtin.fake_node import NODE, WEB, FakeNode, evict_web, eviction, topic
+from tests.responder.builtin.restore_orders import (
+    ORDER,
+    RECORD,
+    STATUS,
+    observation,
+    order,
+    run_order,
+)
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import StartOutcome, StartResult
 from evictd.testing.fake_runtime import FakeRuntime
-from evictd_schemas import Observation, Order, OrderStatus, Pod, PodReference, SignalReading, topics
+from evictd_schemas import Order, OrderStatus, Pod, PodReference, topics
 
 pytestmark = pytest.mark.looptime
-
-ORDER = topics.ORDER.at(NODE, name="restore")
-STATUS = topics.ORDER_STATUS.at(NODE, name="restore")
-RECORD = topics.STOPPED.at(NODE, namespace="shop", name="web")
-
-
-def order(web: PodReference, uid: str = "back", **fields: Any) -> Order:
-    return Order(uid=uid, kind="Restore", target=web, **{"deadline_seconds": 60, **fields})
-
-
-def observation(*pods: Pod, sequence: int = 1) -> Observation:
-    return Observation(
-        node=NODE,
-        time=datetime(2026, 1, 1, tzinfo=UTC),
-        sequence=sequence,
-        signals={"memory.available": SignalReading(available=1, capacity=2)},
-        pods=pods,
-    )
-
-
-async def run_order(node: FakeNode, placed: Order) -> OrderStatus:
-    """Publish an order and return its final status."""
-    node.publish(placed, ORDER)
-    await asyncio.sleep(100)
-    status = node.retained(STATUS, OrderStatus)
-    assert isinstance(status, OrderStatus)
-    return status
 
 
 async def test_restore_starts_workload_once_and_clears_record() -> None:

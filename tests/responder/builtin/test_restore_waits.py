@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 from tests.responder.builtin.fake_node import NODE, START, WEB, FakeNode, evict_web, eviction
-from tests.responder.builtin.test_restore import observation, order, run_order
+from tests.responder.builtin.restore_orders import observation, order, run_order
 
 from evictd.core import structs
 from evictd.core.errors import PeerError

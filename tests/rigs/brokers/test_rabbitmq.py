@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tests.integration.test_doctor import parse_findings, run_cli
+from tests.integration.doctor_runs import parse_findings, run_cli
 
 from evictd.doctor.probes.broker_features import Feature
 from lab.ports import free_port

@@ -10,6 +10,8 @@ import anyio
 from aiohttp import web
 from tests.runtimes.docker.engine_double import EngineDouble
 
+CONTAINERD = {"DriverStatus": [["driver-type", "io.containerd.snapshotter.v1"]]}
+
 
 class ImageEngine(EngineDouble):
     """A fake engine with images. It refuses to delete the names in `in_use`."""

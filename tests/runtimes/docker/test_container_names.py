@@ -4,8 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 from msgspec import structs
-from tests.runtimes.docker.test_replica_names import add_service
-from tests.runtimes.docker.test_swarm_and_builders import configure, list_pods
+from tests.runtimes.docker.listings import add_service, configure, list_pods
 
 from evictd.config.validation.patterns import match_warnings
 from evictd.core.disk.keep_entries import keeps_container

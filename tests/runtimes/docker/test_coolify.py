@@ -3,32 +3,22 @@
 from datetime import UTC, datetime
 
 import pytest
-from tests.evictor.harnesses.default_host import DAY, DefaultHost, flat, leak, ramp
+from tests.evictor.harnesses.default_host import DAY, flat, leak, ramp
 from tests.evictor.harnesses.evictor import NODE
-from tests.runtimes.docker.test_swarm_and_builders import configure, list_pods
+from tests.runtimes.docker.coolify import NEW, OLD, UUID, DeployedHost, deploy
+from tests.runtimes.docker.listings import configure, list_pods
 
 from evictd.config import load_text
 from evictd.config.validation.patterns import match_warnings
 from evictd.config.workload_entries import find_entry
-from evictd.core import structs
 from evictd.core.protocol.holds import is_covered
 from evictd.core.workloads.identity import is_started_again, refers_to
 from evictd.operations.name_lookup import resolve_container
 from evictd.views.configuration.suggested_entries import suggest_entries
 from evictd_schemas import Observation, OperatorCommand, PodReference, Stopped
 
-UUID = "k4w8c0sg"
 APP = f"{UUID}/{UUID}"
-OLD, NEW = f"{UUID}-231500123456", f"{UUID}-20260908T141530"
 NOW = datetime(2026, 9, 8, tzinfo=UTC)
-
-
-def deploy(double, number, name, service=None, *, project=UUID, kind="application"):
-    labels = {"coolify_managed": "true", "coolify_type": kind} if kind else {}
-    labels |= {"com_docker_compose_project": project, "com_docker_compose_service": service or name}
-    container = double.add(number, name, **labels)
-    double.listing.insert(0, double.listing.pop())  # The engine lists the newest first.
-    return container
 
 
 @pytest.mark.parametrize(
@@ -172,23 +162,6 @@ async def test_init_suggests_one_entry_for_all_deployments(double):
     assert [entry.name for entry in suggest_entries(configure("{}"), pods, runs_commands=True)] == [
         APP
     ]
-
-
-class DeployedHost(DefaultHost):
-    """Gives its workloads the identities in `listed`, by container name."""
-
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.listed = {}
-
-    async def read_names(self, double):
-        self.listed = {pod.runtime_name: pod for pod in (await list_pods(double)).values()}
-
-    def _build_pod(self, name, usage, seconds):
-        pod = super()._build_pod(name, usage, seconds)
-        if (listed := self.listed.get(name)) is None:
-            return pod
-        return structs.replace(listed, stats=pod.stats, start_time=pod.start_time)
 
 
 @pytest.mark.parametrize("previous", ["removed", "running", "exited"])

@@ -1,7 +1,7 @@
 """Tell an instance that follows a crash from one that an operator or a deployment has started."""
 
 import pytest
-from tests.runtimes.docker.test_swarm_and_builders import add_task, list_pods
+from tests.runtimes.docker.listings import add_task, list_pods
 
 
 @pytest.mark.parametrize(("count", "follows_crash"), [(0, False), (2, True)])

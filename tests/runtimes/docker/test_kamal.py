@@ -4,23 +4,14 @@ from datetime import UTC, datetime
 
 import pytest
 from tests.evictor.harnesses.default_host import DAY, flat, leak, ramp
-from tests.runtimes.docker.test_coolify import DeployedHost
-from tests.runtimes.docker.test_swarm_and_builders import configure, list_pods
+from tests.runtimes.docker.coolify import DeployedHost
+from tests.runtimes.docker.kamal import NEW, OLD, WEB, deploy
+from tests.runtimes.docker.listings import configure, list_pods
 
 from evictd.core.protocol.holds import is_covered
 from evictd.core.workloads.identity import is_started_again
 from evictd.views.configuration.suggested_entries import suggest_entries
 from evictd_schemas import OperatorCommand, Stopped
-
-WEB, OLD, NEW = "_/shop-web", "shop-web-release-db", "shop-web-9e20c4a"
-
-
-def deploy(double, name, role="web", destination=""):
-    labels = {"service": "shop", "role": role, "destination": destination}
-    present = {key: value for key, value in labels.items() if value is not None}
-    container = double.add(str(len(double.listing)), name, **present)
-    double.listing.insert(0, double.listing.pop())  # The engine lists the newest first.
-    return container
 
 
 @pytest.mark.parametrize(

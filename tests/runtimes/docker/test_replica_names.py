@@ -1,12 +1,7 @@
 """Which entries cover the only replica of a Compose service."""
 
 import pytest
-from tests.runtimes.docker.test_swarm_and_builders import list_pods
-
-
-def add_service(double, number, name):
-    labels = {"com_docker_compose_project": "shop", "com_docker_compose_service": name}
-    double.add(number, f"shop-{name}-1", **labels)
+from tests.runtimes.docker.listings import add_service, list_pods
 
 
 @pytest.mark.parametrize(

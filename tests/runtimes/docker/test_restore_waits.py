@@ -5,10 +5,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 from aiohttp import web
-from tests.runtimes.docker import test_coolify as coolify
-from tests.runtimes.docker import test_kamal as kamal
+from tests.runtimes.docker import coolify, kamal
 from tests.runtimes.docker.engine_double import EngineDouble
-from tests.runtimes.docker.test_swarm_and_builders import list_pods
+from tests.runtimes.docker.listings import list_pods
 
 from evictd.core.text.restore_outlook import describe_outlook
 from evictd.core.workloads.restore_waits import find_wait

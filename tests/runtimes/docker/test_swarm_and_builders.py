@@ -1,23 +1,10 @@
 """The names and settings of Swarm tasks, and of containers that build images."""
 
 import pytest
+from tests.runtimes.docker.listings import add_task, configure, list_pods
 
-from evictd.config import load_text
 from evictd.config.workload_entries import find_entry
 from evictd.core.effects import StopResult
-from evictd.core.workloads.names import qualified_name
-from evictd.runtimes.docker import DockerRuntime, Engine
-from evictd.runtimes.settings import build_settings_lookup
-
-TASK = "k3j2h1g0f9e8d7c6b5a4z3y2x"
-
-
-def add_task(double, number, service="site_app", slot="1", **labels):
-    name = f"{service}.{slot}.{TASK}{number}"
-    swarm = {"com_docker_swarm_service_name": service, "com_docker_swarm_task_name": name}
-    container = double.add(number, name, **swarm, **labels)
-    double.listing.insert(0, double.listing.pop())  # The engine lists the newest first.
-    return container
 
 
 def add_step(double, number, **changes):
@@ -26,18 +13,6 @@ def add_step(double, number, **changes):
     details = double.inspections[container]
     details["Config"] |= {"Image": fields["image"], "Healthcheck": {"Test": fields["test"]}}
     details["HostConfig"] = {"LogConfig": {"Type": fields["logs"], "Config": {}}}
-
-
-def configure(text):
-    return load_text(text, "test").configuration
-
-
-async def list_pods(double, text="{}"):
-    settings_for = build_settings_lookup(configure(text))
-    docker = DockerRuntime(Engine(double.address), settings_for=settings_for)
-    listing = await docker.list()
-    await docker.close()
-    return {qualified_name(item.pod): item.pod for item in listing.workloads}
 
 
 @pytest.mark.parametrize(

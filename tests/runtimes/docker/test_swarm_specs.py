@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 import pytest
-from tests.runtimes.docker.test_swarm_and_builders import add_task
+from tests.runtimes.docker.listings import add_task
 
 from evictd.core.effects import StopResult
 from evictd.doctor.checks.engine import check_labels

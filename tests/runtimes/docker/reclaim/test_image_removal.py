@@ -5,9 +5,8 @@ from urllib.parse import unquote
 
 import anyio
 import pytest
-from tests.runtimes.docker.image_engine import ImageEngine
-from tests.runtimes.docker.reclaim.test_reclaim import run_step
-from tests.runtimes.docker.reclaim.test_unused_images import CONTAINERD
+from tests.runtimes.docker.image_engine import CONTAINERD, ImageEngine
+from tests.runtimes.docker.reclaim.steps import run_step
 
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.docker.reclaim import dangling_images

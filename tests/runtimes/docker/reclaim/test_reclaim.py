@@ -9,6 +9,7 @@ from urllib.parse import unquote
 import anyio
 import pytest
 from tests.runtimes.docker.image_engine import ImageEngine
+from tests.runtimes.docker.reclaim.steps import always_continue, run_step
 
 from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.core.text.reclaim_descriptions import describe_kept
@@ -24,7 +25,6 @@ from evictd.runtimes.settings import (
     UnusedImages,
     WorkloadSettings,
 )
-from evictd_schemas import StepOutcome
 
 WEEK_SECONDS = 7 * 24 * 3600.0
 ALL = ReclaimOptions(
@@ -44,14 +44,6 @@ async def docker(store: ImageEngine, tmp_path: Path) -> AsyncIterator[DockerRunt
     docker = DockerRuntime(Engine(store.address), paths=paths, reclaims=ALL, settings_for=settings)
     yield docker
     await docker.close()
-
-
-async def always_continue() -> bool:
-    return True
-
-
-async def run_step(docker: DockerRuntime, step: str, *stopped: str) -> StepOutcome:
-    return await docker.reclaim(step, stopped=frozenset(stopped), should_continue=always_continue)
 
 
 async def test_only_unreferenced_registry_images_are_removed(

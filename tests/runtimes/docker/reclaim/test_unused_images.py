@@ -10,7 +10,7 @@ from typing import Any
 import anyio
 import pytest
 from msgspec import structs
-from tests.runtimes.docker.image_engine import ImageEngine
+from tests.runtimes.docker.image_engine import CONTAINERD, ImageEngine
 from tests.waiting import until
 
 from evictd.infra.concurrency import in_thread
@@ -89,7 +89,6 @@ async def test_keep_pattern_matches_with_or_without_tag(store: ImageEngine, patt
     await harness.engine.close()
 
 
-CONTAINERD = {"DriverStatus": [["driver-type", "io.containerd.snapshotter.v1"]]}
 PODMAN = {"BuildahVersion": "1.28.2"}
 
 
