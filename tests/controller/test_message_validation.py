@@ -15,7 +15,7 @@ from evictd.core.validation.messages import (
     report_problems,
 )
 from evictd.core.validation.problem import Problem
-from evictd_schemas import EvictionRequest, Registration, Report
+from evictd_schemas import EvictionRequest, Registration, Report, RetryableFailure
 
 RULES = ControllerRules(node="edge", hard_requesters=("evictd.io/node-pressure",))
 UID = "0d9f6a52-3a52-4f0e-9a43-1c8f6f2f2a11"
@@ -148,11 +148,13 @@ def test_report_uid_message_and_expected_completion_are_validated() -> None:
     report = Report(
         eviction_uid="x",
         message="y" * 4001,
+        setback=RetryableFailure(cause="Failed", cause_detail="y" * 501),
         expected_completion_time=UTC_NOW + timedelta(days=4000),
     )
     assert codes_and_fields(report_problems(report, NOW)) == {
         ("Invalid", "evictionUid"),
         ("TooLong", "message"),
+        ("TooLong", "setback.causeDetail"),
         ("Invalid", "expectedCompletionTime"),
     }
 
