@@ -29,6 +29,10 @@ def test_documented_image_tags_have_the_version() -> None:
     assert set(re.findall(r"(?:/evictd:|image\.tag=)(\d[\d.]*\d)", manual)) == {VERSION}
 
 
+def test_newest_changelog_entry_has_the_version() -> None:
+    assert re.findall(r"\n## ([\d.]+) ", (ROOT / "CHANGELOG.md").read_text())[0] == VERSION
+
+
 def test_release_tag_must_name_the_version() -> None:
     def check(tag: str) -> int:
         return subprocess.call([sys.executable, ROOT / ".ci/check-tag", tag])
