@@ -3,8 +3,8 @@
 `release-0.1.0` is from commit 2e57aeb. Commit dfc5592 was released with the same version number.
 `release-0.2.0` is from commit 20a3597, `release-0.3.0` from 35c1d20, and `release-0.5.2` from
 27bd78b. The last two state directories were written with the single container's settings for the
-broker and configuration. `release-0.6.0` is from ec25783. Of its state directory, it has the
-journals and the files that were new in that release.
+broker and configuration. `release-0.6.0` is from ec25783, and `release-0.7.0` from 0193d45. Of
+their state directories, they have the journals and the files that were new in each release.
 """
 
 import json

@@ -8,7 +8,10 @@ from evictd.app.pressure_log import Activity, ConditionChange
 from evictd.controller.state import TargetState
 from evictd.core.effects import ControllerEffect, Publish
 from evictd.fleet.directory import Registry
+from evictd.gateway.notifications.outbox import Backlog
+from evictd.responder.builtin.policy.outages import SavedState
 from evictd.responder.builtin.policy.state import ResponderEffect, StopState
+from evictd.responder.builtin.policy.watches import Watch
 from evictd.runtimes.docker.reclaim.image_usage_file import _Content, _File
 from evictd.runtimes.systemd.dependents import StopRecord
 from evictd.simulation.recording import RecordedMessage, RecordingHeader
@@ -27,6 +30,8 @@ STORED_TYPES = {
     "pressure log": [ConditionChange, Activity],
     "event log": [LoggedEvent],
     "fleet": [Registry],
+    "waiting notifications": [Backlog],
+    "restarts": [Watch, SavedState],
 }
 JOURNAL_TYPES: dict[Role, tuple[Any, Any]] = {
     Role.CONTROLLER: (TargetState, ControllerEffect),

@@ -13,17 +13,20 @@ from pathlib import Path
 import msgspec
 import pytest
 from click.testing import CliRunner
-from tests.compat.conftest import for_releases_with
+from tests.compat.conftest import FIXTURES, for_releases_with
 from tests.compat.stored_formats import JOURNAL_TYPES, STORED_TYPES, find_lost_fields
 from tests.compat.surface import stored_names
 
 from evictd.cli.simulate import replay_command
+from evictd.controller.withdrawals import Retention, Withdrawals
 from evictd.infra.concurrency import in_thread
 from evictd.infra.journal.sqlite import SqliteJournal
 from evictd.runtimes.docker.reclaim.image_usage_file import ImageUsageStore
 from evictd.runtimes.systemd.dependents import DependentsStore, StopRecord
 from evictd.simulation.recording import parse_recording
 from evictd.simulation.replay import replay
+from evictd_schemas import Target
+from evictd_schemas.topics import Role
 
 RELEASE = Path(__file__).parents[1] / "fixtures" / "release-0.1.0"
 RECORDING = (RELEASE / "recording.jsonl").read_bytes()
@@ -51,6 +54,21 @@ async def test_journal_opens_without_loss(role, stored_rows, tmp_path):
         rows = {row.key: [row.state, row.effects] for row in await journal.rows()}
     assert len(stored_rows) > 1
     assert list(find_lost_fields(stored_rows, json.loads(msgspec.json.encode(rows)))) == []
+
+
+@pytest.mark.parametrize(("release", "role"), [(FIXTURES / "release-0.7.0", Role.CONTROLLER)])
+async def test_withdrawals_still_cover_their_requests(role, stored_rows, tmp_path):
+    """Of five requests, one was withdrawn and one deleted, both without the retain flag."""
+    async with SqliteJournal(tmp_path / "journal", *JOURNAL_TYPES[role]) as journal:
+        withdrawals = Withdrawals(journal.hold)
+        withdrawals.load(await journal.records())
+    covered = {}
+    for key in stored_rows:
+        node, namespace, name, uid = key.split("/")
+        topic = f"evictd/v1/{node}/evictionrequests/acme.io/mover/{namespace}/{name}"
+        if withdrawals.covers(topic, msgspec.convert({"pod": {"name": name, "uid": uid}}, Target)):
+            covered[name] = withdrawals.get_retention(topic)
+    assert covered == dict.fromkeys(("drain-withdrawn", "drain-deleted"), Retention.CONFIRMED)
 
 
 @for_releases_with("image-uses")

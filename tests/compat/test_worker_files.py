@@ -1,21 +1,30 @@
-"""The addresses, saved references and notified limitations of releases since 0.6.0."""
+"""The files that the workers of releases since 0.6.0 keep beside their journals."""
 
 import asyncio
 import json
 import shutil
+from datetime import timedelta
 from pathlib import Path
 from types import SimpleNamespace
 
 import msgspec
 import pytest
-from tests.compat.conftest import for_releases_with
+from tests.compat.conftest import for_releases_with, read_recording_time
 from tests.compat.stored_formats import find_lost_fields
+from tests.gateway.notifications.outbox_harness import Gateway
+from tests.responder.builtin.fake_node import WEB, FakeNode
+from tests.responder.builtin.outages import list_events, list_failures, sample
 from tests.responder.builtin.proxied_node import Shop
 
 from evictd.app.saved_references import read_references
+from evictd.gateway.notifications import saved_notices
 from evictd.gateway.notifications.limitations import Limitations
+from evictd.gateway.notifications.outbox import Backlog
+from evictd.infra.concurrency import inline
 from evictd.responder.builtin import address_monitor
 from evictd.responder.builtin.policy.addresses import AddressState
+from evictd.responder.builtin.policy.outages import decode_state, select_saved
+from evictd.simulation.clock import START
 
 
 @pytest.fixture
@@ -65,3 +74,51 @@ async def test_notified_limitation_is_not_sent_again(release, tmp_path):
         task.cancel()
         await asyncio.wait([task])
     assert first.node == "edge-8"
+
+
+@for_releases_with("gateway-notifications.json")
+def test_waiting_notifications_open_without_loss(release):
+    stored = (release / "gateway-notifications.json").read_bytes()
+    encoded = msgspec.json.encode(msgspec.json.decode(stored, type=dict[str, Backlog]))
+    assert list(find_lost_fields(json.loads(stored), json.loads(encoded))) == []
+
+
+@pytest.mark.looptime
+@for_releases_with("gateway-notifications.json")
+async def test_waiting_notification_is_sent_once_after_the_upgrade(release, tmp_path, monkeypatch):
+    """The receiver answered 503 to the message about the recording's eviction."""
+    monkeypatch.setattr(saved_notices, "in_thread", inline)
+    shutil.copy(release / "gateway-notifications.json", tmp_path)
+    elapsed = read_recording_time(release) + timedelta(minutes=10) - START
+    async with Gateway(tmp_path).running(elapsed) as upgraded:
+        await asyncio.sleep(120)
+    async with Gateway(tmp_path).running(elapsed) as restarted:
+        await asyncio.sleep(120)
+    (message,) = upgraded.sent
+    assert "pods/hog" in message.title
+    assert "Memory ran low" in message.body
+    assert restarted.sent == []
+
+
+@for_releases_with("restarts.json")
+def test_restarts_open_without_loss(release):
+    stored = (release / "restarts.json").read_bytes()
+    encoded = msgspec.json.encode(select_saved(decode_state(stored)).watches)
+    assert list(find_lost_fields(json.loads(stored), json.loads(encoded))) == []
+
+
+@pytest.mark.looptime
+@for_releases_with("restarts.json")
+async def test_failed_restart_stays_listed_until_the_workload_runs(release, tmp_path):
+    """`web` has exited after a requested restart, which the release has already reported."""
+    node = FakeNode()
+    node.restarts_file = Path(shutil.copy(release / "restarts.json", tmp_path))
+    node.runtime.begin(WEB)
+    node.runtime.end("shop", "web")
+    async with node.run_responder() as responder:
+        await sample(node, 3)
+        assert list_failures(responder) == ["Exited"]
+        node.runtime.begin(WEB)
+        await sample(node, 10)
+        assert list_failures(responder) == []
+    assert list_events(node) == []

@@ -23,7 +23,7 @@ from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(1800)
 
-RELEASES = ("27bd78b2", "ec25783d")
+RELEASES = ("ec25783d", "0193d455")
 COMMENT = "# written by the operator"
 LEAK = "import time; held = b'x' * (250 << 20); time.sleep(600)"
 
@@ -81,7 +81,8 @@ def test_upgrade_keeps_settings_and_records_and_survives_a_typo(recent_engine, t
         run_cli(current, "init", "deploy/evictd.local.yaml", "--update")
         before, after = (yaml.safe_load(file.read_text()) for file in (tracked, local))
         assert before["workloads"].items() < after["workloads"].items()
-        served = before.pop("serve")  # `init` omits it, because the stack's default is the same
+        # Since 0.7.0, `init` omits it, because the stack's default is the same.
+        served = before.pop("serve", ["demo-*"])
         assert after | {"workloads": None} == before | {"workloads": None}
         assert COMMENT in local.read_text()
         available = host_observation(current)["signals"]["memory.available"]["available"]
