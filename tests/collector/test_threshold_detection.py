@@ -68,9 +68,9 @@ def reads(
     counts: Counter[str] = Counter()
     read = kernel_files.read_optional
 
-    def count(path: Path | str) -> str | None:
+    def count(path: Path | str, **options: bool) -> str | None:
         counts[Path(path).parent.name] += 1
-        return read(path)
+        return read(path, **options)
 
     monkeypatch.setattr(kernel_files, "read_optional", count)
     return counts

@@ -22,12 +22,14 @@ ABSENT_ERRNOS = frozenset(
 """Errors meaning that a file is missing, vanished during the read, or is unsupported."""
 READ_BYTES = 16 * 1024
 WELL_FORMED_COUNTERS = re.compile(r"(?:[a-z0-9_]+ [0-9]{1,19}\n)*")
+WELL_FORMED_NUMBERS = re.compile(r"[0-9]{1,19}(?:\n[0-9]{1,19})*")
 
 
-def read_optional(path: Path | str) -> str | None:
+def read_optional(path: Path | str, *, is_single_record: bool = False) -> str | None:
     """Return a file's content, or None if it is missing. Raises `HostError` if it is unreadable.
 
-    Python's file objects would cost several times as much as the kernel's work.
+    Python's file objects would cost several times as much as the kernel's work. Unlike a list of
+    processes or mounts, a single record has ended after a short read, which saves another call.
     """
     try:
         descriptor = os.open(path, os.O_RDONLY)
@@ -35,6 +37,8 @@ def read_optional(path: Path | str) -> str | None:
             chunks = []
             while chunk := os.read(descriptor, READ_BYTES):
                 chunks.append(chunk)
+                if is_single_record and len(chunk) < READ_BYTES:
+                    break
             return b"".join(chunks).decode(errors="replace")
         finally:
             os.close(descriptor)
@@ -95,7 +99,7 @@ def read_amount(path: Path | str) -> int | None:
 
     Returns None if it is missing or contains `max`, and raises `HostError` if it is malformed.
     """
-    content = read_optional(path)
+    content = read_optional(path, is_single_record=True)
     return None if content is None else _parse_amount(content, path, AMOUNT_MAX)
 
 
@@ -126,6 +130,20 @@ def parse_counters(content: str, path: Path | str) -> dict[str, int]:
         if value:
             counters[key] = parse_number(value.strip(), f"{path}: {key}")
     return counters
+
+
+class CounterSelection:
+    """Parses only some lines of a file such as `memory.stat`, which has dozens."""
+
+    def __init__(self, *keys: str) -> None:
+        self._lines = re.compile(rf"\n({'|'.join(keys)}) (.+)")
+
+    def parse(self, content: str, path: str) -> dict[str, int]:
+        """Return the selected counters that are present. Raises `HostError` for an invalid one."""
+        found = self._lines.findall(f"\n{content}")
+        if WELL_FORMED_NUMBERS.fullmatch("\n".join([value for _, value in found])):
+            return {key: int(value) for key, value in found}
+        return parse_counters(content, path)
 
 
 def _parse_amount(content: str, path: Path | str, maximum: int) -> int | None:

@@ -42,6 +42,10 @@ MEMINFO_LINE = re.compile(
     r"\n(Mem\w+|Swap(?:Total|Free|Cached)|Buffers|Cached|Shmem|SReclaimable|AnonPages"
     r"|(?:Active|Inactive)\(file\)|Hugetlb|HugePages_Total|Hugepagesize):[ \t]*(\S+)( kB)?"
 )
+USAGE_COUNTERS = kernel_files.CounterSelection(
+    "(?:total_)?(?:rss|shmem|swap|swapcached|active_file|inactive_file)",
+    *("anon", "file", "slab_reclaimable", "hierarchical_memory_limit"),
+)
 
 
 class CgroupMemory(Struct, frozen=True, kw_only=True):
@@ -73,16 +77,17 @@ def read_cgroup_memory(cgroup: Path) -> CgroupMemory | None:
     return structs.replace(memory, limit_bytes=limit)
 
 
-def read_cgroup_usage(cgroup: str) -> CgroupMemory | None:
+def read_cgroup_usage(cgroup: str, statistics: str | None = None) -> CgroupMemory | None:
     """Read a v1 or v2 cgroup's memory usage. Return None if it is gone or has no accounting.
 
-    Raises `HostError` for a malformed file or an implausible value.
+    `statistics` is its `memory.stat`, if that has just been read. Raises `HostError` for a
+    malformed file or an implausible value.
     """
     path = f"{cgroup}/memory.stat"
-    statistics = kernel_files.read_optional(path)
+    statistics = statistics or kernel_files.read_optional(path)
     if statistics is None:
         return None
-    counters = kernel_files.parse_counters(statistics, path)
+    counters = USAGE_COUNTERS.parse(statistics, path)
     swap = counters.get("total_swap", counters.get("swap"))
     if (usage := kernel_files.read_amount(f"{cgroup}/{V1_USAGE}")) is None:
         usage = kernel_files.read_amount(f"{cgroup}/{V2_USAGE}")

@@ -44,7 +44,7 @@ def _read_resource(path: Path, resource: str, kinds: tuple[str, ...]) -> dict[st
 def read_cgroup_stall_percent(cgroup: Path | str, kind: str = "full") -> float | None:
     """Return a cgroup's `avg10` for memory, or None if it is missing or unreadable."""
     try:
-        content = kernel_files.read_optional(f"{cgroup}/memory.pressure")
+        content = kernel_files.read_optional(f"{cgroup}/memory.pressure", is_single_record=True)
         return None if content is None else parse(content).get(kind)
     except HostError:
         return None  # The workload's other statistics are still needed for ranking.
@@ -53,7 +53,7 @@ def read_cgroup_stall_percent(cgroup: Path | str, kind: str = "full") -> float |
 def read_cgroup_io_seconds(cgroup: str) -> float | None:
     """Return for how long any of a cgroup's tasks has waited for I/O; None if that is unknown."""
     try:
-        content = kernel_files.read_optional(f"{cgroup}/io.pressure")
+        content = kernel_files.read_optional(f"{cgroup}/io.pressure", is_single_record=True)
     except HostError:
         return None
     return None if content is None else _parse_total_seconds(content, "some") or 0.0

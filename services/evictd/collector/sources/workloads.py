@@ -99,12 +99,14 @@ class WorkloadMeter:
         return tuple(filter(None, (results[id(workload)][1] for workload in workloads)))
 
     def _update(self, workload: Workload) -> tuple[object, MeasuredWorkload | None]:
-        activity, refaults = _read_activity(workload.whereabouts)
+        counters = _read_counters(workload.whereabouts)
+        activity = None if counters is None else hash(counters)
         key, result = self._known.get(workload.pod.uid, (None, None))
         refusals = self._refusals.setdefault(workload.pod.uid, RefusalMeter(self._seconds))
         is_idle = activity is not None and key == (workload, activity)
         if not (is_idle and _is_reusable(result)) or refusals.is_following:
-            result = _measure(workload, self._proc, refusals)
+            result = _measure(workload, self._proc, refusals, counters)
+            refaults = None if counters is None else count_refaults(counters.memory_stat)
             if result is not None and refaults is not None:
                 result = self._add_starvation(workload, result, refaults)
         return (workload, activity), result
@@ -128,20 +130,23 @@ class WorkloadMeter:
         )
 
 
-def _read_activity(paths: WorkloadPaths) -> tuple[int | None, int | None]:
-    """Return a hash that changes with a cgroup's page faults, usage or tasks, and its refaults.
+class _Counters(Struct, frozen=True):
+    """What changes with a cgroup's page faults, usage or tasks."""
 
-    Either is None if it is unknown.
-    """
+    memory_stat: str
+    tasks: int | None
+
+
+def _read_counters(paths: WorkloadPaths) -> _Counters | None:
+    """Return None if the cgroup's activity is unknown."""
     try:
         memory, pids = paths.memory_cgroup, paths.pids_cgroup
-        counters = memory and kernel_files.read_optional(f"{memory}/memory.stat")
-        if not counters or "pgfault " not in counters:
-            return None, None
-        tasks = pids and kernel_files.read_optional(f"{pids}/pids.current")
-        return hash((counters, tasks)), count_refaults(counters)
+        text = memory and kernel_files.read_optional(f"{memory}/memory.stat", is_single_record=True)
+        if not text or "pgfault " not in text:
+            return None
+        return _Counters(text, kernel_files.read_amount(f"{pids}/pids.current") if pids else None)
     except HostError:
-        return None, None
+        return None
 
 
 def _is_reusable(result: MeasuredWorkload | None) -> bool:
@@ -163,12 +168,14 @@ def has_exited(paths: WorkloadPaths, proc: Path) -> bool:
     return process is not None and not kernel_files.is_directory(proc / str(process))
 
 
-def read_memory_statistics(paths: WorkloadPaths, proc: Path) -> MemoryStatistics | None:
+def read_memory_statistics(
+    paths: WorkloadPaths, proc: Path, memory_stat: str | None = None
+) -> MemoryStatistics | None:
     """Read a workload's memory from its cgroup or else its processes. Return None if both fail."""
     if paths.parts:
         return _sum_memory([read_memory_statistics(part, proc) for part in paths.parts])
     if paths.memory_cgroup is not None:
-        memory = read_cgroup_usage(paths.memory_cgroup)
+        memory = read_cgroup_usage(paths.memory_cgroup, memory_stat)
         if memory is not None:
             return MemoryStatistics(
                 usage_bytes=memory.usage_bytes,
@@ -273,14 +280,18 @@ def _read_pids(file: Path | str) -> list[int]:
     return [parse_pid(word, file) for word in (kernel_files.read_optional(file) or "").split()]
 
 
-def _measure(workload: Workload, proc: Path, refusals: RefusalMeter) -> MeasuredWorkload | None:
+def _measure(
+    workload: Workload, proc: Path, refusals: RefusalMeter, counters: _Counters | None
+) -> MeasuredWorkload | None:
     paths = workload.whereabouts
     pod, group = workload.pod, paths.memory_cgroup
     try:
-        memory = read_memory_statistics(paths, proc)
+        memory = read_memory_statistics(paths, proc, counters.memory_stat if counters else None)
         if (memory is None or memory.estimated) and has_exited(paths, proc):
             return None
-        processes = _read_process_statistics(paths, proc, refusals)
+        processes = _read_process_statistics(
+            paths, proc, refusals, counters.tasks if counters else None
+        )
         kills, breaches = (None, None) if group is None else read_cgroup_oom_counts(group)
         swap_limit = None
         if memory is not None and pod.restart_above and MEMORY in pod.limits:
@@ -300,9 +311,9 @@ def _measure(workload: Workload, proc: Path, refusals: RefusalMeter) -> Measured
 
 
 def _read_process_statistics(
-    paths: WorkloadPaths, proc: Path, refusals: RefusalMeter
+    paths: WorkloadPaths, proc: Path, refusals: RefusalMeter, tasks: int | None
 ) -> ProcessStatistics | None:
-    if (count := count_processes(paths, proc)) is None:
+    if (count := tasks or count_processes(paths, proc)) is None:
         return None
     cgroup = paths.pids_cgroup or paths.unified_cgroup
     limit = read_reached_limit(cgroup, count, refusals) if cgroup else None
