@@ -4,7 +4,7 @@ The evaluator, evictor, controller and responder share these functions so that t
 observations are valid and which workloads exist.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 from itertools import islice
 from math import isfinite
@@ -329,6 +329,8 @@ def _validate_value(path: str, value: Any, *, signed: bool = False) -> Iterator[
 
 
 def _validate_struct(path: str, value: Struct) -> Iterator[Problem]:
+    if _is_ordinary(value):
+        return
     fields = zip(value.__struct_fields__, value.__struct_encode_fields__, strict=True)
     for name, wire_name in fields:
         item = getattr(value, name)
@@ -349,10 +351,27 @@ def _validate_map(path: str, value: dict[str, Any], *, signed: bool) -> Iterator
 
 def _is_ordinary(value: Any) -> bool:
     """Recognize the most common valid values, which saves building their paths."""
-    kind = type(value)
-    if kind is int or kind is float:
-        return bool(0 <= value <= AMOUNT_MAX)
-    return kind is datetime or (kind is str and "\0" not in value)
+    return _are_ordinary((value,))
+
+
+def _are_ordinary(values: Iterable[Any]) -> bool:
+    for value in filter(None, values):
+        kind = type(value)
+        if kind is int or kind is float:
+            is_valid = 0 <= value <= AMOUNT_MAX
+        elif kind is str:
+            is_valid = "\0" not in value
+        elif kind is tuple:
+            is_valid = len(value) <= ENTRIES_MAX and _are_ordinary(value)
+        elif kind is dict:
+            is_valid = len(value) <= ENTRIES_MAX and _are_ordinary((*value, *value.values()))
+        elif isinstance(value, Struct):
+            is_valid = _are_ordinary(structs.astuple(value))
+        else:
+            is_valid = kind is datetime or kind is bool
+        if not is_valid:
+            return False
+    return True
 
 
 def _validate_number(path: str, value: float, *, signed: bool) -> Iterator[Problem]:

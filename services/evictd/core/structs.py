@@ -7,14 +7,14 @@ and type, and treats a struct as a dataclass. Only the type checker sees that su
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
-from msgspec.structs import asdict, fields
+from msgspec.structs import asdict, astuple, fields
 
 if TYPE_CHECKING:
     from dataclasses import replace
 else:
     from msgspec.structs import replace
 
-__all__ = ["asdict", "build_updater", "fields", "replace"]
+__all__ = ["asdict", "astuple", "build_updater", "fields", "replace"]
 
 Fields = ParamSpec("Fields")
 Owner = TypeVar("Owner")

@@ -55,7 +55,7 @@ _SCALARS: dict[type, tuple[Any, object]] = {
 _NOT_AN_AMOUNT = re.compile(r"(Seconds|\.priority|\.sequence)$")
 _DIGITS_TO_ZERO = bytes.maketrans(b"123456789", b"0" * 9)
 _LONG_NUMBER = b"0" * len(str(quantities.AMOUNT_MAX))
-_EXPONENT = re.compile(rb"[:,\[]-?[0-9.]+e\+?[0-9]")
+_EXPONENT = re.compile(rb"e(?<=[0-9]e)\+?[0-9]+[,\]}]")  # A leading literal is found quickly.
 _ZERO_FRACTION = re.compile(rb"\.0(?=[,\]}])")
 _WITH_ESTIMATES = (Pressure, Decision)
 """Messages with computed floats, such as a forecast for a nearly flat trend, of any finite size."""
