@@ -18,6 +18,7 @@ import structlog
 from aiomqtt import Client, MqttCodeError, MqttError, ProtocolVersion, Will
 from paho.mqtt.client import PINGREQ, PUBACK
 from paho.mqtt.enums import MQTTErrorCode
+from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.reasoncodes import ReasonCode
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
@@ -26,6 +27,7 @@ from evictd.core.text.diagnosis import Diagnosis
 from evictd.infra.bus import tls
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.publish_reader import PublishReader
+from evictd.infra.bus.read_pause import ReadPause
 from evictd.infra.bus.receive_queue import ReceiveQueue
 from evictd.infra.bus.router import Delivery
 from evictd.infra.concurrency import in_thread, seconds_until_tick
@@ -257,22 +259,44 @@ def ping(client: Client) -> asyncio.Future[None]:
     return reply
 
 
-async def receive(client: Client, queue: ReceiveQueue, handle: Callable[[Delivery], None]) -> None:
+async def receive(
+    client: Client,
+    queue: ReceiveQueue,
+    handle: Callable[[Delivery], None],
+    pause_after: str | None = None,
+) -> None:
     """Pass messages through `queue` to `handle`. Start this before subscribing.
 
-    Raises `MqttError` when the connection ends.
+    A message on the topic `pause_after` begins a `ReadPause`. Raises `MqttError` when the
+    connection ends.
     """
     _divert_messages(client, queue)
+    connection = client._client.socket()
+    pause = ReadPause(connection) if isinstance(connection, socket.socket) else None
+
+    def take(delivery: Delivery) -> None:
+        if pause is not None and delivery.topic == pause_after:
+            pause.begin()
+        handle(delivery)
+
     async with anyio.create_task_group() as tasks:
-        tasks.start_soon(queue.serve, handle)
+        tasks.start_soon(queue.serve, take)
         await anext(client.messages)  # Yields nothing now, but still reports a disconnect.
 
 
 def _divert_messages(client: Client, queue: ReceiveQueue) -> None:
     """Put a `PublishReader` between the socket and paho, which has no public hook for that."""
     paho: Any = client._client
+    success = ReasonCode(PacketTypes.PUBACK)
+
+    def confirm(packet_id: int) -> None:
+        with paho._out_message_mutex:
+            if packet_id in paho._out_messages:
+                paho._do_on_publish(packet_id, success, None)
+
     reader = PublishReader(
         queue,
+        confirm=confirm,
         receive=paho._sock_recv,
         acknowledge=lambda packets: paho._packet_queue(PUBACK, packets, 0, 1),
         run_paho=paho.loop_read,

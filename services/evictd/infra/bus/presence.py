@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
+from functools import cached_property, lru_cache
 
 import msgspec
 
@@ -59,7 +60,7 @@ class ProcessIdentity:
     version: str = ""
     serves: tuple[str, ...] = ()
 
-    @property
+    @cached_property
     def topic(self) -> str:
         """The topic of this process's worker status."""
         return WORKER.at(self.node, worker=self.worker)
@@ -69,7 +70,7 @@ class ProcessIdentity:
         """The MQTT client ID, fixed so that a node's role has only one connection."""
         return f"evictd-{self.node}-{self.worker}"
 
-    @property
+    @cached_property
     def peer_topics(self) -> tuple[str, ...]:
         """The status topics on which a newer process could announce that it replaces this one.
 
@@ -216,6 +217,7 @@ def read_status(payload: bytes) -> WorkerStatus | None:
     return status if 0 <= status.epoch <= EPOCH_MAX else None
 
 
+@lru_cache(maxsize=16)
 def output_filters(role: Role, scope: str) -> tuple[str, ...]:
     """Return MQTT filters for the retained topics that a worker publishes and reads back."""
     kinds = (kind for kind in topics.TOPICS if kind.retained and kind.writer is role)

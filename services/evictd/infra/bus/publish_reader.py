@@ -1,4 +1,4 @@
-"""Read MQTT PUBLISH packets in bulk, and leave all other packets to paho.
+"""Read MQTT PUBLISH and plain PUBACK packets in bulk, and leave all other packets to paho.
 
 paho and aiomqtt spend four system calls and a task on every message. That is much slower than a
 broker sends, so a flood would pile up at the broker, where nothing can overtake it.
@@ -22,7 +22,8 @@ class PublishReader:
     """Diverts the messages of a connected client to `queue`.
 
     `receive` reads the socket, `acknowledge` sends PUBACK packets in one write, and `run_paho`
-    makes paho process the other packets, which it must read through `replay`.
+    makes paho process the other packets, which it must read through `replay`. `confirm` gets the ID
+    of each message that the broker has accepted.
 
     Supports what evictd negotiates: MQTT 5, QoS 0 and 1, and no topic aliases.
     """
@@ -33,11 +34,13 @@ class PublishReader:
         *,
         receive: Callable[[int], bytes],
         acknowledge: Callable[[bytearray], object],
+        confirm: Callable[[int], None],
         run_paho: Callable[[], MQTTErrorCode],
     ) -> None:
         self._queue = queue
         self._receive = receive
         self._acknowledge = acknowledge
+        self._confirm = confirm
         self._run_paho = run_paho
         self._incomplete = bytearray()
         self._other_packets = bytearray()
@@ -86,6 +89,8 @@ class PublishReader:
                 _, properties_end = _find_section(data, offset)
                 payload, is_retained = bytes(data[properties_end:end]), bool(data[0] & _RETAIN)
                 self._queue.put(Delivery(topic=topic, payload=payload, listed=is_retained))
+            elif data.startswith(_PUBACK_HEADER):  # Without a reason code, it means success.
+                self._confirm(data[start] << 8 | data[start + 1])
             else:
                 self._other_packets += data[:end]
             del data[:end]

@@ -23,6 +23,8 @@ async def run_side_connection(
     subscribe: Callable[[Client], Coroutine[Any, Any, None]],
     handle: Callable[[Delivery], None],
     retry_seconds: float,
+    *,
+    pause_after: str | None = None,
 ) -> None:
     """Pass messages to `handle` until cancelled, calling `subscribe` on each new connection."""
     stopping = asyncio.Event()
@@ -35,7 +37,7 @@ async def run_side_connection(
                         connect(address, f"evictd-{name}-{uuid4().hex[:12]}") as client,
                         anyio.create_task_group() as session,
                     ):
-                        session.start_soon(receive, client, ReceiveQueue(), handle)
+                        session.start_soon(receive, client, ReceiveQueue(), handle, pause_after)
                         session.start_soon(subscribe, client)
                         await stopping.wait()
                         session.cancel_scope.cancel()

@@ -71,7 +71,14 @@ class TopicMonitor:
 
     async def run(self, address: Address) -> None:
         """Watch the broker for misaddressed messages on a separate connection until cancelled."""
-        await run_side_connection(address, "notices", self._subscribe, self._receive, RETRY_SECONDS)
+        await run_side_connection(
+            address,
+            "notices",
+            self._subscribe,
+            self._receive,
+            RETRY_SECONDS,
+            pause_after=topics.OBSERVATION.at(self._node),
+        )
 
     def inspect(self, topic: str, payload: bytes, *, is_retained: bool = True) -> None:
         """Publish `MessageIgnored` if no worker expects a message, or if it would not last."""

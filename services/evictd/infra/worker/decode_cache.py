@@ -12,11 +12,17 @@ from evictd.core.validation.authorship import is_hand_published
 from evictd.core.validation.decoding import Decoded, decode
 from evictd.infra.bus import Delivery
 from evictd.infra.concurrency import DECODE_ERRORS
-from evictd_schemas import Observation, Pod
+from evictd_schemas import Observation, Pod, topics
 from evictd_schemas.topics import ParsedTopic
 
 _FIELDS = msgspec.json.Decoder(dict[str, Raw])
 _ITEMS = msgspec.json.Decoder(list[Raw])
+
+
+def prepare_message_types() -> None:
+    """Have msgspec inspect an eviction's types now, which would otherwise delay the first one."""
+    for kind in (topics.REQUEST, topics.REQUEST_STATUS, topics.EVICTION, topics.REPORT):
+        msgspec.json.Decoder(kind.message)
 
 
 class ObservationDecoder:

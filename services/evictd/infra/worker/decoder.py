@@ -30,7 +30,7 @@ from evictd.infra.bus.tombstones import Tombstones
 from evictd.infra.clock import Clock
 from evictd.infra.ignored_message_events import Notices
 from evictd.infra.limits import TokenBucket
-from evictd.infra.worker.decode_cache import SHARED_DECODER
+from evictd.infra.worker.decode_cache import SHARED_DECODER, prepare_message_types
 from evictd.infra.worker.publisher import Publisher
 from evictd_schemas import topics
 from evictd_schemas.topics import PAYLOAD_BYTES_MAX, ParsedTopic, Role, segment_problem
@@ -141,6 +141,7 @@ class MessageDecoder:
         admit: Validator,
         complete: Callable[[Decoded], Decoded] | None = None,
     ) -> None:
+        prepare_message_types()
         self._complete = complete
         self._role = role
         self._publisher = publisher

@@ -1,0 +1,37 @@
+"""Keep a connection that takes no part in evictions from competing with one for the CPU.
+
+An observation of a breach is followed by a dozen messages before the victim is signalled. Each
+would wake every subscriber, on a host where the cause may already occupy a core.
+"""
+
+import asyncio
+import socket
+from contextlib import suppress
+
+PAUSE_SECONDS = 0.05
+"""About as long as separate workers take from an observation to the signal."""
+SPACING_SECONDS = 0.075
+"""The shortest time between the starts of two pauses, so that a flood is still read."""
+WAITING_BYTES_MAX = 128 << 10
+
+
+class ReadPause:
+    """Has the kernel collect a socket's data, and report it in one piece.
+
+    The messages keep their order. A disconnect or `WAITING_BYTES_MAX` is still reported at once.
+    """
+
+    def __init__(self, connection: socket.socket) -> None:
+        self._connection = connection
+        self._earliest_seconds = 0.0
+
+    def begin(self) -> None:
+        loop = asyncio.get_running_loop()
+        if loop.time() >= self._earliest_seconds:
+            self._earliest_seconds = loop.time() + SPACING_SECONDS
+            self._set_low_water_mark(WAITING_BYTES_MAX)
+            loop.call_later(PAUSE_SECONDS, self._set_low_water_mark, 1)
+
+    def _set_low_water_mark(self, size: int) -> None:
+        with suppress(OSError):  # The connection has been closed.
+            self._connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, size)
