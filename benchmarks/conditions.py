@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, contextmanager, nullcontext
+from functools import partial
 from pathlib import Path
 
 from benchmarks.workloads import Launcher
@@ -37,26 +38,30 @@ def fill_disk(_launcher: Launcher) -> Iterator[None]:
 
 
 @contextmanager
-def start_frequently(launcher: Launcher) -> Iterator[None]:
-    """Keep replacing one workload with a new one."""
+def start_frequently(launcher: Launcher, running_max: int | None = None) -> Iterator[None]:
+    """Keep starting workloads. With `running_max`, each new one replaces the oldest."""
     finished = threading.Event()
+    running: list[str] = []
 
-    def replace_until_finished() -> None:
+    def start_until_finished() -> None:
         start_seconds = time.monotonic()
         for number in itertools.count(1):
-            launcher.start(name := f"job-{number}")
-            finished.wait(start_seconds + number * START_INTERVAL_SECONDS - time.monotonic())
-            launcher.remove(name)
-            if finished.is_set():
+            if len(running) == running_max:
+                launcher.remove(running.pop(0))
+            running.append(f"job-{number}")
+            launcher.start(running[-1])
+            if finished.wait(start_seconds + number * START_INTERVAL_SECONDS - time.monotonic()):
                 return
 
     with ThreadPoolExecutor(1) as thread:
-        replacing = thread.submit(replace_until_finished)
+        starting = thread.submit(start_until_finished)
         try:
             yield
         finally:
             finished.set()
-        replacing.result()
+        starting.result()
+    for name in running:
+        launcher.remove(name)
 
 
 ORDINARY = "ordinary"
@@ -64,4 +69,5 @@ CONDITIONS: Mapping[str, Callable[[Launcher], AbstractContextManager[object]]] =
     ORDINARY: nullcontext,
     "full-disk": fill_disk,
     "starts": start_frequently,
+    "replacements": partial(start_frequently, running_max=1),
 }

@@ -7,6 +7,7 @@ import argparse
 import resource
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import ExitStack
@@ -80,9 +81,10 @@ def measure_stack(
 
 
 def build_host_settings(launcher: Launcher) -> dict[str, Any]:
-    """Watch the same disk as the Compose files do, with the default thresholds for it."""
-    sources = {"runtimes": launcher.settings, "fileSystems": {"nodefs": str(DISK)}}
-    return {"sources": sources, "mergeDefaultEvictionSettings": True}
+    """Watch the same disks as the Compose files, with their default thresholds."""
+    disks = {"nodefs": str(DISK), "imagefs": tempfile.gettempdir()}
+    sources = {"runtimes": launcher.settings, "fileSystems": disks}
+    return {"sources": sources, "mergeDefaultEvictionSettings": True, "candidates": "all"}
 
 
 def measure_rank_seconds(evictd: WorkerProcesses) -> float:

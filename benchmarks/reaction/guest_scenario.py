@@ -11,12 +11,14 @@ from pathlib import Path
 
 from benchmarks.deployment import build_parser, run_evictd, run_in_background
 from benchmarks.reaction.measurement import (
+    Run,
     measure_earlyoom,
     measure_run,
     median_ms,
     print_runs,
     read_counter,
 )
+from benchmarks.reaction.stages import report_stages
 from benchmarks.workloads import CgroupLauncher, Launcher, SystemdLauncher
 from evictd.infra.tuning.process_protection import lock_memory
 from lab.cgroups import CGROUPS
@@ -26,6 +28,7 @@ RATES = [50.0] * 5
 """In MiB/s. Lower than on the host, because the guest computes many times more slowly."""
 SWAP_BYTES = 64 << 20
 WARM_UP_SECONDS = 10
+STAGES_SECONDS = 10
 PAUSE_SECONDS = (5.0, 6.0)
 OPTIONS = build_parser(None).parse_args(["--logs"])
 THRASH = """
@@ -65,22 +68,32 @@ def start_workloads(launcher: Launcher) -> Launcher:
     return launcher
 
 
-def measure_evictd(name: str, launcher: Launcher) -> float:
-    """Print each run as it ends, and return the median reaction time in milliseconds."""
-    runs = []
+def measure_evictd(name: str, launcher: Launcher, runs: list[Run]) -> float:
+    """Print each run and add it to `runs`. Return the median reaction time in milliseconds."""
     for rate in RATES:
         runs.append(run := measure_run(launcher, rate, PAUSE_SECONDS))
         print(f"{name}: {run.outcome}, {run.reaction_ms:.0f} ms")
     return median_ms(runs)
 
 
+def time_systemctl() -> None:
+    """Print the duration of the two calls that a stop makes, on the idle guest."""
+    for verb in ("show", "stop"):
+        start = time.monotonic()
+        subprocess.check_output(["systemctl", verb, "idle-0.service"])
+        print(f"systemctl {verb}: {1000 * (time.monotonic() - start):.0f} ms")
+
+
 def test_systemd() -> None:
     prepare_guest()
     launcher = start_workloads(SystemdLauncher())
     print_runs("earlyoom", baseline := measure_earlyoom(launcher, RATES))
-    with run_evictd(launcher, OPTIONS):
+    runs: list[Run] = []
+    with run_evictd(launcher, OPTIONS) as evictd, report_stages(evictd, runs, STAGES_SECONDS):
         time.sleep(WARM_UP_SECONDS)
-        print(f"evictd / earlyoom: {measure_evictd('evictd', launcher) / median_ms(baseline):.2f}")
+        reaction_ms = measure_evictd("evictd", launcher, runs)
+    print(f"evictd / earlyoom: {reaction_ms / median_ms(baseline):.2f}")
+    time_systemctl()
 
 
 def test_thrashing(tmp_path: Path) -> None:
@@ -90,6 +103,6 @@ def test_thrashing(tmp_path: Path) -> None:
     launcher = start_workloads(CgroupLauncher("jobs"))
     with run_evictd(launcher, OPTIONS):
         time.sleep(WARM_UP_SECONDS)
-        calm_ms = measure_evictd("calm", launcher)
+        calm_ms = measure_evictd("calm", launcher, [])
         with thrash(tmp_path / "swap"):
-            print(f"thrashing / calm: {measure_evictd('thrashing', launcher) / calm_ms:.2f}")
+            print(f"thrashing / calm: {measure_evictd('thrashing', launcher, []) / calm_ms:.2f}")

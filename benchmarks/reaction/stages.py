@@ -19,7 +19,9 @@ WINDOW_SECONDS = 1.0
 
 @contextmanager
 def report_stages(
-    evictd: WorkerProcesses | ComposeDeployment, runs: Sequence[Run]
+    evictd: WorkerProcesses | ComposeDeployment,
+    runs: Sequence[Run],
+    window_seconds: float = WINDOW_SECONDS,
 ) -> Iterator[None]:
     """Record messages while the caller appends to `runs`, then print the median delays."""
     command = (*evictd.subscribe_command, "-t", f"{evictd.root}/#", "-F", "%U %t")
@@ -33,7 +35,7 @@ def report_stages(
         levels = topic.removeprefix(f"{evictd.root}/").split("/")
         stage = levels[-1] if levels[0] == "events" else levels[0]
         for run in runs:
-            if 0 <= (delay := float(seconds) - run.breach_unix_seconds) < WINDOW_SECONDS:
+            if 0 <= (delay := float(seconds) - run.breach_unix_seconds) < window_seconds:
                 delays[stage].setdefault(run, delay)
     for delay, stage in sorted((median(by_run.values()), name) for name, by_run in delays.items()):
         print(f"{1000 * delay:8.1f} ms  {stage}")
