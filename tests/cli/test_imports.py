@@ -32,6 +32,7 @@ HTTP_CODE = {"aiohttp", "email.message", "http.client", "importlib.metadata"}
 @pytest.mark.parametrize(
     ("module", "unused"),
     [
+        ("rank", {"aiodocker", "aiohttp"}),
         ("help", {"asyncio", "yaml", "evictd.client", "evictd.config"}),
         ("run", {"aiodocker", "evictd.cli.startup_checks", "evictd.views.text.formatting"}),
         ("run", {"evictd.collector.service", "evictd.evictor.service"}),

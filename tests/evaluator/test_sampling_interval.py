@@ -95,3 +95,40 @@ def test_partly_met_composite_threshold_is_sampled_every_second() -> None:
     part = Part(signal="nodefs.available", value=Amount(quantity=GI))
     node = Node(Threshold(signal=MEMORY, value=Amount(quantity=GI), all_of=(part,)))
     assert next_interval(node, 4, 0) == ELEVATED_INTERVAL_SECONDS
+
+
+def observe_amount(node: Node, after: float, signal: str, gi: float) -> float | None:
+    reading = SignalReading(available=int(gi * GI), capacity=200 * GI)
+    pressure = node.observe(after, readings={signal: reading}, interval=10)
+    assert pressure is not None
+    return pressure.next_observation_seconds
+
+
+@pytest.mark.parametrize("threshold_ratio", [0.95, 1.2])
+@pytest.mark.parametrize(
+    ("signal", "gi", "expected"),
+    [
+        (NODEFS, 0.5, 1),
+        (NODEFS, 4, 4),
+        (NODEFS, 20, 10),
+        ("nodefs.inodesFree", 4, 1),
+        (MEMORY, 4, 1),
+    ],
+)
+def test_only_a_steady_disk_gets_a_second_per_free_gibibyte(
+    signal: str, gi: float, expected: float, threshold_ratio: float
+) -> None:
+    node = Node(make_threshold(signal, gi * threshold_ratio))
+    intervals = [observe_amount(node, 10, signal, gi) for _ in range(8)]
+    if threshold_ratio > 1:
+        assert intervals[:6] == [MINIMUM_INTERVAL_SECONDS] * 6
+    else:
+        assert intervals[0] == ELEVATED_INTERVAL_SECONDS
+    assert intervals[-1] == expected
+
+
+@pytest.mark.parametrize(("hours_left", "expected"), [(23, 1), (25, 8)])
+def test_disk_that_fills_within_a_day_is_not_steady(hours_left: int, expected: float) -> None:
+    node = Node(make_threshold(NODEFS, 7.5))
+    observe_amount(node, 10, NODEFS, 8 + 8 * 10 / (hours_left * 3600))
+    assert observe_amount(node, 10, NODEFS, 8) == expected

@@ -128,3 +128,19 @@ async def test_idle_unix_event_stream_stays_open(
         with anyio.move_on_after(0.2) as waited:
             await anext(stream, None)
     assert waited.cancelled_caught
+
+
+@pytest.mark.parametrize("product", ["docker", "podman", "unknown"])
+async def test_only_docker_is_asked_to_filter_actions(
+    double: EngineDouble, docker: DockerRuntime, product: str
+) -> None:
+    if product == "podman":
+        double.information["BuildahVersion"] = "1.28.2"
+    elif product == "unknown":
+        double.refused.add("GET info")
+    double.events = [{"Type": "container", "Action": "start", "Actor": {"ID": "1"}}]
+    async with aclosing(docker.watch()) as changes:
+        assert (await anext(changes)).runtime_id == "1"
+    (call,) = (call for call in double.calls if call.startswith("GET events"))
+    assert ("health_status" in call) == (product == "docker")
+    assert "exec" not in call
