@@ -3,6 +3,7 @@
 import json
 import re
 import shlex
+import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -109,6 +110,7 @@ def check_leak(operator: Operator, name: str, port: int, *, is_listed: bool = Fa
     others, log = describe_others(operator, container), host.read_log()
     assert [item for item in list_problems(operator) if item["severity"] == "urgent"] == []
 
+    began = time.time()
     operator.run(f"{fetch}leak")
     answer = wait_for_output(operator, f"sleep 1; {fetch}", other_than=answer)
     assert operator.inspect("{{.RestartCount}}", container) == "0", host.read_log()
@@ -120,7 +122,9 @@ def check_leak(operator: Operator, name: str, port: int, *, is_listed: bool = Fa
     log = host.read_log().removeprefix(log)
     assert re.findall(r"Evicted: .*?(\S+) was evicted", log) == [name], log
     assert ("covered automatically" in log) != is_listed, log
-    assert "the host ran out of memory" not in log
+    # The engine knows its own kills. The log also has those of other tests on the same kernel.
+    kills = f"docker events --filter event=oom --since {began} --until {time.time()}"
+    assert not operator.run(kills), log
     assert describe_others(operator, container) == others
     operator.run("evictd status --check")
     return answer
