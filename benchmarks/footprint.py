@@ -17,7 +17,7 @@ from typing import Any
 from benchmarks.comparison import BASELINE, CURRENT, ORDER, format_ratio
 from benchmarks.conditions import CONDITIONS, DISK, ORDINARY, mount_disk
 from benchmarks.deployment import build_parser, prepare_host, run_evictd
-from benchmarks.process_usage import Usage, find_pids, measure
+from benchmarks.process_usage import Usage, find_pids, measure, read_process
 from benchmarks.reaction import compose
 from benchmarks.workloads import Launcher
 from lab.docker_engine import DockerEngine
@@ -60,7 +60,6 @@ def measure_stack(
     The shims of other containers do nothing for evictd, and are left out: their periodic garbage
     collections would outweigh all the rest.
     """
-    other_helpers = find_pids(SHIM, PROXY)
     settings = options.settings
     if names := [f"idle-{number}" for number in range(options.restart_above)]:
         engine.docker("update", f"--memory={LIMIT}", f"--memory-swap={LIMIT}", *names)
@@ -76,7 +75,8 @@ def measure_stack(
                     if "health" not in " ".join(command):
                         is_broker = service != "bus" and command[0].endswith("mosquitto")
                         groups.setdefault("broker" if is_broker else service, []).append(int(pid))
-        groups[HELPERS] = [pid for pid in find_pids(SHIM, PROXY) if pid not in other_helpers]
+        parents = {read_process(pid).parent for pids in groups.values() for pid in pids}
+        groups[HELPERS] = [*parents.intersection(find_pids(SHIM)), *find_pids(PROXY)]
         return measure({**groups, ENGINE: find_pids(*DAEMONS)}, options.seconds)
 
 
