@@ -52,7 +52,7 @@ from evictd.infra.bus.router import Delivery, Router
 from evictd.infra.concurrency import cancel_and_wait, leaf_exceptions, seconds_until_tick
 from evictd.infra.logs import is_startup_quiet
 from evictd_schemas import WorkerStatus
-from evictd_schemas.topics import ALL, OBSERVATION, REQUEST, ROOT, WORKERS, Role, matches
+from evictd_schemas.topics import ALL, REQUEST, ROOT, WORKERS, matches
 
 MARKER_QUIET_SECONDS = 0.15
 """The same after the marker, which can overtake retained messages on EMQX and HiveMQ."""
@@ -277,10 +277,9 @@ class MqttLink:
             await receive(client, ReceiveQueue(), handle)
             return
         identity = self._presence.identity
-        pause_after = OBSERVATION.at(identity.node) if identity.worker == Role.GATEWAY else None
         bridge = BridgeReconnect(identity, self.outbox, handle, self._router)
         async with anyio.create_task_group() as tasks:
-            tasks.start_soon(receive, client, ReceiveQueue(identity.node), bridge.take, pause_after)
+            tasks.start_soon(receive, client, ReceiveQueue(identity.node), bridge.take)
             await self.connected.wait()
             await bridge.run()
 

@@ -19,6 +19,8 @@ class ReadPause:
     """Has the kernel collect a socket's data, and report it in one piece.
 
     The messages keep their order. A disconnect or `WAITING_BYTES_MAX` is still reported at once.
+    Use it only for advisory messages: a shutdown loses those that wait, and before Linux 4.18 they
+    wait until the next one arrives.
     """
 
     def __init__(self, connection: socket.socket) -> None:
