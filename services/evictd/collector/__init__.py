@@ -11,5 +11,5 @@ of workloads; a workload that is missing from an *incomplete* one may still run.
 that is too slow for a sample, and runs beside it: `disk_usage`, `inventory`, `host_processes` and
 `workload_processes`. `oom_kills` reports what the kernel has killed.
 
-Read `sampler` first, then `service`. On a Kubernetes node, `kubelet_collector` replaces both.
+Read `sampler` first, then `service`. On a Kubernetes node, `kubelet_collector` takes the samples.
 """

@@ -16,5 +16,5 @@ runs, replay, simulation and conformance tests can therefore run the same code.
 - `network`: addresses, certificates and bridges
 
 A step reads `compiled_config`, `observations` and `time`, and returns `effects`. `admission` is the
-kubelet's rule for new pods. The remaining modules are utilities that know nothing of eviction.
+kubelet's rule for new pods. The remaining modules are small utilities.
 """
