@@ -222,6 +222,25 @@ async def test_reads_per_idle_minute(
     assert reads.total() <= (3 * WORKLOADS + 25) * samples, "a poll opens no file"
 
 
+@pytest.mark.usefixtures("reads")
+async def test_usage_that_fell_without_activity_does_not_cost_a_full_sample(
+    harness: Any, host: Any
+) -> None:
+    async with harness.running() as watcher:
+        await asyncio.sleep(0.01)
+        publish_threshold(harness)
+        host.write("cgroup/w11/memory.current", f"{50 * MIB}\n")
+        await asyncio.sleep(11)
+        count = len(watcher.observations)
+        set_usage(host, "w12", 180)
+        host.memory(available_mib=THRESHOLD_MIB - 10)
+        await asyncio.sleep(0.1)
+    _, breach = watcher.observations[count]
+    assert not breach.pods_complete
+    assert usage_mib(breach, "w12") == 180
+    assert breach.pods[10].stats.memory.usage_bytes == 50 * MIB
+
+
 async def test_inactive_workload_follows_changes_in_its_listing_and_tasks(
     harness: Any, host: Any, runtime: Any, reads: Counter[str]
 ) -> None:

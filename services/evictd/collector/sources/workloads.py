@@ -11,7 +11,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from evictd.collector.sources import kernel_files, psi
-from evictd.collector.sources.memory import read_cgroup_usage
+from evictd.collector.sources.memory import V1_USAGE, V2_USAGE, read_cgroup_usage
 from evictd.collector.sources.pids import RefusalMeter, read_reached_limit
 from evictd.collector.sources.starvation import StarvationMeter, count_refaults
 from evictd.collector.sources.swap_limit import read_swap_limit
@@ -90,20 +90,27 @@ class WorkloadMeter:
     def measure(
         self, workloads: Sequence[Workload], first: Collection[str] = ()
     ) -> tuple[MeasuredWorkload, ...]:
-        """Measure the UIDs in `first` before the others. The result keeps the given order."""
+        """Measure the UIDs in `first` before the others. The result keeps the given order.
+
+        A partial sample compares with their usage, so that is verified even if they are inactive.
+        """
         ordered = sorted(workloads, key=lambda workload: workload.pod.uid not in first)
-        results = {id(workload): self._update(workload) for workload in ordered}
+        results = {id(workload): self._update(workload, first) for workload in ordered}
         self._known = {workload.pod.uid: results[id(workload)] for workload in workloads}
         self._meters = {uid: meter for uid, meter in self._meters.items() if uid in self._known}
         self._refusals = {uid: item for uid, item in self._refusals.items() if uid in self._known}
         return tuple(filter(None, (results[id(workload)][1] for workload in workloads)))
 
-    def _update(self, workload: Workload) -> tuple[object, MeasuredWorkload | None]:
+    def _update(
+        self, workload: Workload, first: Collection[str]
+    ) -> tuple[object, MeasuredWorkload | None]:
         counters = _read_counters(workload.whereabouts)
         activity = None if counters is None else hash(counters)
         key, result = self._known.get(workload.pod.uid, (None, None))
         refusals = self._refusals.setdefault(workload.pod.uid, RefusalMeter(self._seconds))
         is_idle = activity is not None and key == (workload, activity)
+        if is_idle and workload.pod.uid in first:
+            is_idle = _has_same_usage(workload.whereabouts, result)
         if not (is_idle and _is_reusable(result)) or refusals.is_following:
             result = _measure(workload, self._proc, refusals, counters)
             refaults = None if counters is None else count_refaults(counters.memory_stat)
@@ -154,6 +161,21 @@ def _is_reusable(result: MeasuredWorkload | None) -> bool:
     if result is None or (stats := result.pod.stats) is None or (memory := stats.memory) is None:
         return False
     return not (memory.stall_percent or memory.starved_percent or result.is_rereading)
+
+
+def _has_same_usage(paths: WorkloadPaths, result: MeasuredWorkload | None) -> bool:
+    """Return whether the cgroup is still charged as much as in `result`.
+
+    The kernel charges pages ahead for each CPU, and returns them without a trace in `memory.stat`.
+    In a small workload, that difference would look like an exit.
+    """
+    if result is None or (stats := result.pod.stats) is None or stats.memory is None:
+        return False
+    files = (f"{paths.memory_cgroup}/{name}" for name in (V2_USAGE, V1_USAGE))
+    try:
+        return stats.memory.usage_bytes in map(kernel_files.read_amount, files)
+    except HostError:
+        return False
 
 
 def has_exited(paths: WorkloadPaths, proc: Path) -> bool:
