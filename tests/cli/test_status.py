@@ -108,7 +108,7 @@ def test_forecast_replaces_the_next_victim_until_its_eviction_begins() -> None:
         "It uses 540Mi and adds 8Mi per second, which will leave the host with less than 100Mi."
     )
     assert screen(bus)[1:7] == [
-        "routine:     shop/web keeps growing",
+        "routine:     shop/web is growing",
         "forecast:    shop/web is growing; evictd will stop it in about 20 s.",
         f"             {detail}",
         "conditions:  no pressure",

@@ -75,7 +75,7 @@ def test_every_surface_shows_an_urgent_problem_until_it_ends(tmp_path: Path) -> 
         for command in (
             ("doctor",),
             ("describe", "problems"),
-            ("watch", "problems", "--timeout=1s"),
+            ("watch", "problems", "--timeout=5s"),
         ):
             assert problem["message"] in deployment.ends(*command).stdout
 

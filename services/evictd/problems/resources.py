@@ -17,7 +17,7 @@ from evictd.core.text.causes import describe_leak
 from evictd.core.text.reclaim_descriptions import INSPECT_ADVICE
 from evictd.core.workloads.names import qualified_name
 from evictd.evictor.state.concerns import ConcernKind
-from evictd.evictor.state.forecasts import Obstacle
+from evictd.evictor.warnings.forecast.descriptions import describe_grower
 from evictd.problems.model import Code, Problem, Severity
 from evictd.problems.node_state import NodeState
 from evictd_schemas import NodeCondition, ThresholdStatus
@@ -125,18 +125,19 @@ def find_low_data_disks(state: NodeState) -> Iterator[Problem]:
 
 def find_growth(state: NodeState) -> Iterator[Problem]:
     leaks = state.decision.leaks if state.decision else ()
-    forecasts = (item.forecast for item in state.forecasts)
-    unattributed = [item.pod for item in forecasts if item.exemption == Obstacle.UNATTRIBUTED]
-    for pod, detail in (
-        *((item.forecast.pod, item.summary.removesuffix(".")) for item in state.forecasts),
-        *((leak.pod, describe_leak(leak, state.time)) for leak in leaks),
+    for pod, message, detail in (
+        *((x.forecast.pod, describe_grower(x.forecast), x.outlook) for x in state.forecasts),
+        *(
+            (x.pod, f"{qualified_name(x.pod)} keeps growing", describe_leak(x, state.time))
+            for x in leaks
+        ),
     ):
         yield Problem(
             code=Code.GROWTH,
             subject=qualified_name(pod),
             severity=Severity.ROUTINE,
             since=state.find_start(ConcernKind.GROWTH, qualified_name(pod)),
-            message=f"{'disk usage' if pod in unattributed else qualified_name(pod)} keeps growing",
+            message=message,
             detail=detail,
             remedy="find out why it grows, unless you expect that",
         )
