@@ -24,7 +24,7 @@ nav:
       - Restores: operating/restores.md
       - Proxies and addresses: operating/proxies-and-addresses.md
       - Disk pressure: operating/disk-pressure.md
-      - Notifications and monitoring: operating/monitoring.md
+      - Monitoring: operating/monitoring.md
       - Open problems: operating/open-problems.md
       - Troubleshooting: operating/troubleshooting.md
   - Deployments:
