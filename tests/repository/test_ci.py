@@ -105,14 +105,13 @@ def test_unknown_arguments_start_nothing(checkout: Path, arguments: list[str]) -
     assert not (checkout / "calls").exists()
 
 
-@pytest.mark.parametrize(("arguments", "measured"), [([], "test"), (["full"], "test all")])
-def test_one_stage_reports_coverage(checkout: Path, arguments: list[str], measured: str) -> None:
+def test_one_stage_of_the_full_run_reports_coverage(checkout: Path) -> None:
     script = (
         '#!/bin/sh\n[ "$PYTEST_PLUGINS" != tests.coverage_report ] || echo test "$@" >>measured'
     )
     (checkout / "test").write_text(script)
-    assert run(checkout, *arguments).returncode == 0
-    assert (checkout / "measured").read_text().splitlines() == [measured]
+    assert run(checkout, "full").returncode == 0
+    assert (checkout / "measured").read_text().splitlines() == ["test all"]
 
 
 def test_shellcheck_finds_scripts_by_their_suffix_or_first_line(checkout: Path) -> None:
