@@ -109,7 +109,7 @@ def test_summary_of_a_drain_survives_an_immediate_restart(tmp_path):
 
 
 @pytest.mark.parametrize("options", [(), ("--file",)])
-def test_stop_under_a_hold_says_how_to_end_the_hold(tmp_path, options):
+def test_stop_of_a_held_cgroup_is_an_alarm_that_promises_no_restore(tmp_path, options):
     with (
         run_webhook() as (url, messages),
         run_monitored_node(tmp_path, notifications={"urls": [url], "events": ["evicted"]}) as node,
@@ -120,8 +120,8 @@ def test_stop_under_a_hold_says_how_to_end_the_hold(tmp_path, options):
         node.cause_eviction()
         until("the notification arrives", lambda: "stays stopped" in str(messages), seconds=40)
 
-    assert "A hold pauses its restore until " in messages[-1]["message"]
-    assert "To end it, run `evictd hold --end pods/job`." in messages[-1]["message"]
+    assert "Start it without evictd" in messages[-1]["message"]
+    assert "hold --end" not in messages[-1]["message"]
 
 
 def is_sending(pid):

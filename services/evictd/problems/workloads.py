@@ -183,12 +183,14 @@ def _describe_stop(state: NodeState, name: str, record: Stopped) -> tuple[Proble
     blocker, detail = next(blockers, ("", ""))
     has_left_files = any(plan.left_files for plan in plans if plan.pod.uid == record.uid)
     remedy, needs_operator = _suggest_start(name), True
-    if hold := next((item for item in state.holds if is_covered(item.command, pod)), None):
+    hold = next((item for item in state.holds if is_covered(item.command, pod)), None)
+    if record.runtime in UNSTARTABLE_RUNTIMES:  # Whatever started it may do so again.
+        detail = "evictd cannot start it"
+        remedy = _suggest_own_start(name)
+        needs_operator = hold is not None
+    elif hold is not None:
         detail = f"a hold pauses its restore {format_hold_expiry(hold.command)}"
         remedy = hold.release
-    elif record.runtime in UNSTARTABLE_RUNTIMES:  # Whatever started it may do so again.
-        detail = "evictd cannot start it"
-        remedy, needs_operator = _suggest_own_start(name), False
     elif record.restore != RestorePolicy.AUTO or not is_auto_restorable(record.signal):
         detail = record.wait.message if record.wait else "evictd does not start it by itself"
     elif blocker == BlockerKind.HEADROOM and has_left_files:
