@@ -448,7 +448,8 @@ def describe_worker_problems(statuses: Collection[WorkerStatus]) -> Iterator[str
     """Yield a message for each worker that is not ready or is delayed, and for each error."""
     for status in statuses:
         if status.status != PresenceStatus.READY:
-            yield f"{status.worker} is {status.status} {status.message}".rstrip()
+            process = "evictd" if status.worker == ALL else status.worker
+            yield f"{process} is {status.status} {status.message}".rstrip()
             continue
         affected = [
             other.worker

@@ -17,7 +17,7 @@ SEPARATE = [role.value for role in REQUIRED_ROLES]
         (SEPARATE, ["all"], []),
         (["all"], SEPARATE, []),
         (SEPARATE[:1], SEPARATE[1:], SEPARATE[:1]),
-        (["all"], ["gateway"], ["all"]),
+        (["all"], ["gateway"], ["evictd"]),
     ],
 )
 def test_offline_worker_is_reported_unless_replaced(offline, online, reported, ended):
