@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 from uuid import NAMESPACE_URL, uuid5
@@ -240,6 +241,7 @@ class CollectorHarness:
         finally:
             self.context.inbox.close()
             await task
+            self.context = replace(self.context, inbox=Inbox(self.context.clock))
 
 
 @pytest.fixture

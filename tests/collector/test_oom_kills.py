@@ -388,3 +388,30 @@ async def test_limit_of_an_ancestor_is_the_hosts_only_from_the_monitored_cgroup_
     rises[Path(breached)] = AncestorCounts(own_breaches=1, kills=1)
     host = HostMemory(available=500, capacity=1000, cgroup=Path("/c/lab"), rises=rises)
     assert find_limit(host, "/c/lab/slice/app", headroom=1) == limit
+
+
+@pytest.mark.parametrize("has_rebooted", [False, True])
+async def test_kill_between_two_collectors_is_reported_once(harness, kernel, has_rebooted):
+    for name in ("db", "job", "web"):
+        kernel.start(name, 100, protected=True)
+    async with harness.running() as watcher:
+        await asyncio.sleep(15)
+    time = watcher.last.time
+    kernel.kill("db")
+    kernel.end("db")
+    kernel.end("job")
+    exits = {
+        "db": ExitStatus(kind=ExitKind.FAILED, was_oom_killed=True, exit_time=time),
+        "job": ExitStatus(kind=ExitKind.FAILED),
+    }
+    kernel.engine.read_exit = AsyncMock(side_effect=lambda _, name, _id: exits[name])
+    if has_rebooted:
+        kernel.host.write("proc/sys/kernel/random/boot_id", "another")
+
+    expected = [] if has_rebooted else [("db", time, True, 1)]
+    for _ in range(2):
+        async with harness.running() as watcher:
+            await asyncio.sleep(15)
+        kills = watcher.last.oom_kills
+        assert [(k.pod.name, k.time, k.ended and k.listed, k.times) for k in kills] == expected
+        assert len(messages(watcher)) == len(expected)

@@ -182,3 +182,10 @@ def test_crash_kill_and_prune_are_open_problems_until_they_are_resolved(
     host.evictd("status", "--check")
     host.await_message("crm/db is running again")
     assert "has exited" not in host.read_messages()
+
+    host.stack.compose("stop", *host.services)
+    run_in("db", "touch", "/leak")
+    assert engine.docker("wait", compose("ps", "--all", "--quiet", "db").strip()).strip() == "137"
+    host.stack.compose("start", *host.services)
+    host.stack.wait_until_healthy()
+    host.await_problem("crm/db")

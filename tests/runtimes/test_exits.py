@@ -1,5 +1,7 @@
 """Crashes, stops and finished jobs, as the engine and systemd describe them."""
 
+from unittest.mock import AsyncMock
+
 import msgspec
 import pytest
 
@@ -39,6 +41,24 @@ def test_container(policy, state, events, kind):
 
 
 @pytest.mark.parametrize(
+    ("change", "actions", "expected"),
+    [
+        ({}, [], True),
+        ({}, ["kill", "die"], False),
+        ({"OOMKilled": False}, ["die"], False),
+        ({"ExitCode": 1}, [], False),
+        ({"Running": True}, [], False),
+    ],
+)
+async def test_survived_oom_kill_does_not_explain_an_exit(change, actions, expected):
+    state = {"ExitCode": 137, "OOMKilled": True, "StartedAt": "2026-01-01T00:00:00Z", **change}
+    engine = AsyncMock()
+    engine.inspect.return_value = msgspec.convert({"Id": "1", "State": state}, ContainerDetails)
+    engine.past_exits.return_value = [EngineEvent(action=a, actor=EventActor()) for a in actions]
+    assert (await docker.read_exit(engine, None, "1" * 64)).was_oom_killed is expected
+
+
+@pytest.mark.parametrize(
     ("properties", "kind"),
     [
         ("loaded failed failed exit-code", "failed"),
@@ -54,4 +74,5 @@ def test_container(policy, state, events, kind):
 def test_unit(properties, kind):
     load, active, sub, result = properties.split()
     unit = Unit(id="a.service", load_state=load, active_state=active, sub_state=sub, result=result)
-    assert systemd.classify_exit(unit) == kind
+    status = systemd.describe_exit(unit)
+    assert (status.kind, status.was_oom_killed) == (kind, result == "oom-kill")

@@ -167,8 +167,8 @@ class Collector:
                 self._request_sample("replace an invalid observation")
             return
         match decoded.message:
-            case Observation(sequence=sequence, oom_kills=kills):
-                self._oom_kills.reporter.recover(kills)
+            case Observation(sequence=sequence) as last:
+                self._oom_kills.recover(last, self._boot_id)
                 self._sequence = max(self._sequence, (sequence or 0) + 1)
             case Pressure() as pressure if not decoded.listed:
                 self._on_pressure(pressure)

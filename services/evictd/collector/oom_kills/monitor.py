@@ -1,6 +1,7 @@
 """Notice OOM kills in the samples, gather the evidence in the background, and report them.
 
 `victims` finds the workload, `limits` the limit that was hit, and `reports` builds the events.
+`missed` covers the time before the first sample.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -16,6 +17,7 @@ from evictd.collector.oom_kills.limits import (
     read_counts,
     read_local_kills,
 )
+from evictd.collector.oom_kills.missed import find_missed_kills
 from evictd.collector.oom_kills.reports import KillReporter
 from evictd.collector.oom_kills.victims import Instance, RecentPeak, VictimFinder
 from evictd.collector.sampler import Sample
@@ -35,7 +37,7 @@ from evictd.runtimes import Runtime, Workload
 from evictd.runtimes.cgroup.mounts import locate
 from evictd.runtimes.interface import ExitReporter, OomReporter
 from evictd.runtimes.processes import PROCESS_ERRORS, open_process
-from evictd_schemas import Cause, Pod, ThresholdStatus, TrackedProcess
+from evictd_schemas import Cause, Observation, Pod, ThresholdStatus, TrackedProcess
 from evictd_schemas.sources import Sources
 
 POLL_SECONDS = 1.0
@@ -65,6 +67,13 @@ class OomKillMonitor:
         self._parents: set[str] = set()
         self._baselines: dict[Path, AncestorCounts] = {}
         self._local_kills: dict[str, int] = {}
+        self._before_restart: Observation | None = None
+
+    def recover(self, last: Observation, boot_id: str | None) -> None:
+        """Continue from an earlier collector's observation. A reboot ends its workloads anyway."""
+        self.reporter.recover(last.oom_kills)
+        if self._sample is None and last.boot_id == boot_id:
+            self._before_restart = last
 
     def observe(
         self, sample: Sample, listed: Sequence[Workload], tracked: Sequence[TrackedProcess] | None
@@ -82,7 +91,7 @@ class OomKillMonitor:
                 item.ended_seconds = now.boot_seconds
         self.observe_memory(sample)
         self._sample = sample
-        if finder.has_kills or self._list_parents() != self._parents:
+        if finder.has_kills or self._before_restart or self._list_parents() != self._parents:
             self._sampled.set()
 
     def observe_memory(self, sample: Sample) -> None:
@@ -110,6 +119,9 @@ class OomKillMonitor:
             self._sampled = anyio.Event()
             counts = await self._read_ancestors()
             self._baselines = {path: self._baselines.get(path, counts[path]) for path in counts}
+            for event in await self._explain_missed():
+                publish(event)
+                request_sample()
             if not self._finder.has_kills:
                 continue
             local = await self._read_local_kills()
@@ -123,6 +135,16 @@ class OomKillMonitor:
             else:
                 self._baselines, self._local_kills = counts, local or {}
             request_sample()
+
+    async def _explain_missed(self) -> list[Emit]:
+        """Report the kills from before this collector's start, once every runtime has answered."""
+        last, sample = self._before_restart, self._sample
+        if last is None or sample is None or not sample.readings.pods_complete:
+            return []
+        self._before_restart = None
+        now = sample.readings.now.utc
+        kills = find_missed_kills(last, self._finder.instances, self._runtimes, now)
+        return [event async for kill, pod in kills for event in self.reporter.report(kill, pod)]
 
     async def _explain(self, counts: dict[Path, AncestorCounts], *, is_foreign: bool) -> list[Emit]:
         finder, sample = self._finder, self._sample

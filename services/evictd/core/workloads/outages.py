@@ -1,5 +1,6 @@
 """The values of an `Outage`, and a runtime's account of a workload that should run."""
 
+from datetime import datetime
 from enum import StrEnum
 
 from msgspec import Struct
@@ -48,6 +49,9 @@ class ExitStatus(Struct, frozen=True, kw_only=True):
     """It is running, and its predecessor is known to have exited with code 0."""
     was_terminated: bool = False
     """Its exit code shows that SIGTERM ended it, which the OOM killer never sends."""
+    was_oom_killed: bool = False
+    """It has failed, and its runtime blames the kernel's OOM killer."""
+    exit_time: datetime | None = None
 
 
 def list_reported(status: WorkerStatus) -> list[PodReference]:

@@ -38,11 +38,16 @@ async def read_exit(engine: Engine, name: WorkloadName, container_id: str) -> Ex
         with suppress(PeerError):
             events = await engine.past_exits(container_id, since, ("die", "kill", "stop"))
     codes = [event.actor.exit_code for event in events if event.action == "die"]
+    state = container.state
+    kind = classify_exit(container, events)
+    was_killed = kind is ExitKind.FAILED and state.exit_code == KILLED_EXIT_CODE
     return ExitStatus(
-        kind=classify_exit(container, events),
+        kind=kind,
         uid=container_uid(container),
-        follows_clean_exit=container.state.running and codes[-1:] == ["0"],
-        was_terminated=container.state.exit_code == TERMINATED_EXIT_CODE,
+        follows_clean_exit=state.running and codes[-1:] == ["0"],
+        was_terminated=state.exit_code == TERMINATED_EXIT_CODE,
+        was_oom_killed=was_killed and state.oom_killed,
+        exit_time=None if state.running else parse_timestamp(state.finished_at),
     )
 
 

@@ -12,7 +12,13 @@ async def read_unit_exit(manager: Manager, name: str) -> ExitStatus | None:
         units = await manager.show([name])
     except EvictdError:
         return None
-    return next((ExitStatus(kind=classify_exit(unit)) for unit in units), None)
+    return next(map(describe_exit, units), None)
+
+
+def describe_exit(unit: Unit) -> ExitStatus:
+    kind = classify_exit(unit)
+    was_oom_killed = kind is ExitKind.FAILED and unit.result == "oom-kill"
+    return ExitStatus(kind=kind, was_oom_killed=was_oom_killed)
 
 
 def classify_exit(unit: Unit) -> ExitKind:
