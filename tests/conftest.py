@@ -18,7 +18,6 @@ from blockbuster import BlockBuster
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 from looptime._internal import plugin as looptime_plugin
-from tests.blocking_calls import build_detector
 
 pytest.register_assert_rewrite("tests.infra.bus_contract", "tests.runtimes.runtime_contract")
 
@@ -198,7 +197,7 @@ def session_loop() -> Iterator[None]:
 @pytest.fixture(scope="session")
 def blocking_call_detector() -> BlockBuster:
     """Build the detector once, since that takes longer than most tests."""
-    return build_detector()
+    return BlockBuster()
 
 
 @pytest.fixture(autouse=True)

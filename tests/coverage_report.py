@@ -6,8 +6,9 @@ a cheap probe on each line instead. Subprocesses are not measured.
 
 import json
 import tomllib
-from contextlib import ExitStack
+from importlib.machinery import SourceFileLoader
 from pathlib import Path
+from types import CodeType
 from typing import Any
 
 import pytest
@@ -39,10 +40,17 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     # With these, a module that no test imports counts as not covered.
     directories = [str(path) for path in packages.values() if path.is_dir()]
     probes = slipcover.Slipcover(d_miss_threshold=KEEP_PROBES, source=directories)
-    matcher = slipcover.FileMatcher(sources=packages.values())
-    stack = ExitStack()
-    stack.enter_context(slipcover.ImportManager(probes, matcher))
-    early_config.add_cleanup(stack.close)
+    get_code = SourceFileLoader.get_code
+
+    def get_probed_code(loader: SourceFileLoader, name: str) -> CodeType:
+        code = get_code(loader, name)
+        is_pure = any(map(Path(loader.path).is_relative_to, packages.values()))
+        return probes.instrument(code) if is_pure else code
+
+    # SlipCover's import hook would miss the modules that `evictd._deprecated` loads with its own.
+    patch = pytest.MonkeyPatch()
+    patch.setattr(SourceFileLoader, "get_code", get_probed_code)
+    early_config.add_cleanup(patch.undo)
     early_config.pluginmanager.register(CoverageReport(packages, probes))
 
 

@@ -14,7 +14,6 @@ import anyio
 import msgspec
 import pytest
 from blockbuster import BlockBuster
-from tests.blocking_calls import build_detector
 
 from evictd.collector.service import Collector
 from evictd.core.effects import StartOutcome, StopOutcome
@@ -38,7 +37,7 @@ NODE = "edge"
 @pytest.fixture(scope="session")
 def blocking_call_detector() -> BlockBuster:
     """Allow blocking calls on the event loop in `inline`, and for fake host files."""
-    detector = build_detector()
+    detector = BlockBuster()
     for function in detector.functions.values():
         function.can_block_in("evictd/infra/concurrency.py", "inline")
         function.can_block_in("collector/conftest.py", "write")
