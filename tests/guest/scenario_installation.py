@@ -153,6 +153,7 @@ def test_broker_is_unprivileged_and_the_state_is_private() -> None:
     run("chown", "-R", "root:root", STATE)
     follow("Upgrade")
     assert list_broker_users() == ["mosquitto"]
+    wait_until_listed()
     shell("sudo evictd hold 1m _/web")
     assert {path.stat().st_mode & 0o777 for path in (STATE, STATE / "broker")} == {0o700}
     assert {path.stat().st_mode & 0o777 for path in (STATE / "broker").iterdir()} == {0o600}

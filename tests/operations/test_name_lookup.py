@@ -2,7 +2,7 @@
 
 import pytest
 from msgspec import structs
-from tests.views.bus import NODE, WEB, FakeBus, pod
+from tests.views.bus import NODE, WEB, FakeBus, ago, pod
 
 from evictd.core.errors import NotFoundError
 from evictd.operations import name_lookup
@@ -42,6 +42,17 @@ def test_unknown_name_lists_the_available_ones() -> None:
         NotFoundError, match=f"there is no workload 'wbe'; available: {NODE} shop/w"
     ):
         find_running_pod(bus.cache, "wbe")
+
+
+def test_incomplete_list_does_not_deny_a_workload() -> None:
+    bus = FakeBus()
+    listing = {"pods": [pod("web")], "podsComplete": False}
+    bus.publish(topics.OBSERVATION, {"node": NODE, "time": ago(1), "signals": {}, **listing})
+    assert resolve_hold_target(bus.cache, "web", NODE) == (NODE, "shop/web")
+    with pytest.raises(NotFoundError, match=f"has not read all workloads of {NODE}"):
+        find_running_pod(bus.cache, "db")
+    with pytest.raises(NotFoundError, match="evictd hold --file"):
+        resolve_hold_target(bus.cache, "db", NODE)
 
 
 def test_ambiguous_name_is_rejected() -> None:

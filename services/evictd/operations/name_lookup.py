@@ -177,7 +177,21 @@ def find_workload(cache: Cache, name: str, running: Sequence[tuple[str, P]]) -> 
             f"{qualified_name(reference)} on {node} was stopped by evictd; see `evictd status` "
             "for details, or start it with `evictd restore`"
         )
-    return find_one("workload", name, running, pod_names)
+    return find_listed(cache, name, running)
+
+
+def find_listed(
+    cache: Cache, name: str, workloads: Sequence[tuple[str, P]], alternative: str = ""
+) -> tuple[str, P]:
+    """Like `find_one`, but do not deny a workload that an incomplete list may lack."""
+    observations = cache.objects(topics.OBSERVATION)
+    nodes = [item.place.node for item in observations if not item.message.pods_complete]
+    if nodes and not any(name in tuple(pod_names(item)) for item in workloads):
+        raise NotFoundError(
+            f"{name!r} is not listed, but evictd has not read all workloads of "
+            f"{', '.join(nodes[:NAMES_MAX])}; check `evictd status` and try again{alternative}"
+        )
+    return find_one("workload", name, workloads, pod_names)
 
 
 def find_stopped_pod(

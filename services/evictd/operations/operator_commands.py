@@ -20,7 +20,7 @@ from evictd.core.workloads.identity import is_pattern
 from evictd.core.workloads.names import qualified_name
 from evictd.evictor.commands.operator_commands import FINAL_COMMAND_STATES, CommandState
 from evictd.operations.name_lookup import (
-    find_one,
+    find_listed,
     list_known_pods,
     list_services,
     list_stopped_pods,
@@ -107,7 +107,8 @@ def resolve_hold_target(cache: Cache, pod: str | None, node: str) -> tuple[str, 
     workloads = [*list_known_pods(cache), *list_stopped_pods(cache), *services]
     if is_pattern(name) and not any(name in pod_names(item) for item in workloads):
         raise NotFoundError(f"{pod[:80]!r} is a pattern; name one workload or service, or none")
-    workload_node, workload = find_one("workload", name, workloads, pod_names)
+    alternative = ", or run `evictd hold --file` with the full name on that node"
+    workload_node, workload = find_listed(cache, name, workloads, alternative)
     return workload_node, qualified_name(workload)
 
 
