@@ -16,11 +16,11 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.errors import PeerError
-from evictd.runtimes.docker.client import CONNECT_SECONDS, create_client
+from evictd.runtimes.docker.client import CONNECT_SECONDS, LIST_SECONDS, create_client
 from evictd.runtimes.docker.models import RestartPolicy
 
-CALL_SECONDS = 3.0
-"""Timeout per endpoint. A healthy engine responds in milliseconds."""
+CALL_SECONDS = LIST_SECONDS
+"""Timeout per endpoint. An engine that is fast enough for the collector must not count as hung."""
 CONTAINERS_MAX = 500
 """Maximum containers inspected, to keep the interactive probe fast."""
 CONCURRENT_INSPECTIONS = 8
