@@ -19,6 +19,7 @@ import msgspec
 
 from evictd.core.errors import PeerError
 from evictd.infra.scheduling import URGENCY, Urgency
+from evictd.infra.slow_read import SlowRead
 from evictd.runtimes.docker.models import (
     CacheRecord,
     ContainerDetails,
@@ -40,6 +41,8 @@ CONNECT_SECONDS = 2.0
 """Connection timeout. A local socket connects immediately or not at all."""
 LIST_SECONDS = 5.0
 """Timeout for list calls, which a healthy engine answers in milliseconds."""
+INFORMATION_SECONDS = 30.0
+"""Timeout for `GET /info`. Podman asks the package manager about its helper programs for this."""
 INSPECT_SECONDS = 2.0
 """Timeout for one inspect call, kept short so a hung container does not delay the others."""
 HARD_INSPECT_SECONDS = 8.0
@@ -96,6 +99,7 @@ class Engine:
         self._client: aiodocker.Docker | None = None
         self._stops = 0
         self._disk_usage_lock = anyio.Lock()
+        self._information = SlowRead(self._read_information)
 
     @property
     def is_local(self) -> bool:
@@ -103,8 +107,12 @@ class Engine:
         return self.address.startswith(SCHEME)
 
     async def information(self) -> EngineInfo:
-        """Return the engine's system information (`GET /info`)."""
-        return await self._fetch("info", LIST_SECONDS, EngineInfo, self._get_client().system.info)
+        """Return the engine's system information. After a timeout, the request continues."""
+        return await self._call("info", LIST_SECONDS, self._information)
+
+    async def _read_information(self) -> EngineInfo:
+        request = self._get_client().system.info
+        return await self._fetch("info", INFORMATION_SECONDS, EngineInfo, request)
 
     async def containers(self, limit: int | None = None) -> tuple[ContainerSummary, ...]:
         """List all containers, including stopped ones, or only the newest `limit` of them."""
@@ -369,6 +377,7 @@ class Engine:
 
     async def close(self) -> None:
         """Close the connections to the engine."""
+        await self._information.close()
         if self._client is not None:
             await self._client.close()
             self._client = None
