@@ -4,6 +4,8 @@ import pytest
 from msgspec import structs
 from tests.views.bus import NODE, WEB, FakeBus, ago, pod
 
+from evictd.cli.get import select
+from evictd.cli.resource_selection import parse_selections
 from evictd.core.errors import NotFoundError
 from evictd.operations import name_lookup
 from evictd.operations.holds import is_related
@@ -44,7 +46,7 @@ def test_unknown_name_lists_the_available_ones() -> None:
         find_running_pod(bus.cache, "wbe")
 
 
-def test_incomplete_list_does_not_deny_a_workload() -> None:
+async def test_incomplete_list_does_not_deny_a_workload() -> None:
     bus = FakeBus()
     listing = {"pods": [pod("web")], "podsComplete": False}
     bus.publish(topics.OBSERVATION, {"node": NODE, "time": ago(1), "signals": {}, **listing})
@@ -53,6 +55,9 @@ def test_incomplete_list_does_not_deny_a_workload() -> None:
         find_running_pod(bus.cache, "db")
     with pytest.raises(NotFoundError, match="evictd hold --file"):
         resolve_hold_target(bus.cache, "db", NODE)
+    (selection,) = parse_selections("workloads", ["db"], None, None)
+    with pytest.raises(NotFoundError, match=f"has not read all workloads of {NODE}"):
+        await select(None, bus.cache, selection)
 
 
 def test_ambiguous_name_is_rejected() -> None:

@@ -20,7 +20,7 @@ from evictd.cli.resource_selection import (
 from evictd.cli.watch import watch
 from evictd.client import Cache
 from evictd.core.errors import PeerError
-from evictd.operations.name_lookup import find_one
+from evictd.operations.name_lookup import find_one, list_incomplete_nodes, require_complete_list
 from evictd.views.disk.inventory import describe_disks
 from evictd.views.text.formatting import STRUCTURED, Item, Output, format_document, format_items
 
@@ -136,6 +136,8 @@ async def select(bus: BusOptions, cache: Cache, selection: ResourceSelection) ->
     items = list(KINDS[selection.kind].items(cache, utc_now()))
     for name in selection.names:
         if not any(name in selection.names_of(item) for item in items):
+            if selection.kind == "workloads":
+                require_complete_list(name, list_incomplete_nodes(cache))
             find_one(selection.singular, name, items, selection.names_of)
     return [item for item in items if selection.includes(item)]
 

@@ -17,7 +17,12 @@ from evictd.core.text.formatting import sanitize_text
 from evictd.core.workloads.names import qualified_name
 from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, explain_ranking
-from evictd.operations.name_lookup import find_one, pod_names, resolve_container
+from evictd.operations.name_lookup import (
+    find_one,
+    pod_names,
+    require_complete_list,
+    resolve_container,
+)
 from evictd.views.configuration.effective import requires_opt_in
 from evictd.views.configuration.process_settings import list_covered
 from evictd.views.predictions.node_snapshot import parse_signal, without_simulated_victims
@@ -80,7 +85,7 @@ def explain_command(pod: str, signal: str | None, output: str, **source: Any) ->
     snapshot = load_snapshot(**source)
     explanation = explain_ranking(snapshot, parse_signal(signal))
     try:
-        index = find_rank_index(explanation, pod, snapshot.rules.node)
+        index = find_rank_index(explanation, pod, snapshot)
     except NotFoundError as error:
         for name in snapshot.state.restores.absent:
             if pod in (name, name.partition("/")[2]):
@@ -106,11 +111,15 @@ def _find_process_obstacle(snapshot: NodeSnapshot, source: Mapping[str, Any]) ->
     return explain_process_eviction(configuration) if is_local else ""
 
 
-def find_rank_index(explanation: Explanation, text: str, node: str) -> int:
+def find_rank_index(explanation: Explanation, text: str, snapshot: NodeSnapshot) -> int:
     """Return a workload's index in the ranking. Raises `NotFoundError` if unknown or ambiguous."""
     pods = [entry.pod for entry in explanation.entries]
     name = resolve_container(text, ((qualified_name(pod), pod) for pod in pods))
-    _, pod = find_one("running workload", name, ((node, pod) for pod in pods), pod_names)
+    node = snapshot.rules.node
+    running = [(node, pod) for pod in pods]
+    if not any(name in pod_names(item) for item in running):
+        require_complete_list(name, () if snapshot.update.observation.pods_complete else (node,))
+    _, pod = find_one("running workload", name, running, pod_names)
     return explanation.index_of(pod.uid)
 
 

@@ -184,14 +184,23 @@ def find_listed(
     cache: Cache, name: str, workloads: Sequence[tuple[str, P]], alternative: str = ""
 ) -> tuple[str, P]:
     """Like `find_one`, but do not deny a workload that an incomplete list may lack."""
+    if not any(name in tuple(pod_names(item)) for item in workloads):
+        require_complete_list(name, list_incomplete_nodes(cache), alternative)
+    return find_one("workload", name, workloads, pod_names)
+
+
+def list_incomplete_nodes(cache: Cache) -> list[str]:
     observations = cache.objects(topics.OBSERVATION)
-    nodes = [item.place.node for item in observations if not item.message.pods_complete]
-    if nodes and not any(name in tuple(pod_names(item)) for item in workloads):
+    return [item.place.node for item in observations if not item.message.pods_complete]
+
+
+def require_complete_list(name: str, incomplete: Sequence[str], alternative: str = "") -> None:
+    """Raise `NotFoundError` if the unknown workload `name` may run on an `incomplete` node."""
+    if incomplete:
         raise NotFoundError(
             f"{name!r} is not listed, but evictd has not read all workloads of "
-            f"{', '.join(nodes[:NAMES_MAX])}; check `evictd status` and try again{alternative}"
+            f"{', '.join(incomplete[:NAMES_MAX])}; check `evictd status` and try again{alternative}"
         )
-    return find_one("workload", name, workloads, pod_names)
 
 
 def find_stopped_pod(
