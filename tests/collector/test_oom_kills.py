@@ -415,3 +415,33 @@ async def test_kill_between_two_collectors_is_reported_once(harness, kernel, has
         kills = watcher.last.oom_kills
         assert [(k.pod.name, k.time, k.ended and k.listed, k.times) for k in kills] == expected
         assert len(messages(watcher)) == len(expected)
+
+
+async def test_missed_kills_of_replicas_survive_failed_and_hung_queries(harness, kernel):
+    for number in range(1, 5):
+        kernel.start(f"web-{number}", 100, protected=True, service="web")
+    async with harness.running():
+        await asyncio.sleep(15)
+    for name in ("web-1", "web-2", "web-3"):
+        kernel.end(name)
+    asked = []
+
+    async def read_exit(_namespace, name, _id):
+        asked.append(name)
+        if name == "web-1":
+            await asyncio.Event().wait()
+        if asked.count(name) == 1:
+            return None
+        return ExitStatus(
+            kind=ExitKind.FAILED, was_oom_killed=True, is_oom_uncertain=name == "web-3"
+        )
+
+    kernel.engine.read_exit = read_exit
+    async with harness.running() as watcher:
+        await asyncio.sleep(400)
+        assert "web-4" not in asked
+        asked.clear()
+        await asyncio.sleep(60)
+    assert not asked
+    kills = [(k.pod.name, k.times, "probably" in k.message) for k in watcher.last.oom_kills]
+    assert kills == [("web-2", 1, False), ("web-3", 1, True)]

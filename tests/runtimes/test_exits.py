@@ -59,6 +59,27 @@ async def test_survived_oom_kill_does_not_explain_an_exit(change, actions, expec
 
 
 @pytest.mark.parametrize(
+    ("seconds", "is_uncertain"),
+    [
+        ({"oom": 60, "die": 60}, False),
+        ({"oom": 1, "die": 60}, True),
+        ({"die": 60}, True),
+        ({}, True),
+    ],
+)
+async def test_only_events_confirm_an_oom_exit(seconds, is_uncertain):
+    state = {"ExitCode": 137, "OOMKilled": True, "StartedAt": "2026-01-01T00:00:00Z"}
+    engine = AsyncMock()
+    engine.inspect.return_value = msgspec.convert({"Id": "1", "State": state}, ContainerDetails)
+    engine.past_exits.side_effect = lambda _id, _since, actions: [
+        EngineEvent(action=action, actor=EventActor(), time_nano=time * 10**9)
+        for action, time in seconds.items()
+        if action in actions
+    ]
+    assert (await docker.read_exit(engine, None, "1" * 64)).is_oom_uncertain is is_uncertain
+
+
+@pytest.mark.parametrize(
     ("properties", "kind"),
     [
         ("loaded failed failed exit-code", "failed"),

@@ -3,33 +3,65 @@
 The counters of that time are lost, so only a workload that has stayed down can be found.
 """
 
-from collections.abc import AsyncIterator, Collection, Sequence
-from datetime import datetime
+from collections.abc import Collection, Sequence
 
 import anyio
 
+from evictd.core.time import Now
 from evictd.core.workloads.pods import is_active, pod_reference
 from evictd.runtimes import Runtime
 from evictd.runtimes.interface import ExitReporter
 from evictd_schemas import Observation, OomKill, Pod
 
 QUERY_SECONDS = 5.0
+"""The limit for one round of queries, during which new kills wait."""
+RETRY_SECONDS = 300.0
 
 
-async def find_missed_kills(
-    last: Observation, running: Collection[str], runtimes: Sequence[Runtime], now: datetime
-) -> AsyncIterator[tuple[OomKill, Pod]]:
-    """Ask about each workload of the previous collector's `last` observation that has vanished.
+class MissedKills:
+    """Asks the runtimes about each vanished workload of the previous collector."""
 
-    `running` has the UIDs that this collector has seen. `now` stands in for an unknown exit time.
-    """
-    reporters = {item.name: item for item in runtimes if isinstance(item, ExitReporter)}
-    known = {*running, *(kill.pod.uid for kill in last.oom_kills if kill.pod and kill.ended)}
-    for pod in filter(is_active, last.pods or ()):
-        if pod.uid in known or pod.runtime not in reporters:
-            continue
-        status = None
+    def __init__(self, runtimes: Sequence[Runtime]) -> None:
+        self._reporters = {item.name: item for item in runtimes if isinstance(item, ExitReporter)}
+        self._pending: list[Pod] = []
+        self._deadline: float | None = None
+
+    @property
+    def is_pending(self) -> bool:
+        return bool(self._pending)
+
+    def recover(self, last: Observation) -> None:
+        """Start from the previous collector's last observation."""
+        reported = {kill.pod.uid for kill in last.oom_kills if kill.pod and kill.ended}
+        self._pending = [
+            pod
+            for pod in last.pods or ()
+            if is_active(pod) and pod.uid not in reported and pod.runtime in self._reporters
+        ]
+
+    async def find(self, seen: Collection[str], now: Now) -> list[tuple[OomKill, Pod]]:
+        """Return the kills among the UIDs not `seen`. The next call repeats unanswered queries."""
+        self._pending = [pod for pod in self._pending if pod.uid not in seen]
+        kills = []
         with anyio.move_on_after(QUERY_SECONDS):
-            status = await reporters[pod.runtime].read_exit(pod.namespace, pod.name, pod.runtime_id)
-        if status is not None and status.was_oom_killed:
-            yield OomKill(pod=pod_reference(pod), time=status.exit_time or now, ended=True), pod
+            for pod in tuple(self._pending):
+                # A query that hangs comes last in the next round.
+                self._pending.append(self._pending.pop(0))
+                reporter = self._reporters[pod.runtime]
+                status = await reporter.read_exit(pod.namespace, pod.name, pod.runtime_id)
+                if status is None:
+                    continue
+                self._pending.pop()
+                if status.was_oom_killed:
+                    kill = OomKill(
+                        pod=pod_reference(pod),
+                        time=status.exit_time or now.utc,
+                        ended=True,
+                        likely=status.is_oom_uncertain,
+                    )
+                    kills.append((kill, pod))
+        if self._deadline is None:
+            self._deadline = now.boot_seconds + RETRY_SECONDS
+        elif now.boot_seconds >= self._deadline:
+            self._pending.clear()
+        return kills

@@ -17,7 +17,7 @@ from evictd.collector.oom_kills.limits import (
     read_counts,
     read_local_kills,
 )
-from evictd.collector.oom_kills.missed import find_missed_kills
+from evictd.collector.oom_kills.missed import MissedKills
 from evictd.collector.oom_kills.reports import KillReporter
 from evictd.collector.oom_kills.victims import Instance, RecentPeak, VictimFinder
 from evictd.collector.sampler import Sample
@@ -67,13 +67,13 @@ class OomKillMonitor:
         self._parents: set[str] = set()
         self._baselines: dict[Path, AncestorCounts] = {}
         self._local_kills: dict[str, int] = {}
-        self._before_restart: Observation | None = None
+        self._missed = MissedKills(runtimes)
 
     def recover(self, last: Observation, boot_id: str | None) -> None:
         """Continue from an earlier collector's observation. A reboot ends its workloads anyway."""
         self.reporter.recover(last.oom_kills)
         if self._sample is None and last.boot_id == boot_id:
-            self._before_restart = last
+            self._missed.recover(last)
 
     def observe(
         self, sample: Sample, listed: Sequence[Workload], tracked: Sequence[TrackedProcess] | None
@@ -91,7 +91,7 @@ class OomKillMonitor:
                 item.ended_seconds = now.boot_seconds
         self.observe_memory(sample)
         self._sample = sample
-        if finder.has_kills or self._before_restart or self._list_parents() != self._parents:
+        if finder.has_kills or self._missed.is_pending or self._list_parents() != self._parents:
             self._sampled.set()
 
     def observe_memory(self, sample: Sample) -> None:
@@ -138,13 +138,11 @@ class OomKillMonitor:
 
     async def _explain_missed(self) -> list[Emit]:
         """Report the kills from before this collector's start, once every runtime has answered."""
-        last, sample = self._before_restart, self._sample
-        if last is None or sample is None or not sample.readings.pods_complete:
+        sample = self._sample
+        if sample is None or not sample.readings.pods_complete:
             return []
-        self._before_restart = None
-        now = sample.readings.now.utc
-        kills = find_missed_kills(last, self._finder.instances, self._runtimes, now)
-        return [event async for kill, pod in kills for event in self.reporter.report(kill, pod)]
+        kills = await self._missed.find(self._finder.instances, sample.readings.now)
+        return [event for kill, pod in kills for event in self.reporter.report(kill, pod)]
 
     async def _explain(self, counts: dict[Path, AncestorCounts], *, is_foreign: bool) -> list[Emit]:
         finder, sample = self._finder, self._sample

@@ -51,6 +51,8 @@ class ExitStatus(Struct, frozen=True, kw_only=True):
     """Its exit code shows that SIGTERM ended it, which the OOM killer never sends."""
     was_oom_killed: bool = False
     """It has failed, and its runtime blames the kernel's OOM killer."""
+    is_oom_uncertain: bool = False
+    """It may have survived that OOM kill, and ended later by another SIGKILL."""
     exit_time: datetime | None = None
 
 

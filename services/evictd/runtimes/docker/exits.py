@@ -17,6 +17,8 @@ from evictd.runtimes.own_container import FULL_ID
 TERMINATED_EXIT_CODE = 143
 RELOAD_SIGNALS = frozenset({"1", "10", "12"})
 """SIGHUP, SIGUSR1 and SIGUSR2, which `docker kill` sends without meaning to stop a container."""
+OOM_EXIT_NANOSECONDS = 2 * 10**9
+"""An exit this close to an OOM kill in the container is attributed to that kill."""
 RESTART_DELAY_MAX = timedelta(seconds=70)
 """A restart policy starts the next instance within about a minute."""
 
@@ -36,17 +38,19 @@ async def read_exit(engine: Engine, name: WorkloadName, container_id: str) -> Ex
     if started is not None and not container.state.has_never_run:
         since = started - RESTART_DELAY_MAX if container.state.running else started
         with suppress(PeerError):
-            events = await engine.past_exits(container_id, since, ("die", "kill", "stop"))
+            events = await engine.past_exits(container_id, since, ("die", "kill", "oom", "stop"))
     codes = [event.actor.exit_code for event in events if event.action == "die"]
     state = container.state
     kind = classify_exit(container, events)
     was_killed = kind is ExitKind.FAILED and state.exit_code == KILLED_EXIT_CODE
+    was_oom_killed = was_killed and state.oom_killed
     return ExitStatus(
         kind=kind,
         uid=container_uid(container),
         follows_clean_exit=state.running and codes[-1:] == ["0"],
         was_terminated=state.exit_code == TERMINATED_EXIT_CODE,
-        was_oom_killed=was_killed and state.oom_killed,
+        was_oom_killed=was_oom_killed,
+        is_oom_uncertain=was_oom_killed and not is_oom_exit(events),
         exit_time=None if state.running else parse_timestamp(state.finished_at),
     )
 
@@ -70,6 +74,15 @@ def classify_exit(container: ContainerDetails, events: Sequence[EngineEvent]) ->
     if state.exit_code == KILLED_EXIT_CODE and not has_evidence:
         return ExitKind.ENDED
     return ExitKind.ENDED if state.exit_code in (0, TERMINATED_EXIT_CODE) else ExitKind.FAILED
+
+
+def is_oom_exit(events: Sequence[EngineEvent]) -> bool:
+    """Return whether the first exit among a container's events came with an OOM kill."""
+    exited = min((event.time_nano for event in events if event.action == "die"), default=None)
+    return exited is not None and any(
+        event.action == "oom" and abs(event.time_nano - exited) < OOM_EXIT_NANOSECONDS
+        for event in events
+    )
 
 
 def is_stop_request(event: EngineEvent) -> bool:

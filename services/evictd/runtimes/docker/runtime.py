@@ -81,8 +81,6 @@ RECONNECT_SECONDS = 1.0
 
 LATE_STOP_SECONDS = 30.0
 """How long a start waits for the engine to confirm a direct stop, which would undo the start."""
-OOM_EXIT_NANOSECONDS = 2 * 10**9
-"""An exit this close to an OOM kill in the container is attributed to that kill."""
 
 CHANGE_KINDS = {
     "start": ChangeKind.STARTED,
@@ -199,11 +197,7 @@ class DockerRuntime:
         if started is None or self.name == container_to_pod.PODMAN:
             return False
         events = await self._engine.past_exits(listed.container.id, started)
-        exited = min((event.time_nano for event in events if event.action == "die"), default=None)
-        return exited is not None and any(
-            event.action == "oom" and abs(event.time_nano - exited) < OOM_EXIT_NANOSECONDS
-            for event in events
-        )
+        return exits.is_oom_exit(events)
 
     async def watch(self) -> AsyncIterator[Change]:
         """Yield container starts, exits and OOM kills from the engine's event stream.
