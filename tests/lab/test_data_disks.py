@@ -187,9 +187,9 @@ def test_database_is_named_in_time_and_stopped_only_with_a_threshold(
         assert re.search(r"evictd_signal_available_bytes\{.*Data%2E1.available", metrics)
         page.goto("http://127.0.0.1:18880/")
         expect(panel(page, "Disk usage")).to_contain_text(f"What uses the disk at {disk.path}")
-        expect(panel(page, "Health")).to_contain_text(
-            f"Data disk lowRunning low on disk space at {disk.path}"
-        )
+        health = panel(page, "Health")
+        expect(health).to_contain_text(f"Data disk lowUrgent: The disk at {disk.path} is full")
+        expect(health).to_contain_text(f"Running low on disk space at {disk.path}")
         check_layout(page, "data-disk")
         assert "Evict" not in shop.read_log()
 
