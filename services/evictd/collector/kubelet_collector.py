@@ -33,11 +33,13 @@ SOURCE_CONTENTS = {KUBELET_SOURCE: "statistics from the kubelet", KUBERNETES_RUN
 async def sample_node(runtime: KubernetesRuntime, clock: Clock) -> Sample:
     """Read the Summary and the cached pods. If one of them fails, the other is still reported."""
     failures = {}
+    remedies = {}
     summary, listing = SummaryResponse(node=NodeSummary()), Listing(complete=False)
     try:
         summary = await _read_summary(runtime)
     except PeerError as error:
         failures[KUBELET_SOURCE] = str(error)
+        remedies[KUBELET_SOURCE] = error.remedy
     with suppress(PeerError):
         listing = await runtime.list()
     if runtime.pods.error is not None:
@@ -50,6 +52,7 @@ async def sample_node(runtime: KubernetesRuntime, clock: Clock) -> Sample:
         measured=(),
         kill_count=None,
         failures=failures,
+        remedies=remedies,
         problems=listing.problems,
     )
 
@@ -58,9 +61,8 @@ async def _read_summary(runtime: KubernetesRuntime) -> SummaryResponse:
     summary = await runtime.kubelet.get(SUMMARY_ENDPOINT, SummaryResponse)
     if summary.node.node_name != runtime.node:
         raise PeerError(
-            f"the kubelet belongs to node {summary.node.node_name!r}, not {runtime.node!r}; "
-            "correct `node` or `kubeletUrl`"
-        )
+            f"the kubelet belongs to node {summary.node.node_name!r}, not {runtime.node!r}"
+        ).with_remedy("correct `node` or `kubeletUrl`")
     return summary
 
 

@@ -9,7 +9,7 @@
 Expected absence, such as a container that has just exited, is a return value, not an exception.
 """
 
-from typing import ClassVar
+from typing import ClassVar, Self
 
 
 class EvictdError(Exception):
@@ -28,6 +28,13 @@ class PeerError(EvictdError):
     """The broker, an engine or another program is unreachable or violated its protocol."""
 
     exit_code = 5
+    remedy = ""
+
+    def with_remedy(self, remedy: str) -> Self:
+        """Append advice to the message, and keep it for reports that show it separately."""
+        self.args = (f"{self}; {remedy}",)
+        self.remedy = remedy
+        return self
 
 
 class HostError(EvictdError):

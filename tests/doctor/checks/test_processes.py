@@ -2,6 +2,7 @@
 
 import pytest
 
+from evictd.core.errors import PeerError
 from evictd.doctor.checks import config, engine, oom
 from evictd.doctor.checks.config import ConfigFacts
 from evictd.doctor.checks.engine import OnlineWorker
@@ -358,3 +359,11 @@ def test_configuration_findings_reflect_errors_mode_and_thresholds(
     facts: ConfigFacts, checks: list[str]
 ) -> None:
     assert [f"{item.state} {item.check}" for item in config.check_config(facts)] == checks
+
+
+def test_failed_source_keeps_its_own_remedy():
+    error = PeerError("refused; twice").with_remedy("correct it; then reload")
+    facts = ConfigFacts(failures={"kubelet": str(error)}, remedies={"kubelet": error.remedy})
+    *_, finding = config.check_config(facts)
+    assert finding.text == "kubelet cannot be read: refused; twice"
+    assert finding.remedy == "correct it; then reload"

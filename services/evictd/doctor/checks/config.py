@@ -20,6 +20,7 @@ class ConfigFacts(Struct, frozen=True, kw_only=True):
     - `warnings`: settings that are valid but probably unintended on this host.
     - `lines`: the number of active thresholds.
     - `failures`: the error of each source that could not be read.
+    - `remedies`: the advice that such an error ends with, if any.
     """
 
     source: str = ""
@@ -31,6 +32,7 @@ class ConfigFacts(Struct, frozen=True, kw_only=True):
     mode: str = "observe"
     lines: int = 0
     failures: dict[str, str] = {}
+    remedies: dict[str, str] = {}
 
 
 def check_config(facts: ConfigFacts) -> Iterator[Finding]:
@@ -79,11 +81,13 @@ def check_config(facts: ConfigFacts) -> Iterator[Finding]:
             remedy="remove `evictionHard: {}` from the configuration",
         )
     for source, reason in sorted(facts.failures.items()):
+        remedy = facts.remedies.get(source, "")
+        cause = reason.removesuffix(f"; {remedy}")
         yield problem(
             "sources",
-            f"{source} cannot be read: {reason}",
+            f"{source} cannot be read: {cause}",
             means=(
                 "this source's signals cannot trigger evictions, or its workloads are not listed"
             ),
-            remedy="check the `sources` section of the configuration",
+            remedy=remedy or "check the `sources` section of the configuration",
         )

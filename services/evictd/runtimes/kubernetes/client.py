@@ -216,8 +216,8 @@ class KubeletClient:
             except ApiError as error:
                 if "CERTIFICATE_VERIFY_FAILED" not in error.status.message:
                     raise
-                status = Status(message=f"{error.status.message}; {UNTRUSTED_KUBELET_REMEDY}")
-                raise ApiError("get", resource, status) from error
+                untrusted = ApiError("get", resource, error.status)
+                raise untrusted.with_remedy(UNTRUSTED_KUBELET_REMEDY) from error
         path = f"{api_path('nodes/proxy', name=self._node)}/{endpoint}"
         return await self._api.request("get", "nodes/proxy", path, result)
 
