@@ -4,6 +4,7 @@ import asyncio
 import shutil
 from datetime import timedelta
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pytest
@@ -11,12 +12,14 @@ from msgspec import structs
 from tests.collector.conftest import MIB, NODE, StubRuntime
 
 from evictd.collector.oom_kills.limits import AncestorCounts, HostMemory, find_limit
+from evictd.collector.oom_kills.missed import MissedKills
 from evictd.collector.oom_kills.victims import SLOW_RUNTIME_SECONDS
 from evictd.collector.sources.host_processes import ProcessTracker
 from evictd.core.errors import PeerError
 from evictd.core.workloads.host_processes import process_pod
 from evictd.core.workloads.outages import ExitKind, ExitStatus
 from evictd.core.workloads.pods import pod_reference
+from evictd.infra.clock import SystemClock
 from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.processes import open_process
@@ -445,3 +448,15 @@ async def test_missed_kills_of_replicas_survive_failed_and_hung_queries(harness,
     assert not asked
     kills = [(k.pod.name, k.times, "probably" in k.message) for k in watcher.last.oom_kills]
     assert kills == [("web-2", 1, False), ("web-3", 1, True)]
+
+
+async def test_missed_kill_is_found_by_an_engine_that_learns_its_name_late(harness, kernel):
+    kernel.start("db", 100, runtime="podman")
+    async with harness.running() as watcher:
+        await asyncio.sleep(15)
+    status = ExitStatus(kind=ExitKind.FAILED, was_oom_killed=True)
+    engine = SimpleNamespace(name="docker", read_exit=AsyncMock(return_value=status))
+    missed = MissedKills([engine])
+    missed.recover(watcher.last)
+    engine.name = "podman"
+    assert [pod.name for _, pod in await missed.find((), SystemClock().now())] == ["db"]

@@ -22,7 +22,7 @@ class MissedKills:
     """Asks the runtimes about each vanished workload of the previous collector."""
 
     def __init__(self, runtimes: Sequence[Runtime]) -> None:
-        self._reporters = {item.name: item for item in runtimes if isinstance(item, ExitReporter)}
+        self._runtimes = runtimes
         self._pending: list[Pod] = []
         self._deadline: float | None = None
 
@@ -34,20 +34,22 @@ class MissedKills:
         """Start from the previous collector's last observation."""
         reported = {kill.pod.uid for kill in last.oom_kills if kill.pod and kill.ended}
         self._pending = [
-            pod
-            for pod in last.pods or ()
-            if is_active(pod) and pod.uid not in reported and pod.runtime in self._reporters
+            pod for pod in last.pods or () if is_active(pod) and pod.uid not in reported
         ]
 
     async def find(self, seen: Collection[str], now: Now) -> list[tuple[OomKill, Pod]]:
         """Return the kills among the UIDs not `seen`. The next call repeats unanswered queries."""
-        self._pending = [pod for pod in self._pending if pod.uid not in seen]
+        # Podman has its name only once it has answered.
+        reporters = {item.name: item for item in self._runtimes if isinstance(item, ExitReporter)}
+        self._pending = [
+            pod for pod in self._pending if pod.uid not in seen and pod.runtime in reporters
+        ]
         kills = []
         with anyio.move_on_after(QUERY_SECONDS):
             for pod in tuple(self._pending):
                 # A query that hangs comes last in the next round.
                 self._pending.append(self._pending.pop(0))
-                reporter = self._reporters[pod.runtime]
+                reporter = reporters[pod.runtime]
                 status = await reporter.read_exit(pod.namespace, pod.name, pod.runtime_id)
                 if status is None:
                     continue
