@@ -4552,7 +4552,7 @@ components:
 
         - `Start`: evictd started the workload.
 
-        - `OomKill`: the kernel killed it.
+        - `OomKill`: the kernel killed it, or probably did if `likely` is set.
 
         - `Stop`: evictd stopped it, and meant to restore it. The `failure` is then
         `Removed`.
@@ -4594,6 +4594,9 @@ components:
         runtimeName:
           type: string
           default: ''
+        likely:
+          type: boolean
+          default: false
       required:
       - pod
       - cause

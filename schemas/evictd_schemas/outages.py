@@ -13,7 +13,7 @@ class Outage(Struct, frozen=True, kw_only=True, rename="camel"):
     `cause` is what happened at `time`, and `pod` is the instance that had ended by then:
 
     - `Start`: evictd started the workload.
-    - `OomKill`: the kernel killed it.
+    - `OomKill`: the kernel killed it, or probably did if `likely` is set.
     - `Stop`: evictd stopped it, and meant to restore it. The `failure` is then `Removed`.
 
     `recovering` means that it is ready again, but has not been so for long enough. `runtime` and
@@ -28,6 +28,7 @@ class Outage(Struct, frozen=True, kw_only=True, rename="camel"):
     recovering: bool = False
     runtime: str = ""
     runtime_name: str = ""
+    likely: bool = False
 
 
 class StaleProxy(Struct, frozen=True, kw_only=True, rename="camel"):

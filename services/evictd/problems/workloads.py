@@ -59,7 +59,7 @@ def find_killed_services(state: NodeState) -> Iterator[Problem]:
             code=Code.KILLED,
             subject=name,
             since=outage.time,
-            message=f"{name} is down since the kernel killed it",
+            message=f"{name} is down since the kernel {'probably ' * outage.likely}killed it",
             detail=RECOVERING if outage.recovering else "it has not returned by itself",
             remedy=f"start it{_suggest_command(outage, 'start')}; {_suggest_forget(name)}",
         )

@@ -12,6 +12,8 @@ from evictd.core import structs
 from evictd.core.events.restarts import RestartFailure
 from evictd.core.workloads.outages import ExitKind, ExitStatus
 from evictd.infra.clock import LoopClock
+from evictd.problems.node_state import NodeState
+from evictd.problems.workloads import find_killed_services
 from evictd.responder.builtin.service import DefaultResponder
 from evictd_schemas import OomKill, Order, Pod, PodReference, topics
 
@@ -342,3 +344,14 @@ async def test_file_of_the_previous_release_is_read(node):
     )
     async with node.run_responder() as responder:
         assert list_outages(responder) == ["web Start Exited"]
+
+
+@pytest.mark.parametrize(("likely", "verb"), [(False, "killed"), (True, "probably killed")])
+async def test_problem_is_no_more_certain_than_its_kill(node, likely, verb):
+    async with node.run_responder():
+        await sample(node, 3, kills=await kill(node, DB, likely=likely))
+    async with node.run_responder() as responder:
+        await sample(node, 3)
+        state = NodeState(node=NODE, time=START, outages=responder.list_outages())
+    (problem,) = find_killed_services(state)
+    assert problem.message == f"shop/db is down since the kernel {verb} it"

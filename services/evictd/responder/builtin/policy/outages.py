@@ -103,8 +103,9 @@ def follow_kills(state: OutageState, kills: Iterable[OomKill]) -> OutageState:
                 cause=OutageCause.OOM_KILL,
                 runtime=kill.runtime,
                 runtime_name=kill.runtime_name,
+                likely=kill.likely,
             )
-        watch = watch if kill.likely else structs.replace(watch, failed_uid=uid)
+        watch = watch if kill.likely else structs.replace(watch, failed_uid=uid, likely=False)
         state = _put(drop_workload(state, pod), Progress(watch=watch))
     return state
 
@@ -186,6 +187,7 @@ def list_outages(state: OutageState) -> tuple[Outage, ...]:
             recovering=item.is_recovering,
             runtime=item.watch.runtime,
             runtime_name=item.watch.runtime_name,
+            likely=item.watch.likely,
         )
         for item in state.followed.values()
         if item.watch.failure

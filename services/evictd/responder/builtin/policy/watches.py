@@ -43,6 +43,7 @@ class Watch(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=Tru
     since: datetime | None = None
     runtime: str = ""
     runtime_name: str = ""
+    likely: bool = False
     requested: bool = False
     has_recovered: bool = False
     """An earlier failure has ended."""
