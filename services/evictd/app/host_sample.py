@@ -37,7 +37,7 @@ class HostSample:
 
     observation: Observation
     failures: dict[str, str]
-    remedies: Mapping[str, str] = field(default_factory=dict)
+    diagnoses: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     silent: tuple[str, ...] = ()
     unwatched_disks: Mapping[str, str] = field(default_factory=dict)
     workloads: tuple[Workload, ...] = ()
@@ -83,7 +83,7 @@ async def _sample_host(
     return HostSample(
         observation=result,
         failures=failures,
-        remedies=sample.remedies,
+        diagnoses=sample.diagnoses,
         silent=silent,
         unwatched_disks=sample.unwatched_disks,
         workloads=workloads,

@@ -33,13 +33,14 @@ SOURCE_CONTENTS = {KUBELET_SOURCE: "statistics from the kubelet", KUBERNETES_RUN
 async def sample_node(runtime: KubernetesRuntime, clock: Clock) -> Sample:
     """Read the Summary and the cached pods. If one of them fails, the other is still reported."""
     failures = {}
-    remedies = {}
+    diagnoses = {}
     summary, listing = SummaryResponse(node=NodeSummary()), Listing(complete=False)
     try:
         summary = await _read_summary(runtime)
     except PeerError as error:
         failures[KUBELET_SOURCE] = str(error)
-        remedies[KUBELET_SOURCE] = error.remedy
+        if error.diagnosis is not None:
+            diagnoses[KUBELET_SOURCE] = error.diagnosis
     with suppress(PeerError):
         listing = await runtime.list()
     if runtime.pods.error is not None:
@@ -52,7 +53,7 @@ async def sample_node(runtime: KubernetesRuntime, clock: Clock) -> Sample:
         measured=(),
         kill_count=None,
         failures=failures,
-        remedies=remedies,
+        diagnoses=diagnoses,
         problems=listing.problems,
     )
 

@@ -70,8 +70,8 @@ class Sample(Struct, frozen=True, kw_only=True):
     measured: tuple[MeasuredWorkload, ...]
     kill_count: int | None
     failures: dict[str, str]
-    remedies: Mapping[str, str] = {}
-    """The advice that a source's failure ends with, if any."""
+    diagnoses: Mapping[str, tuple[str, str]] = {}
+    """The cause and the remedy of each failure that has a known remedy."""
     problems: tuple[str, ...]
     unwatched_disks: Mapping[str, str] = {}
     """Why a file system that a container writes to has no signals, by mount point."""

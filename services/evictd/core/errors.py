@@ -28,12 +28,13 @@ class PeerError(EvictdError):
     """The broker, an engine or another program is unreachable or violated its protocol."""
 
     exit_code = 5
-    remedy = ""
+    diagnosis: tuple[str, str] | None = None
+    """The cause and the remedy, if a remedy is known."""
 
     def with_remedy(self, remedy: str) -> Self:
         """Append advice to the message, and keep it for reports that show it separately."""
+        self.diagnosis = (str(self), remedy)
         self.args = (f"{self}; {remedy}",)
-        self.remedy = remedy
         return self
 
 

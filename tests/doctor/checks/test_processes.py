@@ -363,7 +363,7 @@ def test_configuration_findings_reflect_errors_mode_and_thresholds(
 
 def test_failed_source_keeps_its_own_remedy():
     error = PeerError("refused; twice").with_remedy("correct it; then reload")
-    facts = ConfigFacts(failures={"kubelet": str(error)}, remedies={"kubelet": error.remedy})
+    facts = ConfigFacts(failures={"kubelet": str(error)}, diagnoses={"kubelet": error.diagnosis})
     *_, finding = config.check_config(facts)
     assert finding.text == "kubelet cannot be read: refused; twice"
     assert finding.remedy == "correct it; then reload"

@@ -20,7 +20,7 @@ class ConfigFacts(Struct, frozen=True, kw_only=True):
     - `warnings`: settings that are valid but probably unintended on this host.
     - `lines`: the number of active thresholds.
     - `failures`: the error of each source that could not be read.
-    - `remedies`: the advice that such an error ends with, if any.
+    - `diagnoses`: the cause and the remedy of each such error that has a known remedy.
     """
 
     source: str = ""
@@ -32,7 +32,7 @@ class ConfigFacts(Struct, frozen=True, kw_only=True):
     mode: str = "observe"
     lines: int = 0
     failures: dict[str, str] = {}
-    remedies: dict[str, str] = {}
+    diagnoses: dict[str, tuple[str, str]] = {}
 
 
 def check_config(facts: ConfigFacts) -> Iterator[Finding]:
@@ -81,8 +81,7 @@ def check_config(facts: ConfigFacts) -> Iterator[Finding]:
             remedy="remove `evictionHard: {}` from the configuration",
         )
     for source, reason in sorted(facts.failures.items()):
-        remedy = facts.remedies.get(source, "")
-        cause = reason.removesuffix(f"; {remedy}")
+        cause, remedy = facts.diagnoses.get(source, (reason, ""))
         yield problem(
             "sources",
             f"{source} cannot be read: {cause}",

@@ -128,7 +128,7 @@ def probe_config(resolved: ResolvedConfig, node: str) -> ConfigProbe:
         mode=rules.mode,
         lines=len(rows),
         failures={name: error for name, error in sample.failures.items() if name not in ENGINES},
-        remedies=dict(sample.remedies),
+        diagnoses=dict(sample.diagnoses),
     )
     filesystems = host.probe_filesystems(loaded.configuration.sources, sample.observation, rows)
     pods = sample.observation.pods or ()
