@@ -60,7 +60,9 @@ def stock_host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StockHost]:
 
 def test_doctor_finds_no_problem_after_the_installation(host: ExaminedHost) -> None:
     text = host.diagnosis
-    assert text.splitlines()[-1].startswith("0 problems, "), text
+    # The summary is on standard error, which `docker exec` does not keep in order with the checks.
+    assert re.search(r"\b0 problems, ", text), text
+    assert not re.search(r"exit code \d+$", text), text
     assert "v2 at /host/sys/fs/cgroup" in text, text
     assert "container evictd is the only instance" in text, text
     assert not re.search("cgroup PID limit|CPU quota", text), text
