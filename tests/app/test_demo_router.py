@@ -17,7 +17,7 @@ REQUEST = "evictd.io/node-pressure/shop/web-1"
 
 
 class DemoNode:
-    """Queues three observations, counts those delivered, and plays the evictor."""
+    """Queues three observations, counts those delivered, and plays the other workers."""
 
     filters = (topics.OBSERVATION.at(NODE),)
 
@@ -39,6 +39,10 @@ class DemoNode:
         self.router.incoming(Delivery(topic=topic, payload=payload), retain=True)
         await asyncio.sleep(0.01)
 
+    async def end_request(self) -> None:
+        await self.receive(f"evictionrequests/{REQUEST}", b"")
+        await self.receive(f"evictionrequests/{REQUEST}/status", b"")
+
     async def decide(self, sequence: int, *requests: str) -> None:
         decision = {"node": NODE, "time": "2026-01-01T00:00:00Z", "sequence": sequence}
         decision |= {"mode": "act", "action": "Wait", "reason": "", "evictionRequests": requests}
@@ -59,15 +63,27 @@ async def test_decision_that_overtakes_its_request_releases_nothing() -> None:
     await node.decide(1, REQUEST)
     await node.receive(f"evictionrequests/{REQUEST}", b"{}")
     assert node.delivered == 1
-    await node.receive(f"evictionrequests/{REQUEST}", b"")
+    await node.end_request()
     assert node.delivered == 2
 
 
 async def test_request_that_ends_before_its_decision_arrives_is_not_awaited() -> None:
     node = DemoNode()
     await node.receive(f"evictionrequests/{REQUEST}", b"{}")
-    await node.receive(f"evictionrequests/{REQUEST}", b"")
+    await node.end_request()
     await node.decide(1, REQUEST)
+    assert node.delivered == 2
+
+
+async def test_deletion_that_overtakes_the_controllers_messages_releases_nothing() -> None:
+    node = DemoNode()
+    await node.receive(f"evictionrequests/{REQUEST}", b"{}")
+    await node.decide(1, REQUEST)
+    await node.receive(f"evictionrequests/{REQUEST}", b"")
+    assert node.delivered == 1
+    await node.receive(f"evictionrequests/{REQUEST}/status", b"{}")
+    assert node.delivered == 1
+    await node.receive(f"evictionrequests/{REQUEST}/status", b"")
     assert node.delivered == 2
 
 

@@ -50,7 +50,12 @@ class _Queue:
     """The `sequence` of the last Decision before the current observation; None without one."""
     decided: bool = False
     requests: dict[str, bool] = field(default_factory=dict)
-    """Whether each eviction request seen since the current observation is still open, by topic."""
+    """Whether each eviction request seen since the current observation is still open, by topic.
+
+    A request is open until the controller has cleared its status. The requester's deletion uses
+    another connection, and can overtake the `Evicted` event from which the evaluator learns of the
+    stop.
+    """
 
     def record_decision(self, node: str, decision: Decision) -> None:
         """Note the current observation's Decision, and the requests that it has overtaken.
@@ -76,6 +81,7 @@ class DemoRouter(Router):
         topics.ORDER.everywhere(),
         topics.DECISION.everywhere(),
         topics.REQUEST.everywhere(domain="evictd.io"),
+        topics.REQUEST_STATUS.everywhere(domain="evictd.io"),
         topics.EVENT.everywhere(worker="evaluator", reason=MessageRejected.reason),
     )
 
@@ -117,7 +123,10 @@ class DemoRouter(Router):
         eviction request remains open.
         """
         if parsed_topic.kind is topics.REQUEST:
-            queue.requests[delivery.topic] = bool(delivery.payload)
+            if delivery.payload:
+                queue.requests[delivery.topic] = True
+        elif parsed_topic.kind is topics.REQUEST_STATUS:
+            queue.requests[delivery.topic.removesuffix("/status")] = bool(delivery.payload)
         elif parsed_topic.kind is topics.DECISION and (
             decision := try_decode(delivery.payload, Decision)
         ):
