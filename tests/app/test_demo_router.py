@@ -2,13 +2,14 @@
 
 import asyncio
 import json
+from datetime import UTC, datetime
 from types import SimpleNamespace
 
 import pytest
 
 from evictd.app.demo_router import RESULT_TIMEOUT_SECONDS, DemoRouter
 from evictd.infra.bus import Delivery, RetainedSnapshot
-from evictd_schemas import topics
+from evictd_schemas import Observation, topics
 
 pytestmark = pytest.mark.looptime
 
@@ -43,9 +44,9 @@ class DemoNode:
         await self.receive(f"evictionrequests/{REQUEST}", b"")
         await self.receive(f"evictionrequests/{REQUEST}/status", b"")
 
-    async def decide(self, sequence: int, *requests: str) -> None:
+    async def decide(self, sequence: int, *requests: str, action: str = "Wait") -> None:
         decision = {"node": NODE, "time": "2026-01-01T00:00:00Z", "sequence": sequence}
-        decision |= {"mode": "act", "action": "Wait", "reason": "", "evictionRequests": requests}
+        decision |= {"mode": "act", "action": action, "reason": "", "evictionRequests": requests}
         await self.receive("decision", json.dumps(decision).encode())
 
 
@@ -85,6 +86,16 @@ async def test_deletion_that_overtakes_the_controllers_messages_releases_nothing
     assert node.delivered == 1
     await node.receive(f"evictionrequests/{REQUEST}/status", b"")
     assert node.delivered == 2
+
+
+async def test_eviction_that_follows_a_reclaim_ends_the_wait_for_its_sample() -> None:
+    node = DemoNode()
+    await node.decide(1, action="Reclaim")
+    node.router._submit_sample(Observation(node=NODE, time=datetime.now(UTC), signals={}))
+    await node.decide(1, REQUEST, action="Evict")
+    assert node.delivered == 2
+    await node.end_request()
+    assert node.delivered == 3
 
 
 async def test_observation_without_an_effect_times_out() -> None:

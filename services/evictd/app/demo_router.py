@@ -47,7 +47,10 @@ class _Queue:
     timer: asyncio.Handle
     waiting: deque[Delivery]
     previous_sequence: int | None
-    """The `sequence` of the last Decision before the current observation; None without one."""
+    """The `sequence` of the last Decision before the current observation.
+
+    None without one, or if it began a reclaim, whose outcome can have the same `sequence`.
+    """
     decided: bool = False
     requests: dict[str, bool] = field(default_factory=dict)
     """Whether each eviction request seen since the current observation is still open, by topic.
@@ -184,7 +187,8 @@ class DemoRouter(Router):
         timeout = RESULT_TIMEOUT_SECONDS if has_effect else 0
         timer = asyncio.get_running_loop().call_later(timeout, self._advance, node)
         decision = try_decode(self.retained.get(topics.DECISION.at(node), b""), Decision)
-        self._queues[node] = _Queue(timer, waiting, None if decision is None else decision.sequence)
+        previous = None if decision is None or decision.action == "Reclaim" else decision.sequence
+        self._queues[node] = _Queue(timer, waiting, previous)
         payload = delivery.payload and _renew(node, delivery.payload, decision)
         super().incoming(Delivery(topic=delivery.topic, payload=payload), retain=not payload)
 
