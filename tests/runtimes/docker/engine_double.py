@@ -31,6 +31,8 @@ class EngineDouble:
         """Swarm objects by path, such as `tasks/ID`."""
         self.events: list[dict[str, Any]] = []
         self.hanging: set[str] = set()
+        self.delays: dict[str, float] = {}
+        """By path, the seconds before the response."""
         self.statistics: dict[str, dict[str, Any]] = {}
         self.refused: set[str] = set()
         """Prefixes of `METHOD path` that get a 403, as from a socket proxy."""
@@ -95,8 +97,7 @@ class EngineDouble:
         self.calls.append(f"{request.method} {path}?{request.query_string}".rstrip("?"))
         if endpoint(request.method, f"/{path}") is None:
             self.unlisted.append(f"{request.method} /{path}")
-        if any(path.startswith(hanging) for hanging in self.hanging):
-            await asyncio.Event().wait()
+        await self._delay(path)
         if any(f"{request.method} {path}".startswith(refused) for refused in self.refused):
             return web.Response(status=403)
         if self.garbage is not None and path != "version":
@@ -116,6 +117,12 @@ class EngineDouble:
         if isinstance(found, bytes):
             return web.Response(body=found, content_type="application/json")
         return web.json_response(found)
+
+    async def _delay(self, path: str) -> None:
+        if any(path.startswith(hanging) for hanging in self.hanging):
+            await asyncio.Event().wait()
+        if path in self.delays:
+            await asyncio.sleep(self.delays[path])
 
     def _lookup(self, path: str, words: list[str]) -> Any:
         if path == "version":

@@ -4,7 +4,6 @@ import asyncio
 from pathlib import Path
 
 import pytest
-from aiohttp import ClientSession, ClientTimeout
 from tests.runtimes.docker import endpoints
 from tests.runtimes.docker.engine_double import EngineDouble
 from tests.sockets import short_path
@@ -73,15 +72,10 @@ async def test_inspect_is_probed_even_if_list_is_refused(
 async def test_probe_continues_after_timeout(
     double: EngineDouble, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(engine_api, "CALL_SECONDS", 0.2)
-    request = ClientSession.request
-
-    def request_with_timeout(session: ClientSession, method: str, url: str) -> object:
-        # A stall of the test must not make the healthy endpoints time out.
-        timeout = session.timeout if url.endswith("/info") else ClientTimeout(total=20)
-        return request(session, method, url, timeout=timeout)
-
-    monkeypatch.setattr(ClientSession, "request", request_with_timeout)
+    # A stall of the test must not make the healthy endpoints time out.
+    monkeypatch.setattr(engine_api, "CALL_SECONDS", 20)
+    monkeypatch.setattr(engine_api, "SLOW_PATHS", ("/info",))
+    monkeypatch.setattr(engine_api, "INFORMATION_SECONDS", 0.2)
     double.hanging = {"info"}
     probe = await probe_engine(double.address)
     hanging = next(result for result in probe.answers if result.endpoint == "GET /info")
@@ -89,6 +83,21 @@ async def test_probe_continues_after_timeout(
     assert hanging.why == "no response within 0.2 s"
     assert statuses(probe)["GET /events"] == 200
     assert probe.information is None
+
+
+@pytest.mark.parametrize("path", ["version", "info"])
+async def test_slow_podman_is_not_taken_for_hung(double: EngineDouble, path: str) -> None:
+    double.delays = {path: engine_api.CALL_SECONDS + 1.5}  # aiohttp rounds a timeout up
+    assert statuses(await probe_engine(double.address))[f"GET /{path}"] == 200
+
+
+async def test_hung_engine_gets_only_the_short_timeout(
+    double: EngineDouble, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(engine_api, "CALL_SECONDS", 0.2)
+    double.hanging = {""}
+    (only,) = (await probe_engine(double.address)).answers
+    assert (only.endpoint, only.why) == ("GET /version", "no response within 0.2 s")
 
 
 async def test_oversized_response_is_abandoned(

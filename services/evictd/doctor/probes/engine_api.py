@@ -16,11 +16,18 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.errors import PeerError
-from evictd.runtimes.docker.client import CONNECT_SECONDS, LIST_SECONDS, create_client
+from evictd.runtimes.docker.client import (
+    CONNECT_SECONDS,
+    INFORMATION_SECONDS,
+    LIST_SECONDS,
+    create_client,
+)
 from evictd.runtimes.docker.models import RestartPolicy
 
 CALL_SECONDS = LIST_SECONDS
 """Timeout per endpoint. An engine that is fast enough for the collector must not count as hung."""
+SLOW_PATHS = ("/version", "/info")
+"""Podman can need seconds for these, so the collector allows them `INFORMATION_SECONDS`."""
 CONTAINERS_MAX = 500
 """Maximum containers inspected, to keep the interactive probe fast."""
 CONCURRENT_INSPECTIONS = 8
@@ -161,6 +168,10 @@ class _Prober:
         self._results: list[EndpointResult] = []
 
     async def probe_all(self, *, dangling: bool, images: bool, containers: bool) -> EngineProbe:
+        # A call that every engine answers at once tells a hung engine from a slow one.
+        contact, _ = await self._call("GET", f"/containers/{NONEXISTENT_ID}/json")
+        if contact.status is None:
+            return EngineProbe(answers=(structs.replace(contact, endpoint="GET /version"),))
         version = await self._get("/version", "/version")
         if self._results[0].status is None:
             return EngineProbe(answers=tuple(self._results))
@@ -232,8 +243,10 @@ class _Prober:
 
     async def _call(self, method: str, path: str) -> tuple[EndpointResult, Any]:
         url = f"{_base_url(self._client.docker_host)}{self._prefix}{path}"
+        seconds = INFORMATION_SECONDS if path in SLOW_PATHS else CALL_SECONDS
+        timeout = aiohttp.ClientTimeout(total=seconds, sock_connect=CONNECT_SECONDS)
         try:
-            async with self._client.session.request(method, url) as response:
+            async with self._client.session.request(method, url, timeout=timeout) as response:
                 text = await _read_body(response)
                 content = _try_parse_json(text)
                 message = content.get("message", "") if isinstance(content, Mapping) else text
@@ -241,7 +254,7 @@ class _Prober:
                 payload = content if response.status < 300 else None
                 return EndpointResult(endpoint=path, status=response.status, why=why), payload
         except TimeoutError:
-            return EndpointResult(endpoint=path, why=f"no response within {CALL_SECONDS:g} s"), None
+            return EndpointResult(endpoint=path, why=f"no response within {seconds:g} s"), None
         except (aiohttp.ClientError, OSError) as error:
             why = " ".join(str(error).split()) or type(error).__name__
             return EndpointResult(endpoint=path, why=why[:ERROR_CHARACTERS_MAX]), None
