@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 import anyio
 
 from evictd.app.runtimes import runtimes
+from evictd.collector.background_reader import DEADLINE_SECONDS
 from evictd.collector.observation import build_observation, drop_invalid_pods
 from evictd.collector.sampler import Sample, Sampler
 from evictd.config import rules_of
@@ -119,9 +120,10 @@ async def _wait_for_sample(
         get_rules=lambda: rules_of(configuration, node),
     )
     async with anyio.create_task_group() as tasks:
+        deadline = anyio.current_time() + DEADLINE_SECONDS
         sample = await sampler.sample(tasks)
         with anyio.move_on_after(seconds):
-            while sampler.has_unread_signals or not _is_listed(sample, active_runtimes):
+            while sampler.has_unread_signals or not _is_listed(sample, active_runtimes, deadline):
                 await anyio.sleep(RETRY_SECONDS)
                 sample = await sampler.sample(tasks)
             # A sample omits workloads whose first measurement is still running.
@@ -133,8 +135,13 @@ async def _wait_for_sample(
     return sample, silent, sampler.workloads
 
 
-def _is_listed(sample: Sample, active_runtimes: Sequence[Runtime]) -> bool:
-    """Return whether the list is complete, or lacks only the runtimes that have failed."""
+def _is_listed(sample: Sample, active_runtimes: Sequence[Runtime], deadline: float) -> bool:
+    """Return whether the list is complete, or lacks only the runtimes that have failed.
+
+    After the first listing's `deadline`, a failure can be a timeout, which the next listing of a
+    slow runtime may avoid.
+    """
     missing = {runtime.name for runtime in active_runtimes} - sample.coverage.unread.keys()
-    has_failed = bool(missing) and missing <= sample.failures.keys()
+    is_final = anyio.current_time() < deadline
+    has_failed = is_final and bool(missing) and missing <= sample.failures.keys()
     return sample.readings.pods_complete or has_failed or not active_runtimes

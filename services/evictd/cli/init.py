@@ -61,8 +61,8 @@ from evictd_schemas.configuration import Configuration
 
 STDOUT = Path("-")
 LOCAL_SUFFIX = ".local.yaml"
-LIST_SECONDS = 15.0
-"""Time allowed for a busy engine to inspect all of its containers."""
+LIST_SECONDS = 35.0
+"""Time allowed for a slow engine's information (30 s), and then for one listing."""
 
 
 @click.command("init")
