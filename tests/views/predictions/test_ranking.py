@@ -210,3 +210,15 @@ def test_priority_change_is_not_suggested_for_idle_workload() -> None:
         *ranking.format_explanation(snapshot, explanation, explanation.index_of(uid_of("small")))
     ]
     assert lines[-2:] == ["What would change it:", "  protect: true: it is never evicted"]
+
+
+@pytest.mark.parametrize(
+    ("is_complete", "opening"),
+    [(True, "no workloads found;"), (False, "no workloads found, but the list is incomplete;")],
+)
+def test_empty_ranking_says_if_the_list_is_incomplete(is_complete: bool, opening: str) -> None:
+    snapshot, explanation = take_snapshot(EvictorHarness(rules_of("nodefs.available<2Gi")))
+    observation = msgspec.structs.replace(snapshot.update.observation, pods_complete=is_complete)
+    update = msgspec.structs.replace(snapshot.update, observation=observation)
+    snapshot = msgspec.structs.replace(snapshot, update=update)
+    assert [*ranking.format_ranking(snapshot, explanation)][-1].startswith(opening)

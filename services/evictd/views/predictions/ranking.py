@@ -165,7 +165,8 @@ def format_ranking(
         yield "this is the order on a full host; a workload whose growth causes pressure goes first"
     yield ""
     if not explanation.ranking:
-        yield "no workloads found; run `evictd doctor` to check the container engine"
+        gap = "" if snapshot.update.observation.pods_complete else ", but the list is incomplete"
+        yield f"no workloads found{gap}; run `evictd doctor` to check the container engine"
         return
     numbers, shown = (
         number_candidates(explanation),
