@@ -49,6 +49,8 @@ COUNTED_CPU = ("-accel", "tcg,thread=single", "-smp", "1", "-icount", "shift=0")
 CONSOLE_LINES = 60
 BOOT_MARKER = "guest: up"
 """Printed to the console by inside/job.sh once the guest has booted."""
+BOOTS_MAX = 3
+"""With two emulated CPUs, the kernel occasionally panics while it patches its own code at boot."""
 TIMEOUT_FACTOR = 4
 """Timeout multiplier for the guest, which is about five times slower than its host."""
 TEST_TIMEOUT_SECONDS = 60  # the default test timeout
@@ -146,7 +148,7 @@ class Guest:
         self._stderr = directory / "complaint"
         parts, job = ensure_image(), directory / "job.tar"
         _write_job(scenarios, boot, job)
-        command = [
+        self._command = [
             *("setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64"),  # never outlives the tests
             *(COUNTED_CPU if boot.counts_instructions else PARALLEL_CPUS),
             *("-m", str(boot.memory_mib)),
@@ -166,12 +168,27 @@ class Guest:
             *("-append", f"{KERNEL_ARGUMENTS} guest.init={boot.init}"),
             *boot.qemu_options,
         ]
-        self._deadline_seconds = time.monotonic() + boot.seconds_max
+        self._start()
+
+    def _start(self) -> None:
+        self._deadline_seconds = time.monotonic() + self._boot.seconds_max
         with self._stderr.open("wb") as output:
-            self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=output)
+            self._process = subprocess.Popen(self._command, stdin=subprocess.DEVNULL, stderr=output)
 
     def wait(self) -> GuestResult:
-        """Wait for the guest to power off, killing it at its deadline, and return the results."""
+        """Wait for the guest to power off, killing it at its deadline, and return the results.
+
+        Boots again after a kernel panic that came before the job had started.
+        """
+        result = self._wait_for_exit()
+        for _ in range(BOOTS_MAX - 1):
+            if BOOT_MARKER in result.console or "Kernel panic" not in result.console:
+                break
+            self._start()
+            result = self._wait_for_exit()
+        return result
+
+    def _wait_for_exit(self) -> GuestResult:
         try:
             self._process.wait(max(0.0, self._deadline_seconds - time.monotonic()))
         except subprocess.TimeoutExpired:
