@@ -36,6 +36,12 @@ def count_events(user: NodeClient, reason: str) -> int:
     return len(user.deployment.subscriber.events(user.node, reason))
 
 
+def list_answers(user: NodeClient) -> list[tuple[str, str]]:
+    """Return the topic and cause of each `MessageIgnored` event."""
+    events = user.deployment.subscriber.events(user.node, "MessageIgnored")
+    return [(event["data"]["topic"], event["data"]["cause"]) for event in events]
+
+
 def list_running(user: NodeClient) -> list[str]:
     """Return the targets of the unfinished Evictions."""
     return sorted(
@@ -168,9 +174,9 @@ def test_withdrawal_outlasts_a_restart_if_the_controller_may_not_retain_it(
     with Deployment(directory=tmp_path, settings=settings(), broker=login).running("up") as up:
         user = request_all(up, retains_pending=True)
         withdraw(user)
-        until("both are answered", lambda: count_events(user, "MessageIgnored") == 2)
-        notice = up.subscriber.events(user.node, "MessageIgnored")[0]["data"]
-        assert notice["cause"] == "NotRetained"
+        # A listing that is still in progress can also find an old copy, and report it first.
+        refused = {(user.request_topic(name), "NotRetained") for name in ("withdrawn", "deleted")}
+        until("both refusals are reported", lambda: refused <= set(list_answers(user)))
         assert set(read_retained(user).values()) == {"Eviction"}
         up.kill("up")
         start_again(user)
@@ -204,14 +210,9 @@ def test_hold_and_its_deletion_outlast_a_restart_without_the_retain_flag(own: De
 
 def test_unretained_registration_and_invalid_reload_are_answered(own: Deployment) -> None:
     user = request_all(own)
-
-    def list_answers() -> list[tuple[str, str]]:
-        notices = (event["data"] for event in own.subscriber.events(user.node, "MessageIgnored"))
-        return [(notice["topic"], notice["cause"]) for notice in notices]
-
     registration, reload = user.topic("responders/acme.io/flush"), user.topic("reload")
     own.publish(user.topic("responders/acme.io/kept"), {"priority": 10}, retain=True)
     own.publish(registration, {"priority": 10})
     own.publish(reload, {})
-    until("the last one is answered", lambda: (reload, "InvalidValue") in list_answers())
-    assert list_answers() == [(registration, "NotRetained"), (reload, "InvalidValue")]
+    until("the last one is answered", lambda: (reload, "InvalidValue") in list_answers(user))
+    assert list_answers(user) == [(registration, "NotRetained"), (reload, "InvalidValue")]
