@@ -174,9 +174,12 @@ def test_withdrawal_outlasts_a_restart_if_the_controller_may_not_retain_it(
     with Deployment(directory=tmp_path, settings=settings(), broker=login).running("up") as up:
         user = request_all(up, retains_pending=True)
         withdraw(user)
-        # A listing that is still in progress can also find an old copy, and report it first.
         refused = {(user.request_topic(name), "NotRetained") for name in ("withdrawn", "deleted")}
         until("both refusals are reported", lambda: refused <= set(list_answers(user)))
+        # A snapshot that is still loading can also report the broker's outdated copies.
+        outdated = {(topic, "WithdrawnRequest") for topic, _ in refused}
+        answers = [answer for answer in list_answers(user) if answer not in outdated]
+        assert sorted(answers) == sorted(refused)
         assert set(read_retained(user).values()) == {"Eviction"}
         up.kill("up")
         start_again(user)
