@@ -15,7 +15,7 @@ class Boot:
     memory_mib: int
     scenarios: tuple[str, ...]
     seconds_max: int
-    """Timeout for the whole guest run, allowing for a busy host."""
+    """How long the guest may go without a result. It exceeds the timeout of each scenario."""
     extra_paths: tuple[Path, ...] = ()
     """Further files and directories to copy into the guest's working directory."""
     script: str | None = None
