@@ -15,7 +15,7 @@ class Boot:
     memory_mib: int
     scenarios: tuple[str, ...]
     seconds_max: int
-    """How long the guest may go without a result. It exceeds the timeout of each scenario."""
+    """Timeout for the whole guest run, allowing for a busy host."""
     extra_paths: tuple[Path, ...] = ()
     """Further files and directories to copy into the guest's working directory."""
     script: str | None = None

@@ -13,7 +13,6 @@ import sys
 import tarfile
 import time
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from importlib.metadata import version
 from pathlib import Path
@@ -38,7 +37,6 @@ COPIED_PATHS = (
 PREPARATION_SECONDS = 900  # packages from a slow mirror
 COLLECTION_SECONDS = 120
 END_SECONDS = 20
-POLL_SECONDS = 5
 KERNEL_ARGUMENTS = (
     "console=ttyS0 quiet psi=1 panic=-1 mitigations=off systemd.show_status=no"
     " no_timer_check"  # on a busy host the emulated timer is late, causing a panic
@@ -173,12 +171,12 @@ class Guest:
         self._start()
 
     def _start(self) -> None:
-        self._progress_seconds, self._result_bytes = time.monotonic(), 0
+        self._deadline_seconds = time.monotonic() + self._boot.seconds_max
         with self._stderr.open("wb") as output:
             self._process = subprocess.Popen(self._command, stdin=subprocess.DEVNULL, stderr=output)
 
     def wait(self) -> GuestResult:
-        """Wait for the guest to power off, killing it if it hangs, and return the results.
+        """Wait for the guest to power off, killing it at its deadline, and return the results.
 
         Boots again after a kernel panic that came before the job had started.
         """
@@ -191,21 +189,12 @@ class Guest:
         return result
 
     def _wait_for_exit(self) -> GuestResult:
-        while self._process.poll() is None and not self._is_hung():
-            with suppress(subprocess.TimeoutExpired):
-                self._process.wait(POLL_SECONDS)
-        is_hung = self._process.poll() is None
-        self.end()
+        try:
+            self._process.wait(max(0.0, self._deadline_seconds - time.monotonic()))
+        except subprocess.TimeoutExpired:
+            self.end()
         console = "\n".join(_text(file) for file in (self._console, self._stderr))
-        if is_hung:
-            console += f"\nThe guest was killed after {self._boot.seconds_max} s without a result."
         return GuestResult(console=console, scenarios=_parse_results(_text(self._results)))
-
-    def _is_hung(self) -> bool:
-        size = self._results.stat().st_size if self._results.exists() else 0
-        if size != self._result_bytes:
-            self._progress_seconds, self._result_bytes = time.monotonic(), size
-        return time.monotonic() - self._progress_seconds >= self._boot.seconds_max
 
     def end(self) -> None:
         """Kill QEMU if it is still running."""

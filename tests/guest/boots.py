@@ -43,7 +43,7 @@ COMPOSE = Boot(
     init=SYSTEMD_INIT,
     memory_mib=1920,
     scenarios=("tests/guest/scenario_compose.py",),
-    seconds_max=1800,
+    seconds_max=4500,
     extra_paths=tuple(ROOT / name for name in ("README.md", "docker-compose.yml", "examples")),
     has_images=True,
     is_exclusive=True,  # evictd races against leaks
@@ -61,7 +61,7 @@ INSTALLATION = Boot(
     init=SYSTEMD_INIT,
     memory_mib=1280,
     scenarios=("tests/guest/scenario_installation.py",),
-    seconds_max=1800,
+    seconds_max=2400,
     extra_paths=tuple(ROOT / name for name in ("README.md", "constraints.txt")),
     is_exclusive=True,  # evictd races against a leak
 )

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-pytestmark = pytest.mark.timeout(0)
-"""The first test of each boot waits for the whole guest run, which is killed if it hangs."""
+pytestmark = pytest.mark.timeout(5400)
+"""The first test of each boot waits for the whole guest run, which has its own timeout."""
 
 
 def test_scenario_passes_in_guest(
