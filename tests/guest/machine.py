@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import os
 import re
 import subprocess
@@ -145,3 +146,14 @@ def host_process(name: str, program: str, mebibytes: int) -> Iterator[int]:
     finally:
         subprocess.run(["systemctl", "stop", name], check=False, capture_output=True)  # may be gone
         systemctl("reset-failed")
+
+
+def lock_own_code() -> None:
+    """Keep this interpreter and its libraries in memory, for every process that runs them."""
+    mlock = ctypes.CDLL(None, use_errno=True).mlock
+    mlock.argtypes = (ctypes.c_size_t, ctypes.c_size_t)
+    read_only_files = r"^(\w+)-(\w+) r-.p \S+ \S+ \d+ +(/.*)$"
+    mappings = (PROC / "self/maps").read_text()
+    for start, end, file in re.findall(read_only_files, mappings, re.MULTILINE):
+        if mlock(int(start, 16), int(end, 16) - int(start, 16)) != 0:
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), file)

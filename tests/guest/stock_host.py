@@ -289,16 +289,17 @@ def _start_docker() -> None:
     run("hostname", NODE)
     DATA_ROOT.mkdir(exist_ok=True)
     run("mount", IMAGE_DISK, DATA_ROOT)
-    _pin_engine_programs()
+    _pin_programs()
     systemctl("start", "apparmor", "docker")
 
 
-def _pin_engine_programs() -> None:
-    """Keep the engine's code in memory.
+def _pin_programs() -> None:
+    """Keep the code of the engine, the tests and the host's leaks in memory.
 
-    QEMU translates code again whenever it is read back from disk, which would slow the engine down
-    far more than on a real host.
+    QEMU translates code again whenever it is read back from disk, which would slow these programs
+    down far more than on a real host.
     """
+    machine.lock_own_code()
     PINNED.mkdir()
     run("mount", "-t", "ramfs", "pinned", PINNED)
     for name in ENGINE_PROGRAMS:
