@@ -65,4 +65,4 @@ INSTALLATION = Boot(
     extra_paths=tuple(ROOT / name for name in ("README.md", "constraints.txt")),
     is_exclusive=True,  # evictd races against a leak
 )
-BOOTS = {boot.name: boot for boot in (PLAIN, SYSTEMD, INSTALLATION, COMPOSE, SINGLE, PROCESSES)}
+BOOTS = {boot.name: boot for boot in (COMPOSE, PROCESSES, SINGLE, INSTALLATION, PLAIN, SYSTEMD)}
