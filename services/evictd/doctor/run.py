@@ -188,13 +188,17 @@ async def _probe_services(
     running: Sequence[Process],
     responder: Path | None,
 ) -> tuple[EngineFacts, Listing | None, BrokerFacts, LogFacts | None]:
-    """Probe the engine and broker concurrently, so that their timeouts do not add up."""
-    return await asyncio.gather(
-        query_engine(engine_settings),
-        list_containers(configuration),
-        gather_broker_facts(configuration, running),
-        probe_logs(configuration, responder),
-    )
+    """Run one probe at a time.
+
+    Each has a timeout. On a slow host, the start of another probe in the same event loop can use it
+    up, and the service would get the blame.
+    """
+    engine_facts = await query_engine(engine_settings)
+    listing, log_facts = None, None
+    if any(answer.status is not None for answer in engine_facts.sight.answers):
+        listing = await list_containers(configuration)
+        log_facts = await probe_logs(configuration, responder)
+    return engine_facts, listing, await gather_broker_facts(configuration, running), log_facts
 
 
 def run_checks(facts: InstallationFacts) -> Iterator[Finding]:
