@@ -1,4 +1,4 @@
-"""`evictd doctor` blames the engine only for the time that the engine takes."""
+"""`evictd doctor` does not report its own delays as engine timeouts."""
 
 import json
 import socket
@@ -20,6 +20,7 @@ async def stall_and_probe(*arguments, probe=run.{name}):
 
 run.{name} = stall_and_probe
 """
+"""Blocks the event loop for longer than the engine's timeout, which aiohttp rounds up."""
 
 
 class IdleEngine(BaseHTTPRequestHandler):

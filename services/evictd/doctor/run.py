@@ -190,8 +190,8 @@ async def _probe_services(
 ) -> tuple[EngineFacts, Listing | None, BrokerFacts, LogFacts | None]:
     """Run one probe at a time.
 
-    Each has a timeout. On a slow host, the start of another probe in the same event loop can use it
-    up, and the service would get the blame.
+    On a slow host, starting a probe can block the event loop for seconds. A concurrent probe would
+    then time out and report a healthy service as unresponsive.
     """
     engine_facts = await query_engine(engine_settings)
     listing, log_facts = None, None
