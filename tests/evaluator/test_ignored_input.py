@@ -58,6 +58,14 @@ def test_signal_without_a_threshold_is_reported(
         ({"dependsOn": ["db"]}, "namespace/name"),
         ({"requests": {"memroy": 1}}, "did you mean memory?"),
         ({"limits": {"ephemeralStorage": 1}}, "did you mean ephemeral-storage?"),
+        ({"requests": {"ram": 1}}, "use memory or ephemeral-storage"),
+        ({"overhead": {"Memory": 1}}, "overhead.Memory"),
+        ({"spec": {"resources": {"requests": {"Memory": 1}}}}, "did you mean memory?"),
+        ({"initContainers": [{"limits": {"memroy": 1}}]}, "initContainers[].limits.memroy"),
+        (
+            {"spec": {"containers": [{"resources": {"requests": {"Memory": "2Gi"}}}]}},
+            "containers[].requests.Memory of shop/web has no effect: did you mean memory?",
+        ),
     ],
 )
 def test_value_without_effect_is_reported(fields: dict[str, Any], text: str) -> None:
@@ -72,15 +80,15 @@ def test_valid_values_are_not_reported() -> None:
         "restartAbove": "300Mi",
         "action": "restart",
         "dependsOn": ["shop/db"],
-        "requests": {"memory": 1, "cpu": 1, "nvidia.com/gpu": 1},
+        "requests": {"memory": 1, "cpu": 1, "nvidia.com/gpu": 1, "hugepages-2Mi": 1},
     }
     assert explain(DEMO, pods=[pod]) == {}
 
 
-def test_impossible_reading_is_reported_where_it_is_dropped() -> None:
+def test_impossible_reading_is_reported_whether_or_not_it_is_dropped() -> None:
     signals = {"memory.available": {"available": "400Mi", "capacity": 4}}
     assert "memory.available is not evaluated" in explain(HOST, signals=signals)["InvalidValue"]
-    assert explain(KUBELET, signals=signals) == {}
+    assert "available exceeds capacity" in explain(KUBELET, signals=signals)["InvalidValue"]
 
 
 @pytest.mark.parametrize(
@@ -108,3 +116,46 @@ def test_different_capacities_without_a_layout_are_reported(unit: str) -> None:
     assert '"layout": {"dedicatedImageFs": true}' in explain(DEMO, signals=signals)["MissingLayout"]
     assert explain(DEMO, signals=signals, layout={}) == {}
     assert explain(DEMO, signals=dict.fromkeys(signals, READING)) == {}
+
+
+@pytest.mark.parametrize(
+    ("rules", "signal", "is_reported"),
+    [
+        (DEMO, "memory.available", True),
+        (DEMO, "pid.available", True),
+        (DEMO, "nodefs.available", False),
+        (DEMO, "imagefs.inodesFree", False),
+        (HOST, "nodefs.available", True),
+    ],
+)
+def test_reclaimable_without_effect_is_reported(
+    rules: Rules, signal: str, is_reported: bool
+) -> None:
+    causes = explain(rules, signals={signal: READING | {"reclaimable": 1}})
+    assert (f"reclaimable of {signal}" in causes.get("InvalidValue", "")) == is_reported
+
+
+@pytest.mark.parametrize(
+    ("signal", "stats", "field"),
+    [
+        ("memory.available", {"memory": {"workingSetBytes": 0}}, "workingSetBytes"),
+        ("pid.available", {"process_stats": {"process_count": 9}}, "process_count"),
+        ("nodefs.available", {"containers": [{"logs": {"usedBytes": 9}}]}, "usedBytes"),
+        ("nodefs.inodesFree", {"volume": [{"name": "data", "inodesUsed": 9}]}, "inodesUsed"),
+    ],
+)
+def test_usage_that_only_some_pods_lack_is_reported(
+    signal: str, stats: dict[str, Any], field: str
+) -> None:
+    hog = {"namespace": "shop", "name": "hog", "stats": stats}
+    database = {"namespace": "shop", "name": "db", "priority": 100_000}
+
+    def explain_pods(*pods: dict[str, Any]) -> str:
+        return explain(DEMO, signals={signal: READING}, pods=pods).get("MissingUsage", "")
+
+    assert f"{field} is missing from shop/db, and as in the kubelet" in explain_pods(hog, database)
+    assert "counts as no usage" in explain_pods(hog, database | {"stats": {}})
+    assert not explain_pods(database)
+    assert not explain_pods(hog, database | {"stats": stats})
+    assert not explain_pods(hog, database | {"critical": True})
+    assert not explain_pods(hog, database | {"phase": "Succeeded"})

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, RequestType
-from evictd_schemas import EvictionRequestSpec, Report
+from evictd_schemas import EvictionRequestSpec, Report, topics
 
 LISTED_REQUESTS_MAX = 3
 
@@ -39,6 +39,14 @@ def explain_repeated_report(report: Report) -> str:
     return (
         "the report is identical to the previous one, so it is not a heartbeat;"
         f" set heartbeatTime to the current time{alternative}"
+    )
+
+
+def explain_missing_pod_list(node: str) -> str:
+    """Explain a request for a node that has never listed its pods."""
+    return (
+        f"the request waits for an observation that lists the pods of node {node};"
+        f" publish one to {topics.OBSERVATION.at(node)}"
     )
 
 

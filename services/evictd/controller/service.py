@@ -8,6 +8,7 @@ statuses and Evictions of the previous run. Objects therefore keep their UIDs ev
 was lost. Live messages are never buffered.
 """
 
+import asyncio
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -20,6 +21,7 @@ from evictd.controller.ignored_input import (
     describe_unused_results,
     describe_unused_terms,
     explain_missed_withdrawal,
+    explain_missing_pod_list,
     explain_repeated_report,
 )
 from evictd.controller.message_routing import InboxEntry, MessageRouter, parse_key, target_key
@@ -58,6 +60,8 @@ NODE_EXPIRY_CHECK_SECONDS = 3_600.0
 """The interval between checks for remote nodes that have stopped sending observations."""
 SNAPSHOT_TIMEOUT_SECONDS = 2.0
 """The longest wait for retained messages at startup, so a broker outage cannot block evictions."""
+POD_LIST_WAIT_SECONDS = 2.0
+"""A hand-written request waits this long without a notice, since it can overtake an observation."""
 
 
 class StartupSnapshot:
@@ -213,6 +217,8 @@ class Controller:
         self.served = ServedNodes(context.node, context.rules, self._nodes)
         self._startup = StartupSnapshot()
         self._enforce_deadlines_from: float | None = None
+        self._pod_list_timers: dict[str, asyncio.TimerHandle] = {}
+        """By topic, the timers of requests that have just arrived for a node without pods."""
 
     @property
     def filters(self) -> Sequence[str]:
@@ -384,10 +390,24 @@ class Controller:
             return
         if request is not None and has_eviction_intent(request):
             self.notices.publish_all(topic, "InvalidValue", describe_unused_terms(request.spec))
+            if self._lacks_pod_list(parsed.node) and topic not in self._pod_list_timers:
+                self._pod_list_timers[topic] = asyncio.get_running_loop().call_later(
+                    POD_LIST_WAIT_SECONDS, self._explain_wait, parsed.node, topic
+                )
         elif topic not in self._retention.withdrawals:
             active = self._router.list_active_requests(parsed, request)
             if active:
                 self.notices.publish(topic, "UnknownRequest", explain_missed_withdrawal(active))
+
+    def _lacks_pod_list(self, node: str) -> bool:
+        observation = self._router.observations.latest(node)
+        return observation is None or observation.pods is None
+
+    def _explain_wait(self, node: str, topic: str) -> None:
+        del self._pod_list_timers[topic]
+        request = self._router.index.request(topic)
+        if request is not None and has_eviction_intent(request) and self._lacks_pod_list(node):
+            self.notices.publish(topic, "MissingObservation", explain_missing_pod_list(node))
 
     def _explain_report(self, topic: str, decoded: DecodedMessage, state: TargetState) -> None:
         """Say why an accepted, hand-written report does less than it seems to."""

@@ -5,16 +5,31 @@ from itertools import islice
 
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.filesystems import with_containerfs
-from evictd.core.signals.names import SIGNALS
+from evictd.core.signals.names import DISK_RESOURCES, SIGNALS, Resource, resource_of
 from evictd.core.validation.authorship import is_hand_published
 from evictd.core.validation.hand_published_samples import describe_unknown_signals
 from evictd.core.validation.misspelled_fields import find_similar
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.pods import FINAL_PHASES, MEMORY, STORAGE, effective_request
+from evictd.core.workloads.pods import (
+    CPU,
+    FINAL_PHASES,
+    MEMORY,
+    STORAGE,
+    effective_request,
+    is_active,
+    is_critical,
+)
 from evictd.core.workloads.policy import EvictionAction, RestorePolicy
 from evictd.core.workloads.restart_level import RestartLevelError, parse_restart_level
 from evictd.evaluator.reading_plausibility import effective_readings
-from evictd_schemas import MemoryStatistics, Observation, Pod, PodResources
+from evictd_schemas import (
+    MemoryStatistics,
+    Observation,
+    Pod,
+    PodResources,
+    PodStatistics,
+    Resources,
+)
 
 EXPLANATIONS_MAX = 10
 """Explanations per cause."""
@@ -25,6 +40,14 @@ CHOICES: Mapping[str, Sequence[str]] = {
     "restore": tuple(RestorePolicy),
     "phase": ("Pending", "Running", *sorted(FINAL_PHASES), "Unknown"),
 }
+STANDARD_RESOURCES = (MEMORY, STORAGE, CPU)
+USAGE_FIELDS = {
+    Resource.MEMORY: "stats.memory.workingSetBytes",
+    Resource.EPHEMERAL_STORAGE: "stats.containers[].rootfs.usedBytes",
+    Resource.INODES: "stats.containers[].rootfs.inodesUsed",
+    Resource.PIDS: "stats.process_stats.process_count",
+}
+"""The field by which pods are ranked under pressure on each resource."""
 
 
 def explain_ignored_input(
@@ -41,6 +64,7 @@ def explain_ignored_input(
         causes["InvalidValue"] = _describe_invalid_values(rules, observation)
     if is_hand_published(observation):
         causes["MissingRequest"] = _describe_missing_requests(observation)
+        causes["MissingUsage"] = _describe_missing_usage(rules, observation)
         if observation.layout is None and (previous is None or previous.layout is None):
             causes["MissingLayout"] = _describe_missing_layout(observation)
     for cause, explanations in causes.items():
@@ -65,8 +89,19 @@ def _describe_unused_signals(rules: Rules, observation: Observation) -> Iterator
 
 
 def _describe_invalid_values(rules: Rules, observation: Observation) -> Iterator[str]:
-    for name in sorted(observation.signals.keys() - effective_readings(rules, observation).keys()):
-        yield f"{name} is not evaluated: available must be between 0 and a positive capacity"
+    evaluated = effective_readings(rules, observation)
+    for name, reading in sorted(observation.signals.items()):
+        if name not in evaluated:
+            yield f"{name} is not evaluated: available must be between 0 and a positive capacity"
+        elif reading.available > reading.capacity:
+            yield f"available exceeds capacity in {name}; check whether they are swapped"
+        is_reclaimed = rules.simulated and resource_of(name) in DISK_RESOURCES
+        if reading.reclaimable is not None and not is_reclaimed:
+            yield (
+                f"reclaimable of {name} has no effect: it applies only to the disk signals of a"
+                " demo node"
+            )
+
     for pod in (observation.pods or ())[:PODS_MAX]:
         unranked = _check_usage(pod) if is_hand_published(observation) else ()
         for field, problem in (*_check_pod(pod), *unranked):
@@ -112,6 +147,37 @@ def _describe_missing_requests(observation: Observation) -> Iterator[str]:
             )
 
 
+def _describe_missing_usage(rules: Rules, observation: Observation) -> Iterator[str]:
+    """Name the pods that lack a usage by which the others are ranked."""
+    pods = [pod for pod in (observation.pods or ())[:PODS_MAX] if is_active(pod)]
+    reported = {resource_of(name) for name in observation.signals}
+    for resource, field in USAGE_FIELDS.items():
+        lacking = [pod for pod in pods if not _has_usage(pod, resource)]
+        evictable = [pod for pod in lacking if not (is_critical(pod) or pod.protected)]
+        if resource not in reported or not evictable or len(lacking) == len(pods):
+            continue
+
+        names = ", ".join(map(qualified_name, evictable[:EXPLANATIONS_MAX]))
+        if len(evictable) > EXPLANATIONS_MAX:
+            names += f" and {len(evictable) - EXPLANATIONS_MAX} more"
+        effect = "a missing value counts as no usage"
+        if not rules.profile.priority_first and any(pod.stats is None for pod in evictable):
+            effect = "as in the kubelet, a pod without stats is ranked before those with stats"
+        yield f"{field} is missing from {names}, and {effect}; set it for every pod"
+
+
+def _has_usage(pod: Pod, resource: Resource) -> bool:
+    stats = pod.stats or PodStatistics()
+    if resource is Resource.MEMORY:
+        return stats.memory is not None and stats.memory.working_set_bytes is not None
+    if resource is Resource.PIDS:
+        return stats.process_stats is not None and stats.process_stats.process_count is not None
+
+    files = [part for item in stats.containers for part in (item.rootfs, item.logs) if part]
+    field = "inodes_used" if resource is Resource.INODES else "used_bytes"
+    return any(getattr(part, field) is not None for part in (*files, *stats.volume))
+
+
 def _has_limit_without_request(pod: Pod, resource: str) -> bool:
     level, containers = pod.pod_resources or PodResources(), (*pod.containers, *pod.init_containers)
     if resource in pod.requests or resource in level.requests:
@@ -150,8 +216,25 @@ def _check_pod(pod: Pod) -> Iterator[tuple[str, str]]:
     for name in pod.depends_on:
         if "/" not in name:
             yield "dependsOn", f"{name[:80]!r} is not in the form namespace/name"
-    for field, amounts in (("requests", pod.requests), ("limits", pod.limits)):
-        absent = [name for name in (MEMORY, STORAGE) if name not in amounts]
+    for field, amounts in _list_amounts(pod):
         for name in islice(amounts, EXPLANATIONS_MAX):
-            if intended := find_similar(name, absent):
-                yield f"{field}.{name[:80]}", f"did you mean {intended}?"
+            if name in STANDARD_RESOURCES or "/" in name or name.startswith("hugepages-"):
+                continue
+            intended = find_similar(name, STANDARD_RESOURCES)
+            remedy = f"did you mean {intended}?" if intended else f"use {MEMORY} or {STORAGE}"
+            yield f"{field}.{name[:80]}", remedy
+
+
+def _list_amounts(pod: Pod) -> Iterator[tuple[str, Resources]]:
+    """Yield each of the pod's maps from a resource name to an amount, with its path."""
+    yield "overhead", pod.overhead
+    holders = (
+        ("", (pod,)),
+        ("podResources.", (pod.pod_resources or PodResources(),)),
+        ("containers[].", pod.containers),
+        ("initContainers[].", pod.init_containers),
+    )
+    for prefix, items in holders:
+        for item in items[:PODS_MAX]:
+            yield f"{prefix}requests", item.requests
+            yield f"{prefix}limits", item.limits

@@ -147,9 +147,48 @@ def test_other_format_is_named(payload: bytes, remedy: str) -> None:
         ("evict/shop/web", topics.REQUEST),
         ("evictions/web", topics.REQUEST),
         ("evictions/shop/pod-1-web/responders/drain", topics.REPORT),
+        ("pods/web/eviction", topics.REQUEST),
+        ("api/v1/namespaces/shop/pods/web/eviction", topics.REQUEST),
+        ("pods/web/status", topics.OBSERVATION),
+        ("evictionrequests/web/status", topics.REQUEST),
         ("hold", topics.OPERATOR_COMMAND),
     ],
 )
 def test_unknown_topic_suggests_the_intended_one(path: str, kind: topics.Topic[Any]) -> None:
     advice = explain_unknown_topic(f"{topics.ROOT}/demo-7/{path}")
     assert f"did you mean {topics.ROOT}/{{node}}/{kind.path}" in advice
+
+
+@pytest.mark.parametrize(
+    ("message_type", "document", "remedy"),
+    [
+        (Report, {"name": "acme.io/drain"}, "metadata.uid of the Eviction"),
+        (Report, report(completionTime="2030-01-01T10:00:00"), "such as 2030-01-31T12:00:00Z"),
+        (Report, report(heartbeatTime=1_900_000_000), "such as 2030-01-31T12:00:00Z"),
+        (Observation, {"signals": {}, "pods": {"kind": "List", "items": []}}, "`items`"),
+        (Observation, {"signals": {}, "pods": {"name": "web"}}, "in [ ]"),
+        (Observation, {"pods": []}, "memory.available"),
+        (Registration, {}, "use one of"),
+    ],
+)
+def test_refusal_says_what_to_write(message_type: type, document: Any, remedy: str) -> None:
+    (problem,) = read(message_type, document).problems
+    assert remedy in problem.reason
+
+
+@pytest.mark.parametrize(
+    ("fields", "replaced"),
+    [
+        ({"spec": {"containers": [{"name": "b"}]}, "containers": [{"name": "a"}]}, ["containers"]),
+        ({"spec": {"priority": 5}, "priority": 7}, ["priority"]),
+        ({"spec": {"priority": 5}, "priority": 5}, []),
+        ({"spec": {}, "priority": 5, "phase": "Pending"}, []),
+        ({"metadata": {"labels": {"a": "1"}}, "labels": {"b": "2"}}, []),
+    ],
+)
+def test_field_that_replaces_one_in_the_manifest_is_reported(
+    fields: dict[str, Any], replaced: list[str]
+) -> None:
+    decoded = read(Observation, with_pod(**fields))
+    assert decoded.problems == ()
+    assert [note.split()[1] for note in decoded.unknown_fields] == replaced

@@ -8,6 +8,7 @@ fields, and to expand the shorthand that hand-written observations may use.
 import json
 import re
 import sys
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
@@ -16,12 +17,13 @@ from uuid import NAMESPACE_URL, uuid5
 import msgspec
 from msgspec import inspect
 
+from evictd.core.protocol.constants import PresenceStatus
 from evictd.core.signals import quantities
 from evictd.core.signals.quantities import fractional_bytes_problem
 from evictd.core.type_info import type_info
 from evictd.core.validation import pod_manifests
 from evictd.core.validation.authorship import is_hand_published
-from evictd.core.validation.fields import too_many
+from evictd.core.validation.fields import EVICTION_UID_LOCATION, too_many
 from evictd.core.validation.json_syntax import explain_other_format
 from evictd.core.validation.kubernetes_fields import is_kubernetes_field, without_unused_fields
 from evictd.core.validation.misspelled_fields import suggest_field
@@ -30,7 +32,15 @@ from evictd.core.validation.problem import Problem
 from evictd.core.validation.protection_hints import CLASS_FIELD, LABEL_MARKER, apply_hints
 from evictd.core.validation.unknown_fields import suggest_remedy
 from evictd.core.workloads.kubernetes_pods import KubernetesModel, PodObject
-from evictd_schemas import Decision, Observation, OperatorCommand, Pod, Pressure
+from evictd_schemas import (
+    Decision,
+    Observation,
+    OperatorCommand,
+    Pod,
+    Pressure,
+    Registration,
+    Report,
+)
 from evictd_schemas.common import Timestamp
 
 PODS_MAX = 10_000
@@ -60,6 +70,11 @@ _ZERO_FRACTION = re.compile(rb"\.0(?=[,\]}])")
 _WITH_ESTIMATES = (Pressure, Decision)
 """Messages with computed floats, such as a forecast for a nearly flat trend, of any finite size."""
 _MAP_KEY = re.compile(r"\[(?![0-9]+\])([^\]]*)\]")
+_REQUIRED_FIELD_REMEDIES = {
+    "evictionUid": EVICTION_UID_LOCATION,
+    "signals": 'add one such as {"memory.available": {"available": "2Gi", "capacity": "4Gi"}}',
+    "status": f"use one of {', '.join(PresenceStatus)}",
+}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -207,7 +222,7 @@ class _Walker:
             self.invalid_paths.append(path)
             if isinstance(error, _OutOfRangeError):  # named like the fields in other range errors
                 path = _MAP_KEY.sub(r".\1", path).removeprefix("$.")
-            self._report(path, str(error))
+            self._report(path, f"{error}{_suggest_value(expected, value)}")
             return _placeholder(expected)
 
     def _convert(self, expected: inspect.Type, value: Any, path: str) -> Any:
@@ -257,7 +272,7 @@ class _Walker:
                 result[name] = self.visit(field.type, remaining.pop(name), f"{path}.{name}")
             elif field.required:
                 self.invalid_paths.append(f"{path}.{name}")
-                self._report(path, f"Object missing required field `{name}`")
+                self._report(path, self._describe_missing(name, path))
                 result[name] = _placeholder(field.type)
         self._lacks_target = expected.cls is OperatorCommand and value.get("target") is None
         self._check_unknown(remaining, path, nested=False)
@@ -265,21 +280,30 @@ class _Walker:
             self._note_unknown(expected, value, key, path)
         return result
 
+    def _describe_missing(self, name: str, path: str) -> str:
+        is_input = self._message_type in (Observation, Report, Registration)
+        remedy = _REQUIRED_FIELD_REMEDIES.get(name) if is_input and path == "$" else None
+        return f"Object missing required field `{name}`" + (f"; {remedy}" if remedy else "")
+
     def _read_manifest(self, pod: dict[str, Any], path: str) -> dict[str, Any]:
         if not (sections := pod_manifests.find_sections(pod)):
             return pod
         self.has_hints = True
         self.is_shorthand |= any(pod.get(name) is None for name in pod_manifests.IDENTITY_FIELDS)
         manifest = self.visit(type_info(PodObject), pod_manifests.complete_manifest(sections), path)
+        self._note_pod(pod_manifests.describe_replaced_fields(manifest, pod), path)
         return pod_manifests.merge_manifest(manifest, pod)
 
     def _read_hints(self, pod: dict[str, Any], path: str) -> dict[str, Any]:
         changes, notes = apply_hints(pod)
         self.has_hints |= bool(changes)
+        self._note_pod(notes, path)
+        return changes
+
+    def _note_pod(self, notes: Iterable[str], path: str) -> None:
         for note in notes:
             if self._is_first_note(Pod, note):
                 self.unknown_fields.append(f"{path.removeprefix('$.')}: {note}")
-        return changes
 
     def _note_unknown(
         self, struct: inspect.StructType, fields: dict[str, Any], key: str, path: str
@@ -329,6 +353,16 @@ class _Walker:
         self.problems.append(Problem(field=_MAP_KEY.sub("[...]", path), reason=reason, code=code))
         if len(self.problems) >= PROBLEMS_MAX:
             raise _TooManyProblemsError
+
+
+def _suggest_value(expected: inspect.Type, value: object) -> str:
+    """Return a clause that says what to write instead of an invalid value, or nothing."""
+    if isinstance(expected, inspect.DateTimeType):
+        return "; write a time with its zone, such as 2030-01-31T12:00:00Z"
+    if isinstance(expected, inspect.CollectionType) and isinstance(value, dict):
+        is_kubernetes_list = isinstance(value.get("items"), list)
+        return "; use the array in its `items`" if is_kubernetes_list else "; list objects in [ ]"
+    return ""
 
 
 def _unwrap(expected: inspect.Type) -> inspect.Type:

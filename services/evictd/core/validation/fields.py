@@ -12,6 +12,9 @@ KEY_LENGTH_MAX = 63
 RESERVED_DOMAINS = ("k8s.io", "kubernetes.io")
 REPLACE_REQUEST = "delete the request with an empty retained message, or use another request name"
 """The remedy for a change that an existing request does not allow."""
+EVICTION_UID_LOCATION = (
+    "copy it from metadata.uid of the Eviction, whose topic is the part before /responders/"
+)
 _LABEL = r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
 _DOMAIN = re.compile(rf"{_LABEL}(?:\.{_LABEL})*")
 _KEY = re.compile(r"[A-Za-z0-9](?:[-A-Za-z0-9_.]*[A-Za-z0-9])?")
@@ -30,8 +33,9 @@ class ErrorKind(StrEnum):
     FORBIDDEN = "Forbidden"
 
 
-def required(field: str) -> Problem:
-    return Problem(field=field, reason="field is required", code=ErrorKind.REQUIRED)
+def required(field: str, remedy: str = "") -> Problem:
+    reason = f"field is required; {remedy}" if remedy else "field is required"
+    return Problem(field=field, reason=reason, code=ErrorKind.REQUIRED)
 
 
 def invalid(field: str, reason: str) -> Problem:
@@ -115,7 +119,7 @@ def uid_problems(field: str, value: str) -> Iterator[Problem]:
 def participant_problems(field: str, name: str, *, outsider: bool) -> Iterator[Problem]:
     """Validate a requester or responder name. With `outsider`, reject Kubernetes domains too."""
     if not name:
-        yield required(field)
+        yield required(field, "use a domain-prefixed name such as acme.io/drain")
         return
     if not is_prefixed_key(name):
         yield invalid(field, f"{name[:80]!r} is not a domain-prefixed name such as acme.io/drain")

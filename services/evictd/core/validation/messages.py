@@ -118,7 +118,7 @@ def declared_responder_problems(
 def priority_problems(field: str, value: int | None, minimum: int) -> Iterator[Problem]:
     """Validate that a responder priority is set and in range."""
     if value is None:
-        yield required(field)
+        yield required(field, f"use a number between {minimum} and {PRIORITY_MAX}")
     elif not minimum <= value <= PRIORITY_MAX:
         yield invalid(field, f"must be between {minimum} and {PRIORITY_MAX}, not {value}")
 
@@ -141,7 +141,7 @@ def duplicate_problems(field: str, names: Sequence[str]) -> Iterator[Problem]:
 def enum_problems(field: str, value: str, known: type[StrEnum]) -> Iterator[Problem]:
     """Validate that a required value is a member of the enum `known`."""
     if not value:
-        yield required(field)
+        yield required(field, f"use one of {', '.join(known)}")
     elif value not in set(known):
         yield not_supported(field, value, known)
 
@@ -254,7 +254,8 @@ def report_problems(
     report: Report, now: Now, eviction: Eviction | None = None
 ) -> Iterator[Problem]:
     """Validate a responder's report. Its timestamps may be ahead only by plausible clock skew."""
-    yield from fields.uid_problems("evictionUid", report.eviction_uid)
+    for problem in fields.uid_problems("evictionUid", report.eviction_uid):
+        yield structs.replace(problem, reason=f"{problem.reason}; {fields.EVICTION_UID_LOCATION}")
     if eviction and (pod := eviction.spec.target.pod) and report.eviction_uid == pod.uid:
         reason = f"this is the pod's UID; use the Eviction's metadata.uid, {eviction.metadata.uid}"
         yield invalid("evictionUid", reason)

@@ -3,7 +3,7 @@
 The decoder first checks these sections against `PodObject`, so that errors name the sender's paths.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import msgspec
@@ -14,6 +14,7 @@ from evictd.core.workloads.pods import PRIORITY_SYSTEM_CRITICAL
 
 SECTIONS = ("metadata", "spec", "status")
 IDENTITY_FIELDS = ("namespace", "name", "uid")
+MERGED_FIELDS = ("labels", "annotations")
 
 
 def find_sections(pod: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
@@ -36,19 +37,35 @@ def merge_manifest(manifest: Mapping[str, Any], pod: Mapping[str, Any]) -> dict[
 
     The pod's own fields win. An invalid volume raises `ValueError` or `msgspec.ValidationError`.
     """
-    converted = convert_pod(msgspec.convert(manifest, PodObject))
-    # No API server has this pod, so it must not be treated as one of the Kubernetes runtime.
-    fields = msgspec.to_builtins(structs.replace(converted, runtime="", runtime_id=""))
-    if pod.get("critical") is False and (converted.priority or 0) >= PRIORITY_SYSTEM_CRITICAL:
-        del fields["priority"]
-    merged = {name: value for name, value in fields.items() if value != ""}
+    merged = _convert_manifest(manifest)
+    if pod.get("critical") is False and merged.get("priority", 0) >= PRIORITY_SYSTEM_CRITICAL:
+        del merged["priority"]
     sections = find_sections(pod)
     for name, value in pod.items():
-        if name in ("labels", "annotations") and isinstance(value, dict):
+        if name in MERGED_FIELDS and isinstance(value, dict):
             merged[name] = merged.get(name, {}) | value
         elif name not in sections and (value is not None or name not in merged):
             merged[name] = value
     return merged
+
+
+def describe_replaced_fields(manifest: Mapping[str, Any], pod: Mapping[str, Any]) -> Iterator[str]:
+    """Describe the values in a checked manifest that the pod's own fields replace."""
+    defaults = _convert_manifest(complete_manifest({}))
+    for name, value in _convert_manifest(manifest).items():
+        is_replaced = name not in MERGED_FIELDS and pod.get(name) not in (None, value)
+        if is_replaced and value != defaults.get(name):
+            yield (
+                f"{name} replaces the value from the pod's metadata, spec or status, which is"
+                " ignored; set it in one place"
+            )
+
+
+def _convert_manifest(manifest: Mapping[str, Any]) -> dict[str, Any]:
+    converted = convert_pod(msgspec.convert(manifest, PodObject))
+    # No API server has this pod, so it must not be treated as one of the Kubernetes runtime.
+    fields = msgspec.to_builtins(structs.replace(converted, runtime="", runtime_id=""))
+    return {name: value for name, value in fields.items() if value != ""}
 
 
 def without_nulls(fields: Mapping[str, Any]) -> dict[str, Any]:

@@ -56,12 +56,21 @@ def _describe_input(kind: Topic[Any], used: ParsedTopic[Any]) -> str:
 def explain_unknown_topic(topic: str) -> str:
     """Suggest the input topic that an unknown one resembles, or else list them."""
     levels = [normalize_key(level) for level in topic.split("/")]
-    for level in levels[3:4] + levels[2:3]:  # The sender may have left out the node.
-        if similar := get_close_matches(level, _KIND_BY_WORD, n=1, cutoff=SIMILARITY):
-            kinds = [_KIND_BY_WORD[similar[0]]]
-            if similar == ["evictions"] and len(levels) > 6:  # below an Eviction
-                kinds.insert(0, topics.REPORT)
-            paths = " or ".join(f"{ROOT}/{{node}}/{kind.path}" for kind in kinds)
-            return f"unknown topic; did you mean {paths}?"
+    word = _find_word(levels[3:4]) or _find_word(levels[2:3])  # The node may be left out.
+    if word is None or _KIND_BY_WORD[word] is topics.OBSERVATION:
+        # In a path of the Kubernetes API, such as pods/web/eviction, the action comes last.
+        word = _find_word(levels[4:][-1:]) or word
+
+    if word is not None:
+        kinds = [_KIND_BY_WORD[word]]
+        if word == "evictions" and len(levels) > 6 and _find_word(levels[-1:]) != word:
+            kinds.insert(0, topics.REPORT)  # The topic is below an Eviction.
+        paths = " or ".join(f"{ROOT}/{{node}}/{kind.path}" for kind in kinds)
+        return f"unknown topic; did you mean {paths}?"
     paths = ", ".join(kind.path for kind in _WORDS)
     return f"unknown topic; below {ROOT}/{{node}}/, publish to one of {paths}"
+
+
+def _find_word(levels: list[str]) -> str | None:
+    """Return the known word that a topic level resembles. `levels` has at most one."""
+    return next(iter(get_close_matches("".join(levels), _KIND_BY_WORD, 1, SIMILARITY)), None)
