@@ -396,3 +396,23 @@ def test_check_names_thresholds_in_a_narrow_table(
     assert "  mine: pid.available<9%" in lines
     assert max(map(len, lines)) <= 100
     assert "  nodefs-low (containerfs): containerfs.available<min(10%,20Gi)" in lines
+
+
+@pytest.mark.parametrize("options", [(), ("--node", "edge")])
+@pytest.mark.parametrize("has_own_selectors", [False, True])
+def test_check_names_the_responders_beyond_the_limit(
+    run: Run, file: Path, options: tuple[str, ...], has_own_selectors: bool
+) -> None:
+    entries = [
+        {
+            "name": f"acme.io/{key}",
+            "webhook": "http://127.0.0.1/",
+            "selector": {"matchLabels": {"app": key if has_own_selectors else "web"}},
+        }
+        for key in "abcdefghijkl"
+    ]
+    file.write_text(f"{file.read_text()}responders: {json.dumps(entries)}\n")
+
+    result = run("config", "check", file, *options)
+    assert result.exit_code == 0
+    assert result.stderr.count("acme.io/k, acme.io/l will not run") == (not has_own_selectors)

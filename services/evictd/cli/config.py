@@ -31,6 +31,7 @@ from evictd.core.errors import HostError
 from evictd.infra import files, storage
 from evictd.infra.broker.acl import access_list, external_login_problem
 from evictd.views.configuration.effective import host_warnings, list_settings, threshold_rows
+from evictd.views.configuration.omitted_responders import warn_about_omitted_responders
 from evictd.views.configuration.permitted_actions import format_permitted_actions
 from evictd.views.configuration.ties import tie_warnings
 from evictd.views.reports.stopped_records import read_stopped_pods
@@ -114,7 +115,10 @@ def check(
     sample = sample_host(configuration, name, with_workloads=True) if node is None else None
     stopped = () if sample is None else read_stopped_pods(configuration)
     if sample is None:
-        notes = tie_warnings(configuration, rules, ())
+        notes = (
+            *tie_warnings(configuration, rules, ()),
+            *warn_about_omitted_responders(configuration, ()),
+        )
         warnings = tuple(locate_problem(note, config.places) for note in notes)
     else:
         warnings = host_warnings(config, sample.observation, stopped) + find_keep_warnings(config)

@@ -23,6 +23,7 @@ from evictd.core.events.evictions import (
     ResponderCompleted,
     ResponderEvent,
     ResponderInterrupted,
+    RespondersOmitted,
     ResponderStale,
     ResponderTransition,
     find_failure_event,
@@ -190,6 +191,8 @@ def _transition_events(
     if before is not None and not _is_finished(eviction):
         yield from _withdrawal_events(rules, before, eviction, now)
     states = {} if before is None else _responder_states(before)
+    if not states and target.pod is not None:
+        yield from _omission_events(rules, eviction, target.pod, now)
     for name, state in _responder_states(eviction).items():
         if state != states.get(name) and state in RESPONDER_EVENTS:
             yield _responder_event(rules, eviction, name, state, now)
@@ -203,6 +206,19 @@ def _transition_events(
     cause = failure_reason(conditions)
     if cause is not None and failure_reason(previous) is None:
         yield _failed_event(rules, eviction, cause, now)
+
+
+def _omission_events(
+    rules: ControllerRules, eviction: Eviction, pod: Pod, now: Now
+) -> Iterator[Emit]:
+    """Announce the responders for which a new chain has no place."""
+    chain = eviction.status.target_responders
+    if omitted := responders.list_omitted(chain, pod, rules.registrations):
+        data = RespondersOmitted(
+            message=responders.describe_omitted(omitted, _subject(eviction)),
+            responders=omitted[: responders.OMITTED_NAMES_MAX],
+        )
+        yield _eviction_event(rules, eviction, data, now, transition=data.reason)
 
 
 def _withdrawal_events(
@@ -532,7 +548,7 @@ def _subject(message: Eviction | EvictionRequest) -> str:
 def _eviction_event(
     rules: ControllerRules,
     eviction: Eviction,
-    data: RequesterWithdrew | ResponderEvent | EvictionResult,
+    data: RequesterWithdrew | RespondersOmitted | ResponderEvent | EvictionResult,
     now: Now,
     *,
     transition: str,

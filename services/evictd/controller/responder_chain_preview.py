@@ -10,7 +10,12 @@ from msgspec import Struct
 from evictd.controller.eviction_sync import resolve_deadlines
 from evictd.controller.heartbeat_deadlines import RECONNECT_TIMEOUT_SECONDS
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, Policy, PresenceStatus
-from evictd.core.protocol.responders import ResponderDeadlines, build_chain, sort_chain
+from evictd.core.protocol.responders import (
+    ResponderDeadlines,
+    build_chain,
+    list_omitted,
+    sort_chain,
+)
 from evictd_schemas import DeclaredResponder, Pod, PodTarget, Registration, Target, TargetResponder
 
 
@@ -50,6 +55,8 @@ class ChainPreview(Struct, frozen=True, kw_only=True):
 
     turns: tuple[PlannedResponder, ...]
     grace_seconds: float | None
+    omitted: tuple[str, ...] = ()
+    """The responders that select the pod, but exceed the limit of a chain."""
 
     @property
     def unanswered_seconds(self) -> float:
@@ -87,7 +94,11 @@ def preview_chain(
         for item in sort_chain(chain)
     )
     grace = pod.termination_grace_period_seconds
-    return ChainPreview(turns=planned, grace_seconds=None if grace is None else float(grace))
+    return ChainPreview(
+        turns=planned,
+        grace_seconds=None if grace is None else float(grace),
+        omitted=list_omitted(chain, pod, registrations),
+    )
 
 
 def _plan_responder(

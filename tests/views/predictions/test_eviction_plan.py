@@ -101,3 +101,15 @@ def test_incomplete_observation_blocks_the_budget() -> None:
     assert (
         "cannot be evaluated: the latest observation has an incomplete workload list" in blocked[1]
     )
+
+
+def test_plan_names_the_responders_beyond_the_limit() -> None:
+    bus = FakeBus()
+    bus.observe(pod("web", evictionResponders=[{"name": DRAIN, "priority": 1000}]))
+    for key in "abcdefghijk":
+        bus.publish(topics.REGISTRATION, {"status": "ready"}, domain="acme.io", key=key)
+
+    plan = eviction_plan.build_plan(bus.cache, *find_running_pod(bus.cache, "web"), ())
+    text = "\n".join(eviction_plan.format_plan(plan))
+    assert "acme.io/j, acme.io/k will not run for shop/web" in text
+    assert eviction_plan.build_plan_document(plan)["omitted"] == ["acme.io/j", "acme.io/k"]

@@ -48,6 +48,20 @@ class RequesterWithdrew(EventData, frozen=True, kw_only=True):
     requesters: tuple[str, ...] = ()
 
 
+class RespondersOmitted(EventData, frozen=True, kw_only=True):
+    """These `responders` select the target, but do not fit in the chain of its new Eviction."""
+
+    title = "Responders omitted"
+    severity = Level.WARNING
+
+    node: str = ""
+    eviction: str = ""
+    dry_run: bool = False
+    drain: IfSet[str | None] = None
+    """The reason of the drain that the eviction is part of."""
+    responders: tuple[str, ...] = ()
+
+
 class ResponderEvent(EventData, frozen=True, kw_only=True):
     """An event about one `responder` of the Eviction with the name `eviction`."""
 

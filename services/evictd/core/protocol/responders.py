@@ -42,6 +42,8 @@ from evictd_schemas import Target as EvictionTarget
 
 RESPONDERS_MAX = 11
 """The longest chain: ten custom responders and the built-in one."""
+OMITTED_NAMES_MAX = 100
+"""The most omitted responders that one message names."""
 REGISTERED_PRIORITY = 10_000
 """The default priority of a registered responder; Kubernetes uses it for a workload's
 controller.
@@ -96,6 +98,25 @@ def build_chain(
         TargetResponder(name=item.name, priority=item.priority, state=ResponderState.INACTIVE)
         for item in members
     ), True
+
+
+def list_omitted(chain: Chain, pod: Pod, registered: Mapping[str, Registration]) -> tuple[str, ...]:
+    """Name the registered responders that select the pod, but do not fit in its full chain."""
+    if len(chain) < RESPONDERS_MAX:
+        return ()
+    matching = _matching_responders(pod, {item.name for item in chain}, registered)
+    return tuple(item.name for item in matching)
+
+
+def describe_omitted(names: Sequence[str], subject: str) -> str:
+    """Say that these responders do not run for `subject`, and how to change that."""
+    listed = ", ".join(names[:OMITTED_NAMES_MAX])
+    if len(names) > OMITTED_NAMES_MAX:
+        listed += f" and {len(names) - OMITTED_NAMES_MAX} more"
+    return (
+        f"{listed} will not run for {subject}, because an eviction has at most"
+        f" {RESPONDERS_MAX - 1} custom responders; narrow their selectors, or change the priorities"
+    )
 
 
 def responder_status(entries: Sequence[ResponderStatus], name: str) -> ResponderStatus | None:

@@ -58,6 +58,7 @@ from evictd.evaluator.reading_plausibility import effective_readings
 from evictd.evaluator.state import EvaluatorState
 from evictd.evaluator.thresholds import comparator_for, effective_thresholds
 from evictd.evictor.mode import has_opted_in
+from evictd.views.configuration.omitted_responders import warn_about_omitted_responders
 from evictd.views.configuration.process_settings import warn_about_uncovered
 from evictd.views.configuration.ties import tie_warnings
 from evictd_schemas import Observation, Pod
@@ -131,6 +132,7 @@ def host_warnings(
     notes += match_warnings(configuration, observation, stopped)
     notes += warn_about_uncovered(configuration, rules, observation)
     notes += tie_warnings(configuration, rules, observation.pods or ())
+    notes += warn_about_omitted_responders(configuration, observation.pods or ())
     return tuple(locate_problem(note, loaded.places) for note in notes)
 
 

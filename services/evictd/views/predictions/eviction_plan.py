@@ -9,6 +9,7 @@ from evictd.controller.heartbeat_deadlines import RECONNECT_TIMEOUT_SECONDS
 from evictd.controller.responder_chain_preview import ChainPreview, PlannedResponder, preview_chain
 from evictd.core.compiled_config import Budget
 from evictd.core.protocol.constants import EVICTD
+from evictd.core.protocol.responders import describe_omitted
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import EvictionAction
 from evictd.responder.builtin.policy.disruption_budgets import (
@@ -81,6 +82,8 @@ def format_plan(plan: EvictionPlan) -> Iterator[str]:
         [_build_cells(position, responder) for position, responder in enumerate(chain.turns, 1)],
     )
     yield ""
+    if chain.omitted:
+        yield f"{describe_omitted(chain.omitted, qualified_name(pod))}."
     lost = [responder.name for responder in chain.turns if responder.is_lost]
     wait = format_duration(RECONNECT_TIMEOUT_SECONDS)
     for name in lost:
@@ -180,6 +183,7 @@ def build_plan_document(plan: EvictionPlan) -> dict[str, Any]:
             }
             for responder in chain.turns
         ],
+        "omitted": list(chain.omitted),
         "unansweredSeconds": chain.unanswered_seconds,
         "handoverSecondsMax": chain.handover_seconds_max,
         "graceSeconds": chain.grace_seconds,
