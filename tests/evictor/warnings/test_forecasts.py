@@ -59,6 +59,19 @@ def follow(host, until, step):
     return samples
 
 
+@pytest.mark.parametrize("free", [HARD + 1, HARD - 200])
+@pytest.mark.parametrize(("growth", "is_forecast"), [(1, False), (11, False), (400, True)])
+def test_full_host_needs_notable_growth_for_a_forecast(free, growth, is_forecast):
+    host = shop(leak(100, growth, BEGIN, 10 * MINUTE), free=free, protected=True, worker=1)
+    host.run(BEGIN, step=MINUTE)
+
+    forecasts = []
+    for minute in range(1, 11):
+        host.run(BEGIN + minute * MINUTE, step=10)
+        forecasts += host.harness.state.decision.forecasts
+    assert bool(forecasts) is is_forecast
+
+
 def test_fast_leak_is_named_and_then_evicted_as_forecast():
     host = shop()
     host.run(END - 20, step=10)

@@ -12,10 +12,12 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY
 from evictd.core.workloads.restart_level import measure_memory_use
 from evictd.evictor.attribution import trend as trends
+from evictd.evictor.attribution.causes import NOTABLE_FRACTION, reserve_of
 from evictd.evictor.attribution.trend import SteadyTrend
-from evictd.evictor.inputs import PassContext
+from evictd.evictor.inputs import PassContext, is_hard_threshold
 from evictd.evictor.state import EvictorState
 from evictd.evictor.usage.lookup import find_measurement, list_consumers
+from evictd.evictor.warnings.forecast.thresholds import measure_headroom
 from evictd_schemas import Pod, SuspectedLeak
 
 HORIZON_SECONDS = 3_600.0
@@ -42,14 +44,26 @@ class Grower(Struct, frozen=True, kw_only=True):
     is_known: bool
 
 
-def find_growers(
-    context: PassContext, state: EvictorState, signal: str, host_headroom: float
-) -> Iterator[Grower]:
+def measure_host_scale(context: PassContext, state: EvictorState, signal: str) -> float:
+    """Return the headroom that growth is compared with, for a forecast of a host threshold.
+
+    On a full host, any noise would match the real headroom. Growth must be notable, as a cause's.
+    """
+    pressure = context.update.pressure
+    thresholds = [item for item in pressure.thresholds if item.signal == signal]
+    hard = list(filter(is_hard_threshold, thresholds))
+    amount = max((item.quantity or 0 for item in hard or thresholds), default=0)
+    notable = reserve_of(amount, state.usage.samples[signal].capacity) * NOTABLE_FRACTION
+    return max(measure_headroom(pressure, signal), notable / EVIDENCE_FRACTION)
+
+
+def find_growers(context: PassContext, state: EvictorState, signal: str) -> Iterator[Grower]:
     """Yield the consumers of memory or PIDs that grow fast enough to matter.
 
     One that has neither just risen nor is already followed costs a single comparison.
     """
     is_memory = signal == MEMORY_AVAILABLE
+    host_headroom = measure_host_scale(context, state, signal)
     leaks = {leak.pod.uid: leak for leak in state.leaks.suspected if leak.signal == signal}
     forecast_uids = {item.pod.uid for item in state.forecasts.published if item.signal == signal}
     for pod in (*context.active_pods, *(context.host_processes if is_memory else ())):

@@ -16,7 +16,12 @@ from evictd.evictor.state import EvictorState
 from evictd.evictor.state.forecasts import Boundary, ForecastState, Outcome
 from evictd.evictor.warnings.forecast.disk_outcomes import forecast_disk
 from evictd.evictor.warnings.forecast.disks import list_filling_disks
-from evictd.evictor.warnings.forecast.growers import Grower, find_growers, is_heading_for
+from evictd.evictor.warnings.forecast.growers import (
+    Grower,
+    find_growers,
+    is_heading_for,
+    measure_host_scale,
+)
 from evictd.evictor.warnings.forecast.outcomes import forecast_own_boundary, forecast_threshold
 from evictd.evictor.warnings.forecast.thresholds import measure_headroom
 from evictd_schemas import GrowthForecast
@@ -92,9 +97,8 @@ def _is_under_way(state: EvictorState, item: GrowthForecast) -> bool:
 
 
 def _list_growers(context: PassContext, state: EvictorState) -> Iterator[tuple[str, list[Grower]]]:
-    pressure = context.update.pressure
     for signal in filter(state.usage.growth.__contains__, TRACKED_SIGNALS):
-        yield signal, list(find_growers(context, state, signal, measure_headroom(pressure, signal)))
+        yield signal, list(find_growers(context, state, signal))
 
 
 def _forecast(
@@ -113,7 +117,7 @@ def _forecast(
         lasting = [
             item for item in found if not _ends_within(context, own.get(item.pod.uid), seconds)
         ]
-        if lasting and is_heading_for(lasting, headroom):
+        if lasting and is_heading_for(lasting, measure_host_scale(context, state, signal)):
             rate = sum(item.trend.per_second for item in lasting)
             if result := forecast_threshold(context, state, signal, lasting, rate):
                 own[result.pod.uid] = result
