@@ -155,8 +155,9 @@ def test_crash_kill_and_prune_are_open_problems_until_they_are_resolved(
     host.evictd("hold", "--end", "crm/worker")
     host.await_problem("crm/worker")
     titles = ("crm/app keeps crashing", "crm/db is down", "crm/worker was removed")
-    for title in titles:
-        host.await_message(title)
+    for text in (titles[0], "kernel killed crm/db", titles[2]):
+        host.await_message(text)
+    assert "crm/db is down" not in host.read_messages()
 
     host.stack.compose("restart", *host.services)
     host.stack.wait_until_healthy()

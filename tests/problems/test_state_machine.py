@@ -22,9 +22,12 @@ from evictd_schemas import OperatorCommand, topics
 ROUNDS, QUIET_SECONDS, RETRY_SECONDS = 8, 120, 900
 QUICK_SEEDS, SEEDS = range(2), range(40)
 OUTAGES = {
-    State.CRASHED: ("StartFailed", "has exited after its restart"),
-    State.KILLED: ("KilledByKernel", "is down since the kernel killed it"),
-    State.PRUNED: ("VictimRemoved", "was removed and cannot be restored"),
+    State.CRASHED: ("StartFailed", "{0} has exited after its restart"),
+    State.KILLED: (
+        "KilledByKernel",
+        "{0} is down since the kernel killed it|The kernel killed {0}",
+    ),
+    State.PRUNED: ("VictimRemoved", "{0} was removed and cannot be restored"),
 }
 AFTERMATH = {"Pressure", "Recovering", "Growth"}
 """These routine problems outlast an incident by design. They must be gone at the end of a run."""
@@ -168,8 +171,8 @@ class Machine:
         for item in self.host.containers.values():
             name = f"shop/{item.name}"
             if item.state in OUTAGES and not item.is_forgotten:
-                code, predicate = OUTAGES[item.state]
-                yield code, name, f"{name} {predicate}"
+                code, words = OUTAGES[item.state]
+                yield code, name, words.format(name)
             if item in self.looping:
                 yield "MostlyDown", name, f"{name} is mostly down"
             elif item.state is State.EVICTED:
@@ -214,7 +217,7 @@ class Machine:
             )
             is_known = False
             for message in self.evictd.messages:
-                if message.is_urgent and re.search(f"(?<!Ended: ){words}", str(message)):
+                if message.is_urgent and re.search(f"(?<!Ended: )(?:{words})", str(message)):
                     is_known = True
                 elif re.search(good_news, str(message)):
                     is_known = False

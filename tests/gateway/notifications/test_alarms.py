@@ -10,12 +10,14 @@ from tests.gateway.notifications.events import (
     manual,
     outage,
     receive,
+    reference,
     restore,
     stop,
     summarize,
 )
 
 from evictd.core import structs
+from evictd.core.events.kernel import SystemOOM
 from evictd.core.events.warnings import DiskFull
 from evictd.gateway.notifications.alarm_rules import RULES
 from evictd.gateway.notifications.alarms import CAUSES_MAX, NodeAlarms
@@ -101,6 +103,18 @@ async def test_forecast_that_comes_and_goes_is_one_message():
 
 async def test_restart_of_a_worker_notifies_no_one():
     assert await follow({0: [SILENCE], 15: []}) == []
+
+
+@pytest.mark.parametrize(
+    ("ended", "uid", "count"),
+    [(True, "", 1), (True, "2", 2), (False, "", 2)],
+    ids=["stays down", "returns and fails", "loses a child first"],
+)
+async def test_fatal_kill_stands_for_its_alarm_unless_the_workload_has_run_since(ended, uid, count):
+    kill = SystemOOM(message="killed", killed=1, pod=reference(), ended=ended)
+    down = problem(Code.KILLED, "shop/api is down")
+    messages = await follow({0: [], 7: [down], 600: []}, event(1, kill), uid=uid)
+    assert [item.is_urgent for item in messages] == [True] * count + [False]
 
 
 async def test_events_of_an_urgent_stop_stand_for_its_alarm_and_all_clear():

@@ -67,7 +67,7 @@ class NodeAlarms:
         self._last_unknown = situation.now
         self._opened: dict[tuple[str, str], datetime] = {}
         self._closed: dict[str, datetime] = {}
-        self._announced: dict[tuple[str, Code], datetime] = {}
+        self._announced: dict[tuple[str, Code], Notice] = {}
 
     def find(self, topic: str) -> Problem | None:
         """Return the problem that has been sent for a topic, unless its all-clear has followed."""
@@ -84,6 +84,14 @@ class NodeAlarms:
         self._closed = {t: self._closed.get(t, now) for t in self.record.alarms if t not in topics}
         if any(problem.code in BLINDING_CODES for problem in problems):
             self._last_unknown = now
+
+        # Once a workload has run again, its next outage is not the one that was announced.
+        self._announced = {
+            key: notice
+            for key, notice in self._announced.items()
+            if not self._has_passed(notice.time, ANNOUNCEMENT_SECONDS)
+            if not self._has_returned(notice.wording.stopped)
+        }
         notices = [*self._raise_alarms(urgent, interval)]
         if self._has_passed(self._last_unknown, WARM_UP_SECONDS):
             notices += self._clear_alarms(settings, interval)
@@ -109,7 +117,7 @@ class NodeAlarms:
             return
         if words.is_urgent and words.announces:
             code, subject = words.announces
-            announced = {**self._announced, (find_topic(code, subject), code): now}
+            announced = {**self._announced, (find_topic(code, subject), code): notice}
             self._announced = keep_newest(announced, TOPICS_MAX)
         elif (problem := self.find(topic)) and self._is_superseded(topic, words):
             self.record.alarms[topic] = Alarm(problem=problem, time=now, is_cleared=True)
@@ -138,8 +146,7 @@ class NodeAlarms:
             alarm.time = now
             alarm.is_cleared = False
             alarm.sent[cause] = now
-            announced = self._announced.pop((topic, problem.code), None)
-            if announced is None or self._has_passed(announced, ANNOUNCEMENT_SECONDS):
+            if self._announced.pop((topic, problem.code), None) is None:
                 yield self._build_notice(rule.kind, topic, wording.describe_alarm(problem))
 
     def _is_news(self, problem: Problem) -> bool:
@@ -177,6 +184,9 @@ class NodeAlarms:
             }
             if alarm.is_cleared and self._has_passed(alarm.time, interval):
                 del self.record.alarms[topic]
+
+    def _has_returned(self, stopped: dict[str, str]) -> bool:
+        return bool(stopped) and self._situation.is_running_again(self._node, stopped)
 
     def _has_passed(self, since: datetime, seconds: float) -> bool:
         """A clock that is set back ends a wait instead of prolonging it."""

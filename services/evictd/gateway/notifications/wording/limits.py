@@ -17,6 +17,7 @@ from evictd.gateway.notifications.wording.sentences import (
     quote_message,
 )
 from evictd.gateway.notifications.wording.stops import identify_instance
+from evictd.problems import Code
 
 HOST_LIMIT = "host"
 HOST_EXHAUSTED = "the host ran out of memory"
@@ -96,4 +97,5 @@ def _describe_kill(data: SystemOOM, subject: Subject) -> Wording:
         past_state=RUNNING_AGAIN,
         is_urgent=True,
         stopped=identify_instance(subject, data.pod) if data.ended and subject.name else {},
+        announces=(Code.KILLED, subject.name) if data.ended else None,
     )
