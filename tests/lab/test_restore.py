@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -10,6 +11,8 @@ from typing import Any
 import pytest
 from tests.lab.projects import Compose, act_mode_settings, compose_project, service
 
+from evictd.core.workloads.outages import ExitKind, ExitStatus
+from evictd.runtimes.docker import DockerRuntime, Engine
 from lab.node import Node, request
 
 PROJECT = "home"
@@ -281,6 +284,35 @@ def test_restore_starts_a_recreated_container(deploy: Any) -> None:
         deployment.node.until("the workload is observed", lambda: deployment.node.pod("batch"))
         assert deployment.node.pod("batch")["runtimeId"] != former
         deployment.wait_until_record_cleared("batch")
+
+
+def test_crash_after_a_reload_signal_is_no_stop(docker_engine: Any) -> None:
+    """Docker no longer applies the restart policy, although nothing has asked for a stop."""
+    engine = docker_engine
+    script = "trap 'touch /reloaded' HUP; touch /ready; until rm /crash; do sleep 0.1; done; exit 3"
+    options = ("--detach", "--network=none", "--restart=unless-stopped", "--name=reloaded")
+    container = engine.docker("run", *options, engine.image, "sh", "-c", script).strip()
+
+    async def read_exit() -> ExitStatus | None:
+        runtime = DockerRuntime(Engine(engine.host))
+        try:
+            return await runtime.read_exit("_", "reloaded", container)
+        finally:
+            await runtime.close()
+
+    try:
+        engine.docker("exec", container, "sh", "-c", "until [ -e /ready ]; do sleep 0.1; done")
+        engine.docker("kill", "--signal=HUP", container)
+        engine.docker("exec", container, "sh", "-c", "until [ -e /reloaded ]; do sleep 0.1; done")
+        engine.docker("exec", "--detach", container, "touch", "/crash")
+        assert engine.docker("wait", container).strip() == "3"
+
+        assert engine.docker("inspect", "--format={{.State.Status}}", container).strip() == "exited"
+        status = asyncio.run(read_exit())
+        assert status is not None
+        assert status.kind is ExitKind.FAILED
+    finally:
+        engine.docker("rm", "--force", container)
 
 
 def test_restore_waits_for_a_stopped_project_and_for_another_release(deploy: Any) -> None:

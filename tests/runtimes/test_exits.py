@@ -27,6 +27,10 @@ from evictd.runtimes.systemd.units import Unit
         ("on-failure", {"ExitCode": 1}, "die", "failed"),
         ("on-failure", {"ExitCode": 1}, "die stop", "stopped"),
         ("always", {"ExitCode": 1}, "", "stopped"),
+        ("always", {"ExitCode": 0}, "kill:10 die", "failed"),
+        ("always", {"ExitCode": 1}, "die stop", "stopped"),
+        ("unless-stopped", {"ExitCode": 137}, "kill:1 oom die", "failed"),
+        ("unless-stopped", {"ExitCode": 143}, "kill:1 kill:15 die", "stopped"),
         ("always", {"ExitCode": 128, "Error": "port is already allocated"}, "die", "failed"),
         ("always", {"Running": True}, "kill:15 die", "running"),
     ],
@@ -56,6 +60,30 @@ async def test_survived_oom_kill_does_not_explain_an_exit(change, actions, expec
     engine.inspect.return_value = msgspec.convert({"Id": "1", "State": state}, ContainerDetails)
     engine.past_exits.return_value = [EngineEvent(action=a, actor=EventActor()) for a in actions]
     assert (await docker.read_exit(engine, None, "1" * 64)).was_oom_killed is expected
+
+
+@pytest.mark.parametrize(
+    ("state", "actions", "is_presumed", "is_clean"),
+    [
+        ({}, [], True, False),
+        ({}, ["stop"], False, False),
+        ({"Running": True}, [], False, False),
+        ({"Running": True, "Restarting": True}, [], False, True),
+        ({"Running": True, "Restarting": True, "ExitCode": 1}, [], False, False),
+    ],
+)
+async def test_exit_under_a_restart_policy(state, actions, is_presumed, is_clean):
+    details = {
+        "Id": "1",
+        "State": {"StartedAt": "2026-01-01T00:00:00Z", **state},
+        "HostConfig": {"RestartPolicy": {"Name": "always"}},
+    }
+    engine = AsyncMock()
+    engine.inspect.return_value = msgspec.convert(details, ContainerDetails)
+    engine.past_exits.return_value = [EngineEvent(action=a, actor=EventActor()) for a in actions]
+
+    status = await docker.read_exit(engine, None, "1" * 64)
+    assert (status.is_presumed, status.follows_clean_exit) == (is_presumed, is_clean)
 
 
 @pytest.mark.parametrize(

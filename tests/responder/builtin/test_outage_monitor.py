@@ -2,6 +2,7 @@
 
 import asyncio
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 from tests.responder.builtin.fake_node import NODE, START, WEB, FakeNode, evict_web, eviction, topic
@@ -223,8 +224,9 @@ async def test_slow_crash_loop_is_one_outage(node):
         assert starts == [starts[0]] * 19
 
 
+@pytest.mark.parametrize("samples_per_run", [1, 5])
 @pytest.mark.parametrize("successor", [WEB, AFTER_CRASH], ids=["by hand", "after exit 0"])
-async def test_intended_restarts_are_no_crash_loop(node, successor):
+async def test_intended_restarts_are_no_crash_loop(node, successor, samples_per_run):
     async def read_exit(*_names):
         return ExitStatus(kind=ExitKind.RUNNING, follows_clean_exit=successor.follows_crash)
 
@@ -232,9 +234,66 @@ async def test_intended_restarts_are_no_crash_loop(node, successor):
     async with node.run_responder():
         await order(node, "Restore", await stop_web(node))
         for _ in range(5):
-            await sample(node, 5)
+            await sample(node, samples_per_run)
             node.runtime.begin(successor)
         assert list_events(node) == []
+
+
+@pytest.mark.parametrize("restarting", [False, True])
+async def test_clean_exit_ends_a_crash_loop(node, restarting):
+    async with node.run_responder() as responder:
+        await order(node, "Restore", await stop_web(node))
+        for is_clean in (False, True):
+            status = ExitStatus(kind=ExitKind.RUNNING, follows_clean_exit=is_clean)
+            node.runtime.read_exit = AsyncMock(return_value=status)
+            for _ in range(3):
+                node.runtime.begin(AFTER_CRASH)
+                await sample(node, 2, restarting=restarting, ready=not restarting)
+            assert list_failures(responder) == ([] if is_clean else ["Crashing"])
+
+
+FAILING = {"has_health_check": True, "ready": False, "unhealthy": True}
+
+
+@pytest.mark.parametrize("has_passed", [False, True])
+@pytest.mark.parametrize("incident", ["restart", "restore", "kill"])
+async def test_health_check_counts_only_if_it_passed_before(node, incident, has_passed):
+    pod = node.runtime.begin(structs.replace(WEB, protected=incident == "kill"))
+    async with node.run_responder():
+        await sample(node, **FAILING)
+        await sample(node, int(has_passed))
+
+    async with node.run_responder() as responder:
+        kills = ()
+        if incident == "restart":
+            await restart(node, pod)
+        elif incident == "restore":
+            await order(node, "Restore", await stop_web(node))
+        else:
+            kills = await kill(node, structs.replace(WEB, protected=True))
+            node.runtime.begin(AFTER_CRASH)
+        await sample(node, 5, kills=kills, **FAILING)
+        assert [item.failure for item in responder.list_outages()] == ["Unhealthy"] * has_passed
+
+
+async def test_another_restart_does_not_excuse_a_check_that_the_first_one_broke(node):
+    node.runtime.begin(CHECKED)
+    async with node.run_responder() as responder:
+        for number in range(2):
+            (workload,) = (await node.runtime.list()).workloads
+            await restart(node, workload.reference, f"web-{number}")
+            await sample(node, 5, **FAILING)
+            assert list_failures(responder) == ["Unhealthy"]
+
+
+@pytest.mark.parametrize("is_presumed", [False, True])
+async def test_presumed_stop_does_not_end_the_outage_of_a_kill(node, is_presumed):
+    async with node.run_responder() as responder:
+        kills = await kill(node, DB)
+        status = ExitStatus(kind=ExitKind.STOPPED, uid=kills[0].pod.uid, is_presumed=is_presumed)
+        node.runtime.read_exit = AsyncMock(return_value=status)
+        await sample(node, 3, kills=kills)
+        assert list_outages(responder) == ["db OomKill Exited"] * is_presumed
 
 
 @pytest.mark.parametrize("evidence", [ExitKind.FAILED, ExitKind.ENDED])

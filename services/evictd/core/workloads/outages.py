@@ -45,8 +45,10 @@ class ExitStatus(Struct, frozen=True, kw_only=True):
 
     kind: ExitKind
     uid: str = ""
+    is_presumed: bool = False
+    """It counts as stopped only because its restart policy has not started it again."""
     follows_clean_exit: bool = False
-    """It is running, and its predecessor is known to have exited with code 0."""
+    """It is running or about to, and its last exit is known to have had code 0."""
     was_terminated: bool = False
     """Its exit code shows that SIGTERM ended it, which the OOM killer never sends."""
     was_oom_killed: bool = False

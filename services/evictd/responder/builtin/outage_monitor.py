@@ -95,7 +95,7 @@ class OutageMonitor:
         if records := self._list_records():
             now = self._context.clock.now()
             state = outages.follow_stops(state, records, (*previous, *self._pods), now)
-        self._update(state)
+        self._update(outages.record_health(state, self._pods))
         if state.followed:
             self._sampled.set()
 

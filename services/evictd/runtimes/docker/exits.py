@@ -39,15 +39,18 @@ async def read_exit(engine: Engine, name: WorkloadName, container_id: str) -> Ex
         since = started - RESTART_DELAY_MAX if container.state.running else started
         with suppress(PeerError):
             events = await engine.past_exits(container_id, since, ("die", "kill", "oom", "stop"))
+
     codes = [event.actor.exit_code for event in events if event.action == "die"]
     state = container.state
     kind = classify_exit(container, events)
     was_killed = kind is ExitKind.FAILED and state.exit_code == KILLED_EXIT_CODE
     was_oom_killed = was_killed and state.oom_killed
+    was_clean = state.exit_code == 0 if state.restarting else codes[-1:] == ["0"]
     return ExitStatus(
         kind=kind,
         uid=container_uid(container),
-        follows_clean_exit=state.running and codes[-1:] == ["0"],
+        is_presumed=kind is ExitKind.STOPPED and not any(map(is_stop_request, events)),
+        follows_clean_exit=state.running and was_clean,
         was_terminated=state.exit_code == TERMINATED_EXIT_CODE,
         was_oom_killed=was_oom_killed,
         is_oom_uncertain=was_oom_killed and not is_oom_exit(events),
@@ -68,10 +71,12 @@ def classify_exit(container: ContainerDetails, events: Sequence[EngineEvent]) ->
         return ExitKind.STOPPED
     if state.error:
         return ExitKind.FAILED
+
+    has_died = any(event.action == "die" for event in events)
     if container.host_config.always_restarts:
-        return ExitKind.STOPPED
-    has_evidence = state.oom_killed or any(event.action == "die" for event in events)
-    if state.exit_code == KILLED_EXIT_CODE and not has_evidence:
+        # Any `docker kill`, even for a reload, can suspend this policy until the next start.
+        return ExitKind.FAILED if has_died else ExitKind.STOPPED
+    if state.exit_code == KILLED_EXIT_CODE and not (state.oom_killed or has_died):
         return ExitKind.ENDED
     return ExitKind.ENDED if state.exit_code in (0, TERMINATED_EXIT_CODE) else ExitKind.FAILED
 

@@ -42,13 +42,16 @@ class OutageState(Struct, frozen=True, kw_only=True):
 
     followed: dict[str, Progress] = {}
     kills: tuple[str, ...] = ()
+    failing_checks: dict[str, str] = {}
+    """By runtime ID, the instance whose health check began to fail while it had no watch."""
 
 
-class SavedState(Struct, frozen=True, kw_only=True):
+class SavedState(Struct, frozen=True, kw_only=True, rename="camel"):
     """The content of the state file. Release 0.7 stored only a list of watches."""
 
     watches: tuple[Watch, ...]
     kills: tuple[str, ...] = ()
+    failing_checks: dict[str, str] = {}
 
 
 def decode_state(content: bytes) -> OutageState:
@@ -58,12 +61,31 @@ def decode_state(content: bytes) -> OutageState:
         watches = (structs.replace(w, since=w.time) if w.failure else w for w in saved)
         saved = SavedState(watches=tuple(watches))
     followed = {qualified_name(watch.pod): Progress(watch=watch) for watch in saved.watches}
-    return OutageState(followed=keep_newest(followed, WATCHES_MAX), kills=saved.kills[-KILLS_MAX:])
+    return OutageState(
+        followed=keep_newest(followed, WATCHES_MAX),
+        kills=saved.kills[-KILLS_MAX:],
+        failing_checks=keep_newest(saved.failing_checks, WATCHES_MAX),
+    )
 
 
 def select_saved(state: OutageState) -> SavedState:
     watches = tuple(progress.watch for progress in state.followed.values())
-    return SavedState(watches=watches, kills=state.kills)
+    return SavedState(watches=watches, kills=state.kills, failing_checks=state.failing_checks)
+
+
+def record_health(state: OutageState, pods: Sequence[Pod]) -> OutageState:
+    """Remember, until they pass, the health checks that fail for no start and no kill."""
+    failing = {p.runtime_id: p.uid for p in pods if p.unhealthy and not _find_watch(state, p)}
+    passing = {pod.runtime_id for pod in pods if pod.ready}
+    checks = {
+        key: uid for key, uid in (failing | state.failing_checks).items() if key not in passing
+    }
+    if checks == state.failing_checks:
+        return state
+    # A removed container's entry must be the first to make room.
+    present = {pod.runtime_id for pod in pods}
+    checks = dict(sorted(checks.items(), key=lambda item: item[0] in present))
+    return structs.replace(state, failing_checks=keep_newest(checks, WATCHES_MAX))
 
 
 def follow_start(state: OutageState, pod: Pod, now: Now, *, requested: bool = False) -> OutageState:
@@ -157,6 +179,7 @@ def advance(
     watches = {name: item.watch for name, item in state.followed.items()}
     victims = {name for name, w in watches.items() if w.failure or w.cause is OutageCause.STOP}
     victims.update(stopped)
+    sample = structs.replace(sample, pods=[_ignore_failing_check(state, p) for p in sample.pods])
 
     def advance_one(name: str, progress: Progress) -> Progress | None:
         if name in stopped:
@@ -206,6 +229,13 @@ def list_unready_restarts(state: OutageState) -> tuple[UnreadyRestart, ...]:
         for item in state.followed.values()
         if item.watch.cause is OutageCause.START and (item.watch.failure or item.is_starting)
     )
+
+
+def _ignore_failing_check(state: OutageState, pod: Pod) -> Pod:
+    """A health check that an earlier instance already failed says nothing about a restart."""
+    if state.failing_checks.get(pod.runtime_id, pod.uid) == pod.uid:
+        return pod
+    return structs.replace(pod, ready=not pod.restarting, unhealthy=False, has_health_check=False)
 
 
 def _watch_stop(pod: Pod, record: Stopped, known: Sequence[Pod]) -> Watch:

@@ -96,7 +96,7 @@ def needs_exit_status(watch: Watch, sample: Sample) -> bool:
     """Whether the sample shows an exit that only the runtime can explain."""
     if (pod := find_instance(watch, sample)) is None:
         return True
-    return watch.was_stable and pod.follows_crash and pod.uid != watch.latest_uid
+    return pod.restarting or (pod.follows_crash and pod.uid != watch.latest_uid)
 
 
 def advance_running(
@@ -110,8 +110,13 @@ def advance_running(
         return None
     if pod.uid == watch.pod.uid and not pod.restarting:  # The sample is older than the exit.
         return progress
+
+    # A worker may exit cleanly after some work, and leave the next start to its restart policy.
+    if status and status.follows_clean_exit:
+        return _record_success(structs.replace(watch, latest_uid=pod.uid, crashes=0), now, None)
+
     if pod.uid not in (watch.latest_uid, watch.pod.uid):
-        progress = _record_instance(watch, pod, status, now)
+        progress = _record_instance(watch, pod, now)
     if pod.restarting:
         progress, has_settled = _record_absence(progress, now)
         return _with_failure(progress, OutageFailure.CRASHING, now) if has_settled else progress
@@ -150,10 +155,9 @@ def _is_successor(watch: Watch, pod: Pod) -> bool:
     return is_related and pod.uid != watch.pod.uid and pod.runtime_id not in watch.siblings
 
 
-def _record_instance(watch: Watch, pod: Pod, status: ExitStatus | None, now: Now) -> Progress:
-    """Count a crash. A worker that exits cleanly after some work, to be restarted, has none."""
-    has_crashed = pod.follows_crash and not (status and status.follows_clean_exit)
-    crashes = min(watch.crashes + 1, LOOP_CRASHES) if has_crashed else 0
+def _record_instance(watch: Watch, pod: Pod, now: Now) -> Progress:
+    """Count a crash. An instance that an operator has started resets the count."""
+    crashes = min(watch.crashes + 1, LOOP_CRASHES) if pod.follows_crash else 0
     watch = structs.replace(
         watch, latest_uid=pod.uid, crashes=crashes, was_stable=False, runtime=pod.runtime
     )
@@ -169,13 +173,18 @@ def _advance_ready(progress: Progress, pod: Pod, now: Now) -> Progress | None:
     if seconds < (CRASH_LOOP_STABLE_SECONDS if is_looping else needed):
         is_recovering = seconds >= SETTLE_SECONDS or not is_looping
         return Progress(watch=watch, ready_since_seconds=since, is_recovering=is_recovering)
+    return _record_success(watch, now, since)
+
+
+def _record_success(watch: Watch, now: Now, ready_since_seconds: float | None) -> Progress | None:
+    """End any failure, and the watch itself unless it follows a recent start."""
     if watch.cause is OutageCause.OOM_KILL or _is_old(watch, now):
         return None
     has_recovered = watch.has_recovered or watch.failure is not None
     watch = structs.replace(
         watch, failure=None, since=None, was_stable=True, has_recovered=has_recovered
     )
-    return Progress(watch=watch, ready_since_seconds=since)
+    return Progress(watch=watch, ready_since_seconds=ready_since_seconds)
 
 
 def _advance_absent(
@@ -190,8 +199,10 @@ def _advance_absent(
         return (
             None if sample.is_complete and _is_old(watch, now) and not watch.failure else progress
         )
+
     progress, has_settled = _record_absence(progress, now)
-    is_known = status.kind is ExitKind.ENDED and bool(status.uid) and status.uid == watch.failed_uid
+    lacks_evidence = status.kind is ExitKind.ENDED or status.is_presumed
+    is_known = lacks_evidence and bool(status.uid) and status.uid == watch.failed_uid
     if status.kind is not ExitKind.FAILED and not is_known:
         return None if has_settled else structs.replace(progress, is_starting=False)
     progress = structs.replace(progress, watch=structs.replace(watch, failed_uid=status.uid))
