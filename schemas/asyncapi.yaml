@@ -4060,7 +4060,11 @@ components:
         `attachedTo` are as in its pod. `startError` says why the last start failed.
         Its stop began at
 
-        `stopTime`, and ended at `time`. Its last `wait` ended at `waitEndTime`.'
+        `stopTime`, and ended at `time`. Its last `wait` ended at `waitEndTime`. `cause`
+        is the
+
+        `namespace/name` of the workload whose growth led to the eviction, if that
+        is known.'
       type: object
       properties:
         uid:
@@ -4169,6 +4173,9 @@ components:
           - type: 'null'
           default: null
         runtime:
+          type: string
+          default: ''
+        cause:
           type: string
           default: ''
         epoch:

@@ -114,7 +114,8 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
     Its `group` is restored only when there is headroom for all members. `labels` lets disruption
     budgets keep counting it. `runtime`, `service`, `replica_name`, `aliases`, `addresses` and
     `attached_to` are as in its pod. `start_error` says why the last start failed. Its stop began at
-    `stop_time`, and ended at `time`. Its last `wait` ended at `wait_end_time`.
+    `stop_time`, and ended at `time`. Its last `wait` ended at `wait_end_time`. `cause` is the
+    `namespace/name` of the workload whose growth led to the eviction, if that is known.
     """
 
     uid: str
@@ -142,6 +143,7 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
     wait: RestoreWait | None = None
     wait_end_time: Timestamp | None = None
     runtime: str = ""
+    cause: str = ""
     epoch: int = 0
     rev: int = 0
 

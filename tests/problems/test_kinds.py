@@ -4,10 +4,11 @@ from pathlib import Path
 
 import pytest
 from tests.evictor.harnesses.restore import restore_harness
-from tests.problems.examples import EARLIER, HOLD, REFUSAL, STATES, node, stopped
+from tests.problems.examples import EARLIER, HOLD, REFUSAL, STATES, concern, node, stopped
 from tests.views.bus import NODE, NOW, FakeBus, ago
 
 from evictd.core import structs
+from evictd.core.signals.data_disks import name_disk
 from evictd.core.workloads.restore_waits import PROJECT_STOPPED
 from evictd.doctor.checks.running_workers import StackFacts, check_stack
 from evictd.gateway.notifications.alarm_rules import RULES
@@ -16,7 +17,7 @@ from evictd.simulation.clock import START
 from evictd.views.health.problems import list_problems
 from evictd.views.resources.workloads import describe_restore
 from evictd_schemas import WorkerStatus, topics
-from evictd_schemas.orders import DrainRecord
+from evictd_schemas.orders import DrainRecord, RestoreWait
 
 PROBLEMS = tuple(problem for state in STATES.values() for problem in find_problems(state))
 
@@ -47,10 +48,22 @@ def test_brief_or_requested_stop_is_routine(state):
     assert [problem.severity for problem in find_problems(state)] == ["routine"]
 
 
-def test_wait_that_the_operator_caused_is_explained_but_no_problem():
-    records = stopped(START.replace(year=2025), wait=PROJECT_STOPPED)
-    assert not find_problems(node(stopped=records))
-    assert PROJECT_STOPPED.message in describe_restore(*records.values(), None, START)
+@pytest.mark.parametrize("holds", [(), (HOLD,)])
+@pytest.mark.parametrize("wait", [PROJECT_STOPPED, RestoreWait(code="OtherRelease", message="v2")])
+def test_wait_that_the_operator_caused_stays_a_routine_problem(wait, holds):
+    records = stopped(START.replace(year=2025), wait=wait)
+    (problem,) = find_problems(node(stopped=records, holds=holds))
+    assert (problem.code, problem.is_urgent, problem.detail) == (Code.STOPPED, False, wait.message)
+    assert wait.message in describe_restore(*records.values(), None, START)
+
+
+def test_full_data_disk_is_not_also_low():
+    full, low = (f"{name_disk(path)}.available" for path in ("/mnt/a", "/mnt/b"))
+    state = structs.replace(concern("DiskFull", full), low_data_disks=(full, low))
+    assert [(problem.code, problem.subject) for problem in find_problems(state)] == [
+        (Code.DISK_FULL, "disk space at /mnt/a"),
+        (Code.DATA_DISK_LOW, "disk space at /mnt/b"),
+    ]
 
 
 def test_brief_failure_of_a_delivery_is_no_problem():

@@ -111,7 +111,8 @@ def find_recovery(state: NodeState) -> Iterator[Problem]:
 
 
 def find_low_data_disks(state: NodeState) -> Iterator[Problem]:
-    for resource in map(name_resource, state.low_data_disks):
+    full = {name_resource(item.subject) for item in state.list_concerns(ConcernKind.DISK_FULL)}
+    for resource in sorted(set(map(name_resource, state.low_data_disks)) - full):
         yield Problem(
             code=Code.DATA_DISK_LOW,
             subject=resource,

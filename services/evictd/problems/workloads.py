@@ -1,7 +1,7 @@
 """The problems of workloads that evictd or the kernel has stopped, started or held back.
 
 What an operator stops, removes or deploys is no problem. The responder tells that apart, and lists
-only the rest as outages.
+only the rest as outages. A victim is listed for as long as it is stopped, whatever it waits for.
 """
 
 from collections.abc import Iterator
@@ -143,12 +143,12 @@ def find_drain(state: NodeState) -> Iterator[Problem]:
 def find_stopped_workloads(state: NodeState) -> Iterator[Problem]:
     """A stop is routine while it is what an operator has asked for, or is about to end."""
     for name, record in state.stopped.items():
-        if is_left_by_operator(record):
-            continue
         stop, needs_operator = _describe_stop(state, name, record)
         seconds = state.measure_seconds(record.wait_end_time or record.time)
         is_requested = record.signal is None
-        if record.start_error or (is_requested and record.attempts):
+        if is_left_by_operator(record):
+            yield stop
+        elif record.start_error or (is_requested and record.attempts):
             error = record.start_error or "see its log"
             stop = structs.replace(
                 stop, detail=error, remedy=f"correct that; {_suggest_start(name)}"
@@ -188,6 +188,8 @@ def _describe_stop(state: NodeState, name: str, record: Stopped) -> tuple[Proble
         detail = "evictd cannot start it"
         remedy = _suggest_own_start(name)
         needs_operator = hold is not None
+    elif record.wait and is_left_by_operator(record):
+        detail = record.wait.message
     elif hold is not None:
         detail = f"a hold pauses its restore {format_hold_expiry(hold.command)}"
         remedy = hold.release

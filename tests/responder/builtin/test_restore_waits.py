@@ -18,6 +18,9 @@ pytestmark = pytest.mark.looptime
 LATER = START + timedelta(seconds=1)
 DEPLOYED = Surroundings(releases=(Release(name="web-v2", start_time=LATER, is_ready=True),))
 UNHEALTHY = Surroundings(releases=(Release(name="web-v2", start_time=LATER, is_ready=False),))
+OVERLAPPING = Surroundings(
+    releases=(Release(name="web-v0", start_time=START - timedelta(days=3), is_ready=True),)
+)
 STOPPED = Surroundings(project_stop_time=LATER)
 
 
@@ -75,7 +78,7 @@ async def test_wait_follows_the_host_without_an_order():
         assert node.stopped().wait_end_time > LATER
 
 
-@pytest.mark.parametrize("answer", [DEPLOYED, UNHEALTHY, STOPPED])
+@pytest.mark.parametrize("answer", [DEPLOYED, OVERLAPPING, UNHEALTHY, STOPPED])
 async def test_only_a_successful_deployment_ends_the_record(answer):
     node = build_node(answer)
     async with node.run_responder() as responder:
@@ -83,7 +86,8 @@ async def test_only_a_successful_deployment_ends_the_record(answer):
         for sequence in range(1, 70):
             await sample(node, sequence)
             assert responder.list_outages() == ()
-        assert (node.stopped() is None) is (answer is DEPLOYED)
+            assert node.stopped() is not None or sequence > 55
+        assert (node.stopped() is None) is (answer in (DEPLOYED, OVERLAPPING))
 
 
 @pytest.mark.parametrize("answer", [DEPLOYED, STOPPED])

@@ -52,7 +52,7 @@ class Host(EngineDouble):
         for _ in range(256):
             self.log("other", "exec_start")
 
-    async def check(self, victim, evicted=()):
+    async def check(self, victim, evicted=(), **fields):
         details = self.inspections[victim]
         record = Stopped(
             uid="1",
@@ -61,6 +61,7 @@ class Host(EngineDouble):
             runtime_id=victim,
             runtime_name=details["Name"][1:],
             labels=details["Config"]["Labels"],
+            **fields,
         )
         wait = find_wait(record, await self.runtime.read_surroundings(record, evicted))
         return wait and wait.code
@@ -110,6 +111,29 @@ async def test_last_sibling_must_have_been_stopped_since_the_eviction(host, work
     assert await host.check(worker) == ("ProjectStopped" if waits else None)
 
 
+@pytest.mark.parametrize(
+    ("services", "depends_on", "waits"),
+    [
+        (["importer"], (), False),
+        (["importer", "importer"], (), False),
+        (["importer"], ("shop/importer",), True),
+        (["db", "importer"], (), True),
+        (["importer", "db"], (), True),
+        (["db"], (), True),
+    ],
+)
+async def test_stopping_only_the_cause_makes_room(host, worker, services, depends_on, waits):
+    host.end(host.run("migration"), 70, "die")
+    host.end(host.run("admin"), EVICTED + 50)
+    for number, service in enumerate(services):
+        replica = {"com_docker_compose_container-number": str(number + 1)}
+        host.end(host.run(service, **replica), 50 - number)
+
+    cause = "shop/importer-2" if services.count("importer") > 1 else "shop/importer"
+    code = await host.check(worker, cause=cause, depends_on=depends_on)
+    assert code == ("ProjectStopped" if waits else None)
+
+
 async def test_running_sibling_ends_the_wait_unless_it_is_being_stopped(host, worker):
     host.end(host.run("db"), 50)
     replica = host.start(host.run("worker"), 40)
@@ -156,7 +180,7 @@ async def test_stop_before_a_reboot_does_not_count(host, worker, monkeypatch):
 
 @pytest.mark.parametrize("is_rollback", [False, True])
 @pytest.mark.parametrize("platform", ["kamal", "coolify"])
-async def test_release_counts_while_it_runs_if_it_was_started_since(host, platform, is_rollback):
+async def test_release_counts_while_it_runs_whenever_it_was_started(host, platform, is_rollback):
     if platform == "kamal":
         releases = [kamal.deploy(host, name) for name in (kamal.OLD, kamal.NEW)]
     else:
@@ -165,7 +189,7 @@ async def test_release_counts_while_it_runs_if_it_was_started_since(host, platfo
     victim, other = reversed(releases) if is_rollback else releases
     host.end(victim, EVICTED)
     host.start(other, EVICTED + 5)
-    assert await host.check(victim) is None
+    assert await host.check(victim) == "OtherRelease"
     host.start(other, EVICTED - 5)
     assert await host.check(victim) == "OtherRelease"
     host.end(other, 1)

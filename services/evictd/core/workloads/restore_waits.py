@@ -14,7 +14,7 @@ from evictd_schemas import Stopped
 from evictd_schemas.orders import RestoreWait
 
 DEPLOYMENT_TIME = timedelta(minutes=10)
-"""A release that is ready after this long has replaced its predecessor for good."""
+"""A release that is ready after running for this long in a victim's place has replaced it."""
 
 
 class WaitCode(StrEnum):
@@ -50,6 +50,8 @@ class Surroundings(Struct, frozen=True, kw_only=True):
     """Those that run, or that evictd is restarting."""
     project_stop_time: datetime | None = None
     """When something other than evictd stopped the last running service of its project."""
+    stopped_peers: dict[str, str] = {}
+    """The workloads of that project that were stopped in this way, each with its service."""
     is_removed: bool = False
 
 
@@ -57,23 +59,29 @@ def find_wait(record: Stopped, surroundings: Surroundings) -> RestoreWait | None
     """Return why the workload must not be started now, or None if it is still wanted."""
     if record.wait and record.wait.code == WaitCode.FOREGROUND_RUN:
         return record.wait
-    if successors := _list_successors(record, surroundings):
-        message = f"another release, {successors[0].name}, runs in its place"
+
+    # The order of the starts is no guide, since a deployment's stop of a victim leaves no trace.
+    if surroundings.releases:
+        message = f"another release, {surroundings.releases[0].name}, runs in its place"
         return RestoreWait(code=WaitCode.OTHER_RELEASE, message=message)
+
     stop_time = surroundings.project_stop_time if record.restore == RestorePolicy.AUTO else None
-    return PROJECT_STOPPED if stop_time and stop_time >= get_eviction_time(record) else None
+    is_stopped = stop_time is not None and stop_time >= get_eviction_time(record)
+    return PROJECT_STOPPED if is_stopped and not _was_room_made(record, surroundings) else None
 
 
 def is_superseded(record: Stopped, surroundings: Surroundings, utc: datetime) -> bool:
     """Whether a deployment is over. A later stop of the service must not revive old code."""
+    evicted = get_eviction_time(record)
     return any(
-        surroundings.is_removed or (item.is_ready and utc - item.start_time >= DEPLOYMENT_TIME)
-        for item in _list_successors(record, surroundings)
+        surroundings.is_removed
+        or (item.is_ready and utc - max(item.start_time, evicted) >= DEPLOYMENT_TIME)
+        for item in surroundings.releases
     )
 
 
 def is_left_by_operator(record: Stopped) -> bool:
-    """Whether the workload waits because of an operator's deployment or stop: no problem."""
+    """Whether the workload waits because of an operator's deployment or stop: never urgent."""
     return record.wait is not None and record.wait.code != WaitCode.FOREGROUND_RUN
 
 
@@ -81,5 +89,8 @@ def get_eviction_time(record: Stopped) -> datetime:
     return record.stop_time or record.time
 
 
-def _list_successors(record: Stopped, surroundings: Surroundings) -> list[Release]:
-    return [item for item in surroundings.releases if item.start_time >= get_eviction_time(record)]
+def _was_room_made(record: Stopped, surroundings: Surroundings) -> bool:
+    """Whether the operator has stopped only the cause's service, and the victim can do without."""
+    peers = surroundings.stopped_peers
+    is_only_cause = record.cause in peers and set(peers.values()) == {peers[record.cause]}
+    return is_only_cause and peers.keys().isdisjoint(record.depends_on)

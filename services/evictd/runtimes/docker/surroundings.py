@@ -46,6 +46,7 @@ class SurroundingsReader:
         project = naming.find_project(record.labels)
         if application is None and project is None:
             return Surroundings()
+
         summaries = await self._engine.containers()
         releases, siblings = [], []
         for item in summaries:
@@ -56,10 +57,18 @@ class SurroundingsReader:
                 releases.append(await self._read_release(item))
             elif project:
                 siblings.append(item)
+
         since = max(get_eviction_time(record), _read_boot_time())  # Podman's events are on disk.
+        stopped = await self._list_project_stops(siblings, evicted, since)
+        names = naming.assign_names(summaries) if stopped else {}
         return Surroundings(
             releases=tuple(filter(None, releases)),
-            project_stop_time=await self._find_project_stop(siblings, evicted, since),
+            project_stop_time=max(map(_get_exit_time, stopped), default=None),
+            stopped_peers={
+                "/".join(names[item.id].key): item.labels.get(naming.SERVICE, "")
+                for item in stopped
+                if item.id in names
+            },
             is_removed=all(item.id != record.runtime_id for item in summaries),
         )
 
@@ -76,23 +85,27 @@ class SurroundingsReader:
             is_ready=state.running and state.is_ready,
         )
 
-    async def _find_project_stop(
+    async def _list_project_stops(
         self, siblings: Sequence[ContainerSummary], evicted: Collection[str], since: datetime
-    ) -> datetime | None:
-        """The last sibling to exit decides, since the project was still running until then."""
+    ) -> list[ContainerDetails]:
+        """Return the siblings that an operator has stopped, if that has ended the project."""
         containers = []
         for summary in sorted(siblings, key=lambda item: not item.may_be_running):
             if (container := await self._engine.inspect(summary.id)) is None:
                 continue
             if container.state.running and not await self._has_stop_request(container):
-                return None
-            containers.append(container)
-        last = max(containers, key=_get_exit_time, default=None)
-        if last is None or _get_exit_time(last) < since:
-            return None
-        if last.id in evicted or container_uid(last) in self._own_stops:
-            return None
-        return _get_exit_time(last) if last.state.running or await self._is_stopped(last) else None
+                return []
+            if _get_exit_time(container) >= since:
+                containers.append(container)
+
+        stopped = [
+            item
+            for item in containers
+            if item.id not in evicted and container_uid(item) not in self._own_stops
+            if item.state.running or await self._is_stopped(item)
+        ]
+        # The last sibling to exit decides, since the project was still running until then.
+        return stopped if max(containers, key=_get_exit_time, default=None) in stopped else []
 
     async def _has_stop_request(self, container: ContainerDetails) -> bool:
         """Whether it was told to stop within a grace period of its exit, or of the present."""

@@ -10,6 +10,7 @@ from evictd.core import structs
 from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Publish, Retract, StartOutcome, StopOutcome, StopResult
+from evictd.core.protocol.annotations import read_annotations
 from evictd.core.protocol.constants import (
     CAUSE_DETAIL_LENGTH_MAX,
     DEFAULT_RESPONDER,
@@ -260,6 +261,7 @@ def build_record(state: StopState, eviction: Eviction, pod: Pod, now: Now) -> St
         drain=record_drain(eviction.status.reason),
         stop_time=add_seconds(now.utc, began_boot_seconds(state, now) - now.boot_seconds),
         wait=FOREGROUND_RUN if pod.is_foreground_run else None,
+        cause=read_annotations(eviction.status.reason).cause[:MESSAGE_LENGTH_MAX],
     )
 
 
