@@ -73,6 +73,7 @@ class Installation:
         return self._gateway.summarize(NODE)
 
     def start(self):
+        self.host.watched_since = self.host.seconds
         self._node.journals.pop(Role.EVICTOR, None)
         self._workers = {role: self._node.worker(role) for role in BUILDERS}
         self._gateway = GatewayState(self._live, self._router, clock=self.clock)

@@ -12,13 +12,17 @@ from evictd.collector.oom_kills.reports import KillReporter
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.workloads.outages import ExitKind, ExitStatus
 from evictd.core.workloads.pods import pod_reference
+from evictd.core.workloads.restore_waits import Surroundings
 from evictd.runtimes import Listing, Workload
 from evictd_schemas import MemoryStatistics, Observation, OomKill, Pod, PodStatistics, SignalReading
 
 NODE, MIB, CAPACITY = "vps", 1 << 20, 8_192
 APPS, STORES = ("api", "worker"), ("db", "cache")
-SIZE, FULL_SIZE = 40, CAPACITY - 250
-"""A container at its full size keeps the host below its threshold, whatever else runs."""
+SITE, IMPORTER = MEDIA = ("site", "importer")
+"""The site is large enough to yield, and its project has only the protected importer besides."""
+SHOP = (*APPS, *STORES)
+SIZE, SITE_SIZE, LAST_FREE = 40, 1_200, 130
+"""A growing container keeps the host at `LAST_FREE`, below its threshold, whatever else runs."""
 
 
 class State(Enum):
@@ -48,6 +52,20 @@ class Container:
     is_restored: bool = False
     is_forgotten: bool = False
     last_wait: float = 0
+    yielded_to: str = ""
+    """What was growing when it was evicted, unless that began before evictd's last start."""
+
+    @property
+    def project(self):
+        return "media" if self.name in MEDIA else "shop"
+
+    @property
+    def full_name(self):
+        return f"{self.project}/{self.name}"
+
+    @property
+    def usual_size(self):
+        return SITE_SIZE if self.name == SITE else SIZE
 
     @property
     def uid(self):
@@ -59,14 +77,15 @@ class Container:
 
 
 class ModeledHost:
-    """The project `shop`, with protected stores. It serves evictd as its runtime."""
+    """The projects `shop`, with protected stores, and `media`. It serves evictd as its runtime."""
 
     name, node, interval_seconds = "docker", NODE, None
 
     def __init__(self, clock):
         self._clock, self._ids, self._kills = clock, itertools.count(), KillReporter(NODE)
         self.containers = {}
-        for name in (*APPS, *STORES, "web"):
+        self.watched_since = 0
+        for name in (*SHOP, *MEDIA, "web"):
             self.deploy(name).changed -= 86_400
 
     @property
@@ -117,6 +136,8 @@ class ModeledHost:
         container = self.containers[pod.name]
         if (container.state, container.uid) != (State.RUNNING, pod.uid):
             return StopOutcome(result=StopResult.NOT_FOUND)
+        starts = {item.name: item.growing_since or 0 for item in self.containers.values()}
+        container.yielded_to = next((x for x in starts if starts[x] > self.watched_since), "")
         self.change(container, State.EVICTED)
         return StopOutcome(result=StopResult.GONE)
 
@@ -143,6 +164,26 @@ class ModeledHost:
         kind = (kinds | {State.RUNNING: ExitKind.RUNNING}).get(container.state, ExitKind.STOPPED)
         return ExitStatus(kind=kind, uid=container.uid)
 
+    async def read_surroundings(self, record, _evicted):
+        """Only `media` is ever stopped as a whole."""
+        importer = self.containers[IMPORTER]
+        if record.runtime_id != self.containers[SITE].id or importer.state is not State.STOPPED:
+            return Surroundings()
+        return Surroundings(
+            project_stop_time=self._find_time(importer.changed),
+            stopped_peers={importer.full_name: IMPORTER},
+        )
+
+    def _find_time(self, seconds):
+        return self._clock.now().utc - timedelta(seconds=self.seconds - seconds)
+
+    def _measure(self, container):
+        if container.growing_since is None:
+            return container.usual_size
+        running = self.select(self.containers, State.RUNNING)
+        room = CAPACITY - LAST_FREE - sum(item.usual_size for item in running)
+        return container.usual_size + min(room, 1_500 * (self.seconds - container.growing_since))
+
     def _list_pods(self):
         for item in self.select(APPS, State.RUNNING):
             is_doomed = item.is_restored and item.crashes_after is not None
@@ -151,17 +192,17 @@ class ModeledHost:
         return tuple(map(self._build_pod, self.select(self.containers, State.RUNNING)))
 
     def _build_pod(self, container):
-        now, since = self._clock.now().utc, container.growing_since
-        size = SIZE if since is None else min(FULL_SIZE, SIZE + 1_500 * (self.seconds - since))
+        now = self._clock.now().utc
+        size = self._measure(container)
         return Pod(
-            namespace="shop",
+            namespace=container.project,
             name=container.name,
             uid=container.uid,
             runtime=self.name,
             runtime_id=container.id,
-            protected=container.name in STORES,
+            protected=container.name in (*STORES, IMPORTER),
             labelled=True,
-            start_time=now - timedelta(seconds=self.seconds - container.changed),
+            start_time=self._find_time(container.changed),
             stats=PodStatistics(
                 memory=MemoryStatistics(time=now, working_set_bytes=int(size * MIB))
             ),

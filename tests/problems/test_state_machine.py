@@ -12,8 +12,9 @@ import anyio
 import looptime
 import pytest
 from tests.problems.installation import Installation
-from tests.problems.modeled_host import APPS, NODE, STORES, State
+from tests.problems.modeled_host import APPS, IMPORTER, NODE, SHOP, SITE, STORES, State
 
+from evictd.core.workloads import restore_waits
 from evictd.evictor.warnings import concerns
 from evictd.gateway.notifications import alarms
 from evictd.responder.builtin.policy import outages
@@ -49,14 +50,20 @@ class Machine:
 
     @property
     def hog(self):
-        """What keeps the host full: a store, or a leaking application that evictd skips."""
-        running = self.host.select((*APPS, *STORES), State.RUNNING)
+        """What keeps the host full: a protected service, or a leaking one that evictd skips."""
+        running = self.host.select(self.host.containers, State.RUNNING)
         return next((x for x in running if x.growing_since and not x.always_leaks), None)
 
     @property
     def looping(self):
         apps = self.host.select(APPS, State.RUNNING, State.EVICTED)
         return [app for app in apps if app.always_leaks and not app.is_forgotten]
+
+    def waits_for_project(self, victim):
+        """Whether the operator has since stopped its project, and not merely made room for it."""
+        importer = self.host.containers[IMPORTER]
+        is_stopped = importer.state is State.STOPPED and importer.changed >= victim.changed
+        return victim.name == SITE and is_stopped and victim.yielded_to != IMPORTER
 
     def command(self, name, command):
         levels = {"domain": "evictd.io", "key": "cli", "name": name}
@@ -82,9 +89,9 @@ class Machine:
         return app
 
     async def fill_host(self):
-        """A protected store fills the host, at once after the other one if that is doing so."""
+        """A protected service fills the host, at once after another one if that is doing so."""
         previous = self.hog
-        others = [name for name in STORES if not previous or name != previous.name]
+        others = [name for name in (*STORES, IMPORTER) if not previous or name != previous.name]
         if self.looping or not (store := self.pick(others, State.RUNNING)):
             return False
         if previous:
@@ -110,23 +117,39 @@ class Machine:
 
     async def prune(self):
         exited = (State.EVICTED, State.CRASHED, State.KILLED, State.STOPPED)
-        for item in (found := self.host.select((*APPS, *STORES), *exited)):
+        for item in (found := self.host.select(SHOP, *exited)):
             self.host.change(item, State.PRUNED if item.state is State.EVICTED else State.REMOVED)
         return found
 
     async def deploy(self):
-        names = (*APPS, *STORES)
+        names = (*SHOP, IMPORTER)
         down = self.pick(names, *(state for state in State if state is not State.RUNNING))
+        site = self.host.containers[SITE]
+        if down and down.name == IMPORTER and self.waits_for_project(site):
+            site.changed = self.host.seconds  # Its hour until an alarm begins anew.
         return self.host.deploy((down or self.pick(names, State.RUNNING)).name)
 
     async def stop_by_hand(self):
-        if container := self.pick((*APPS, *STORES), State.RUNNING):
+        if container := self.pick(SHOP, State.RUNNING):
             self.host.change(container, State.STOPPED)
         return container
 
+    async def stop_cause(self):
+        if container := self.hog:
+            self.host.change(container, State.STOPPED)
+        return container
+
+    async def stop_project(self):
+        """Stop `media` while its site is evicted, so that only the importer is left to stop."""
+        if not self.pick([SITE], State.EVICTED):
+            return False
+        if importer := self.pick([IMPORTER], State.RUNNING):
+            self.host.change(importer, State.STOPPED)
+        return importer
+
     async def forget(self):
         await self.evictd.run(QUIET_SECONDS)  # An operator forgets what evictd has reported.
-        if container := self.pick((*APPS, *STORES), *OUTAGES):
+        if container := self.pick(SHOP, *OUTAGES):
             container.is_forgotten = True
             self.command("forget", OperatorCommand(verb="Forget", target=f"shop/{container.name}"))
             await self.evictd.run(20)
@@ -160,6 +183,8 @@ class Machine:
         deploy,
         deploy,
         stop_by_hand,
+        stop_cause,
+        stop_project,
         forget,
         toggle_hold,
         toggle_deliveries,
@@ -169,7 +194,7 @@ class Machine:
     def list_truths(self):
         """Yield each problem's code and subject, with a pattern for its message if it is urgent."""
         for item in self.host.containers.values():
-            name = f"shop/{item.name}"
+            name = item.full_name
             if item.state in OUTAGES and not item.is_forgotten:
                 code, words = OUTAGES[item.state]
                 yield code, name, words.format(name)
@@ -177,9 +202,10 @@ class Machine:
                 yield "MostlyDown", name, f"{name} is mostly down"
             elif item.state is State.EVICTED:
                 is_urgent = self.is_held or self.host.seconds - item.changed > 3_600
+                is_urgent &= not self.waits_for_project(item)
                 yield "Stopped", name, f"{name} (stays|is still) stopped" * is_urgent
         if self.hog:
-            yield "PressureUnrelieved", "memory", f"shop/{self.hog.name} is using up the memory"
+            yield "PressureUnrelieved", "memory", f"{self.hog.full_name} is using up the memory"
         if (since := self.evictd.refused_since) and self.host.seconds - since >= 61:
             yield "NotificationsFailing", "notifications.urls[0] (json)", "are failing"
 
@@ -208,6 +234,15 @@ class Machine:
         true = {(code, name, bool(words)) for code, name, words in self.list_truths()}
         self.check(said == true, f"missing: {true - said}, false: {said - true}")
         self.check((summary.displayed_health == "Healthy") == (not summary.problems), summary)
+
+    def check_restores(self):
+        """The site stays down only for a full host, a hold or a stopped project."""
+        site = self.host.containers[SITE]
+        if self.hog or self.looping or self.is_held:
+            return
+        is_down = site.state is State.EVICTED
+        is_left = self.waits_for_project(site)
+        self.check(is_left or not is_down, f"not restored: {site.full_name}")
 
     def check_messages(self):
         """Each urgent problem has had an urgent message, and no good news has followed it."""
@@ -243,6 +278,7 @@ class Machine:
                     await self.evictd.run(self.random.choice((10, 30)))
             await self.settle()
             self.check_list()
+            self.check_restores()
             if not self.evictd.is_refusing:
                 await self.catch_up()
                 self.check_messages()
@@ -293,6 +329,12 @@ FAULTS = {
     "only an hour's wait counts": (concerns, "LONG_WAIT_SECONDS", 3_600, "missing.*MostlyDown"),
     "a restore is not followed": (outages, "follow_start", ignore, "missing.*StartFailed"),
     "a pruned victim is dropped": (outages, "follow_stops", ignore, "missing.*VictimRemoved"),
+    "a stop of the cause counts as one of the project": (
+        restore_waits,
+        "_was_room_made",
+        lambda *_: False,
+        "not restored: media/site|missing.*media/site",
+    ),
 }
 
 
