@@ -45,15 +45,21 @@ def describe_wait(rules: ControllerRules) -> str:
 
 
 def describe_listed_pods(rules: ControllerRules, namespace: str) -> str:
-    """Name the node's pods, starting with those of `namespace`; empty without an observation."""
+    """Name the node's pods in `namespace`; empty without an observation.
+
+    The requester may have no access to other namespaces, so their pods are not even counted.
+    """
     if rules.pod_list is None:
         return ""
-    pods = [pod for pod in rules.pod_list.pods.values() if not is_process(pod)]
-    named = nsmallest(
-        NAMED_PODS_MAX, pods, key=lambda pod: (pod.namespace != namespace, pod.namespace, pod.name)
-    )
-    more = f" and {len(pods) - len(named)} more" if len(pods) > len(named) else ""
-    return f"Node {rules.node} lists {', '.join(map(qualified_name, named)) or 'no pods'}{more}."
+    names = [
+        qualified_name(pod)
+        for pod in rules.pod_list.pods.values()
+        if pod.namespace == namespace and not is_process(pod)
+    ]
+
+    listed = ", ".join(nsmallest(NAMED_PODS_MAX, names)) or f"no pods in namespace {namespace}"
+    more = f" and {len(names) - NAMED_PODS_MAX} more" if len(names) > NAMED_PODS_MAX else ""
+    return f"Node {rules.node} lists {listed}{more}."
 
 
 def _list_waiting(

@@ -108,7 +108,10 @@ async def test_only_observation_after_request_proves_absence() -> None:
     assert harness.request_result() == ("True", "EvictionInvalid")
     status = harness.status()
     assert status is not None
-    assert status.conditions[0].message == "Target pod not found. Node edge lists no pods."
+    assert (
+        status.conditions[0].message
+        == "Target pod not found. Node edge lists no pods in namespace shop."
+    )
     await harness.observe(web())
     assert harness.request_result() == ("True", "EvictionInvalid"), (
         "only a spec change is rechecked"

@@ -1,6 +1,8 @@
 """Requests for a pod that the node's latest observation does not list."""
 
+from string import ascii_lowercase
 from typing import Any
+from uuid import uuid4
 
 import pytest
 from msgspec import structs
@@ -35,6 +37,30 @@ async def test_request_fails_without_another_hand_published_observation(
     assert harness.event("EvictionFailed")["data"]["message"] == message
 
 
+@pytest.mark.parametrize(
+    ("count", "listed"),
+    [
+        (0, "no pods in namespace shop"),
+        (1, "shop/a"),
+        (11, ", ".join(f"shop/{name}" for name in "abcdefghij") + " and 1 more"),
+    ],
+)
+async def test_refusal_reveals_no_other_namespace(
+    harness: ControllerHarness, count: int, listed: str
+) -> None:
+    pods = [
+        web(uid=str(uuid4()), namespace=namespace, name=name)
+        for namespace, names in (("bank", ascii_lowercase), ("shop", ascii_lowercase[:count]))
+        for name in names
+    ]
+    await harness.begin()
+    await harness.observe(*pods)
+    await harness.request(pod="missing")
+    await harness.advance(OBSERVATION_DELAY_SECONDS + 0.1)
+    message = harness.event("EvictionFailed")["data"]["message"]
+    assert message == f"Target pod not found. Node edge lists {listed}."
+
+
 async def test_request_may_overtake_the_observation_of_its_target(
     harness: ControllerHarness,
 ) -> None:
@@ -60,18 +86,6 @@ async def test_request_waits_for_a_collector_or_a_complete_list_and_says_so(
     assert status is not None
     assert harness.request_result() == ("False", "AwaitingEviction")
     assert "has not listed the target" in status.conditions[0].message
-
-
-async def test_failure_names_ten_pods_starting_with_the_requests_namespace(
-    harness: ControllerHarness,
-) -> None:
-    await harness.start()
-    await harness.request(pod="wbe")
-    others = [web(f"{OTHER[:-2]}{n:02}", namespace="jobs", name=f"job-{n:02}") for n in range(30)]
-    await harness.observe(*others, web())
-    message = harness.event("EvictionFailed")["data"]["message"]
-    assert "lists shop/web, jobs/job-00, " in message
-    assert message.endswith(", jobs/job-08 and 21 more.")
 
 
 async def test_demo_node_checks_a_refused_request_again_when_it_is_republished(
