@@ -145,8 +145,8 @@ class Release(Namespace):
         return find()
 
     def report(self, eviction: str, field: str, **entry: Any) -> None:
-        """Set one of a responder's times to now."""
-        entry |= {"name": DRAIN, field: f"{datetime.now(UTC):%FT%TZ}"}
+        """Set one of a responder's times, by default to now."""
+        entry = {"name": DRAIN, field: f"{datetime.now(UTC):%FT%TZ}", **entry}
         manifest = {
             "apiVersion": "evictd.io/v1alpha1",
             "kind": "Eviction",

@@ -7,13 +7,14 @@ files and service account that the chart installed.
 import json
 from collections.abc import Iterator
 from contextlib import ExitStack
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 import yaml
 from tests.lab.helm_release import DRAIN, WITH_RESPONDER, Release, wait
 
-from lab.kubernetes.control_plane import CHART, ControlPlane, Namespace
+from lab.kubernetes.control_plane import CHART, RBAC, ControlPlane, Namespace
 from lab.kubernetes.mock_kubelet import run_mock_kubelet
 from lab.ports import free_port
 
@@ -138,7 +139,8 @@ def test_requests_are_confined(release: Release) -> None:
     release.kubectl(
         "wait", "-n", other.name, "--for=condition=Failed", "--timeout=120s", "evreq/secret"
     )
-    assert "Target pod not found" in release.kubectl("get", "-n", other.name, "evreq", "-owide")
+    message = f"Target pod not found. Node {release.name} lists no pods in namespace {other.name}."
+    assert release.kubectl("get", "-n", other.name, "evreq", "-owide").rstrip().endswith(message)
     assert not release.is_terminating("secret")
     assert release.read_status("evictionrequests/remote") == {}
 
@@ -196,6 +198,98 @@ def test_eviction_survives_restarts(release: Release) -> None:
     ]
     assert len(posts) == 1
     assert not release.is_terminating("kept")
+
+
+def test_requests_end_although_the_journal_is_lost(release: Release) -> None:
+    for pod in ("deleted", "replaced"):
+        release.request(pod, release.create_pod(pod))
+    uid = release.create_pod("withdrawn", WITH_RESPONDER)
+    release.request("withdrawn", uid)
+    release.wait_for_eviction("withdrawn")
+    release.request("withdrawn", uid, intent="Withdrawn")
+    release.wait_for("evictionrequests/withdrawn", "CanceledDueToNoRequesters")
+    for pod in ("deleted", "replaced"):
+        release.wait_for(release.wait_for_eviction(pod), "marked for deletion")
+
+    release.terminate()
+    release.request("unserved", release.create_pod("unserved"))
+    for pod in ("deleted", "replaced", "withdrawn", "unserved"):
+        release.remove_pod(pod)
+    release.create_pod("replaced")
+    release.start("broker", "evictd")
+
+    release.wait_for("evictionrequests/unserved", "Target pod not found")
+    for pod in ("deleted", "replaced"):
+        release.wait_for(f"evictionrequests/{pod}", "PodDeleted")
+    assert "CanceledDueToNoRequesters" in release.kubectl("get", "evreq/withdrawn")
+    assert not release.is_terminating("replaced")
+
+
+def test_requests_of_a_deleted_node_end(release: Release) -> None:
+    cluster = release.cluster
+    claims = {
+        "running": {"node": "deleted"},
+        "claimed": {"node": "deleted"},
+        "draining": {"node": "deleted", "eviction": "draining"},
+    }
+    for pod, status in claims.items():
+        release.request(pod, release.create_pod(pod, nodeName="deleted"))
+        path = f"{release.resources}/evictionrequests/{pod}/status"
+        request = cluster.call("PATCH", path, {"status": status})
+    eviction = {
+        "apiVersion": "evictd.io/v1alpha1",
+        "kind": "Eviction",
+        "metadata": {"name": "draining", "labels": {"evictd.io/node": "deleted"}},
+        "spec": {"target": request["spec"]["target"]},
+    }
+    cluster.call("POST", f"{release.resources}/evictions", eviction)
+    release.remove_pod("claimed")
+    release.remove_pod("draining")
+
+    release.wait_for("evictionrequests/draining", "PodDeleted")
+    assert cluster.request("GET", f"{release.resources}/evictions/draining")[0] == 404
+    release.wait_for("evictionrequests/claimed", "Target pod not found")
+    wait(
+        "the running pod was looked up",
+        lambda: any("/pods/running" in item["requestURI"] for item in cluster.audit(release.name)),
+    )
+    assert release.read_status("evictionrequests/running") == claims["running"]
+
+
+def test_rejected_report_becomes_a_warning(release: Release) -> None:
+    uid = release.create_pod("early", WITH_RESPONDER)
+    release.request("early", uid)
+    eviction = release.wait_for_eviction("early")
+    ahead = datetime.now(UTC) + timedelta(seconds=45)
+    release.report(eviction, "completionTime", completionTime=f"{ahead:%FT%TZ}")
+
+    wait("the Event", lambda: "ReportRejected" in release.list_events(uid))
+    warnings = release.kubectl("events", "--for=pod/early", "--types=Warning")
+    assert f"{DRAIN}: completionTime: must not be more than 30 s in the future" in warnings
+
+    wait("the report has become valid", lambda: release.is_terminating("early"))
+    assert release.list_events(uid).count("ReportRejected") == 1
+    release.remove_pod("early")
+
+
+def test_failing_adapter_is_an_open_problem(release: Release) -> None:
+    def read_status() -> str:
+        return " ".join(release.execute("evictd", "status").stdout.split())
+
+    role = f"{RBAC}/clusterroles/evictd"
+    rules = release.cluster.call("GET", role)["rules"]
+    reduced = [rule for rule in rules if rule["resources"] != ["evictionrequests"]]
+    release.cluster.call("PATCH", role, {"rules": reduced})
+    try:
+        release.kill("evictd")  # An open watch keeps its permission.
+        release.start("evictd")
+        wait("the problem opens", lambda: "cannot list evictionrequests: HTTP 403" in read_status())
+        assert release.execute("evictd", "status", "--check").returncode == 1
+        probe = release.containers["evictd"]["livenessProbe"]["exec"]["command"]
+        assert release.execute(*probe).returncode == 0
+    finally:
+        release.cluster.call("PATCH", role, {"rules": rules})
+    wait("the problem ends", lambda: release.execute("evictd", "status", "--check").returncode == 0)
 
 
 def test_chart_is_healthy_and_restricted(release: Release) -> None:

@@ -94,11 +94,13 @@ class Application:
                 from evictd.app.kubernetes import maintain_taint
 
                 await stack.enter_async_context(maintain_taint(self.live, runtimes))
+            process = self._build_process(broker, explain_unready)
             if Role.RESPONDER in self.roles and kubernetes.enabled and kubernetes.custom_resources:
                 from evictd.app.kubernetes import serve_custom_resources
 
-                await stack.enter_async_context(serve_custom_resources(self.live, runtimes))
-            process = self._build_process(broker, explain_unready)
+                adapter = serve_custom_resources(self.live, runtimes)
+                explain_degraded = await stack.enter_async_context(adapter)
+                process = replace(process, explain_degraded=explain_degraded)
             if runtimes and (engine := engine_address(self.configuration)) is not None:
                 from evictd.runtimes.docker.connection_monitor import monitor_connection
 

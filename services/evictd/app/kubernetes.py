@@ -1,6 +1,6 @@
 """Build the runtime, collector and adapter of a Kubernetes node. Imported only when enabled."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager
 
 from evictd.app.credentials import operator_address
@@ -46,7 +46,7 @@ def create_collector(
 
 def serve_custom_resources(
     live: LiveConfiguration, runtimes: Sequence[Runtime]
-) -> AbstractAsyncContextManager[None]:
+) -> AbstractAsyncContextManager[Callable[[], str]]:
     """Run the adapter. It logs in as the operator, because it publishes for any requester."""
     (runtime,) = (item for item in runtimes if isinstance(item, KubernetesRuntime))
 

@@ -28,10 +28,10 @@ from evictd_schemas import Eviction, topics
 AGE_MAX = timedelta(hours=1)
 """The API server's default retention. Older Events would be recreated after they have expired."""
 MESSAGE_BYTES_MAX = 1024
-BLOCKED, RESPONDER_FAILED = "EvictionBlocked", "ResponderFailed"
+BLOCKED, RESPONDER_FAILED, REPORT_REJECTED = "EvictionBlocked", "ResponderFailed", "ReportRejected"
 """Reasons that only Kubernetes Events have. The others are those of evictd's events."""
 WARNINGS = frozenset(
-    {BLOCKED, RESPONDER_FAILED, EvictionFailed.reason, ResponderInterrupted.reason}
+    {BLOCKED, RESPONDER_FAILED, REPORT_REJECTED, EvictionFailed.reason, ResponderInterrupted.reason}
 )
 
 
@@ -39,16 +39,24 @@ class _Milestone(NamedTuple):
     reason: str
     message: str
     time: datetime | None
-    responder: str = ""
+    subject: str = ""
+    """What tells this milestone from others with the same reason, such as its responder."""
 
 
-def build_events(eviction: Eviction, now: datetime) -> Iterator[Resource]:
-    """Yield a core/v1 Event for each recent milestone of the Eviction."""
+def build_events(eviction: Eviction, now: datetime, rejection: str | None) -> Iterator[Resource]:
+    """Yield a core/v1 Event for each recent milestone of the Eviction.
+
+    `rejection` says why the Active responder's current report is invalid, if it is.
+    """
+    milestones = list(_list_milestones(eviction))
+    if rejection is not None:
+        milestones.append(_Milestone(REPORT_REJECTED, rejection, now, subject=rejection))
+
     pod, namespace = eviction.spec.target.pod, eviction.metadata.namespace
-    for reason, message, time, responder in _list_milestones(eviction):
+    for reason, message, time, subject in milestones:
         if pod is None or time is None or now - time > AGE_MAX:
             continue
-        key = uuid5(NAMESPACE_URL, f"{eviction.metadata.uid}|{reason}|{responder}")
+        key = uuid5(NAMESPACE_URL, f"{eviction.metadata.uid}|{reason}|{subject}")
         yield {
             "metadata": {"namespace": namespace, "name": f"evictd.{key.hex}"},
             "involvedObject": {

@@ -11,14 +11,16 @@ from typing import Any, TypeAlias
 import msgspec
 
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.protocol.conditions import is_condition_true, is_request_finished
+from evictd.core.protocol.conditions import failure_reason, is_condition_true, is_request_finished
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     KUBERNETES_REQUEST_PREFIX,
+    Intent,
     RequestConditionType,
 )
 from evictd.core.protocol.responders import active_responder
-from evictd.core.validation.messages import published_request_problems
+from evictd.core.time import Now
+from evictd.core.validation.messages import published_request_problems, report_problems
 from evictd_schemas import (
     Condition,
     Eviction,
@@ -86,6 +88,12 @@ def is_settled(request: Resource) -> bool:
     return is_condition_true(conditions, RequestConditionType.TARGET_EVICTED) or (
         is_current and is_request_finished(conditions)
     )
+
+
+def is_canceled(request: Resource) -> bool:
+    """Whether a request is withdrawn, and its Eviction has ended without evicting the pod."""
+    has_failed = failure_reason(read_conditions(request)) is not None
+    return has_failed and request["spec"]["intent"] == Intent.WITHDRAWN
 
 
 def to_request(resource: Resource, rules: ControllerRules) -> EvictionRequest:
@@ -174,15 +182,22 @@ def build_eviction_status(resource: Resource, eviction: Eviction) -> Resource:
     return status
 
 
-def to_report(resource: Resource, eviction: Eviction) -> tuple[str, Report] | None:
-    """Return the Active responder and its report, if it wrote a valid one to the resource."""
+def to_report(resource: Resource, eviction: Eviction, now: Now) -> tuple[str, Report] | None:
+    """Return the Active responder and its report, if it wrote one to the resource.
+
+    Raises `ValueError` for a report that the controller would reject, which only the bus shows.
+    """
     name, written = _find_active_name(eviction), _read_progress(resource, eviction)
     if name is None or not written:
         return None
+
     try:
-        return name, msgspec.convert({**written, "evictionUid": eviction.metadata.uid}, Report)
-    except msgspec.ValidationError:
-        return None
+        report = msgspec.convert({**written, "evictionUid": eviction.metadata.uid}, Report)
+    except msgspec.ValidationError as error:
+        raise ValueError(f"{name}: {error}") from error
+    if problems := [f"{item.field}: {item.reason}" for item in report_problems(report, now)]:
+        raise ValueError(f"{name}: {'; '.join(problems)}")
+    return name, report
 
 
 def _find_active_name(eviction: Eviction) -> str | None:

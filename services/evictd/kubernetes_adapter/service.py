@@ -2,13 +2,15 @@
 
 A request names no node, so every instance watches all requests. The one that has the target pod
 claims a request by setting `status.node`. Every update carries a resource version, so only one
-claim succeeds, and a responder's concurrent write is never lost.
+claim succeeds, and a responder's concurrent write is never lost. Once the pod is gone, any instance
+takes over a request that its node has left unfinished.
 """
 
 import asyncio
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
@@ -18,7 +20,13 @@ from msgspec import UNSET, Raw, UnsetType
 
 from evictd.client import Cache, Change
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.protocol.conditions import apply_verdict, failure
+from evictd.core.protocol.conditions import (
+    CANCELED,
+    GONE,
+    DesiredConditions,
+    apply_verdict,
+    failure,
+)
 from evictd.core.protocol.constants import KUBERNETES_REQUEST_PREFIX, ConditionReason, Intent
 from evictd.core.protocol.metadata import merge_labels
 from evictd.core.time import truncate_to_second
@@ -26,14 +34,16 @@ from evictd.core.workloads.kubernetes_pods import PodObject
 from evictd.infra.bus import RetainedSnapshot, Router
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.mqtt import MqttLink
+from evictd.infra.clock import SystemClock
 from evictd.kubernetes_adapter import resources
+from evictd.kubernetes_adapter.health import AdapterHealth
 from evictd.kubernetes_adapter.pod_events import build_events
 from evictd.kubernetes_adapter.resources import API_VERSION, NODE_LABEL, Resource
 from evictd.runtimes.kubernetes.client import ApiError, api_path
 from evictd.runtimes.kubernetes.informer import Informer
 from evictd.runtimes.kubernetes.nodes import read_node
 from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
-from evictd_schemas import Eviction, EvictionRequest, RequestStatus, topics
+from evictd_schemas import Eviction, EvictionRequest, Metadata, RequestStatus, topics
 
 REQUESTS, EVICTIONS = "evictionrequests", "evictions"
 RESYNC_SECONDS = 5.0
@@ -43,14 +53,30 @@ BATCH_SECONDS = 0.1
 REPUBLISH_SECONDS = 10.0
 """After a connection, the time that the controller gets to republish what the broker has lost."""
 FIRST_LOOKUP_SECONDS = (2.0, 10.0)
+CLAIMED_LOOKUP_SECONDS = (10.0, 60.0)
 NEXT_LOOKUP_SECONDS = (300.0, 900.0)
-"""Random delays before a node looks up an unclaimed request's pod, so that few nodes have to."""
+"""Random delays before a node looks up a pod that it does not have, so that few nodes have to."""
+TAKEOVER_SECONDS = 20.0
+"""The time that a request's node gets to finish it, after another node has found the pod gone."""
 
 log = structlog.get_logger(__name__)
 
 
 def _resource_key(eviction: Eviction) -> tuple[str, str]:
     return eviction.metadata.namespace, resources.unique_name(eviction.metadata)
+
+
+def _topic_names(participant: str, metadata: Metadata) -> dict[str, str]:
+    return {**topics.levels(participant), "namespace": metadata.namespace, "name": metadata.name}
+
+
+@dataclass
+class _Lookup:
+    """When to attend next to a request whose pod is not on this node."""
+
+    claimant: str | None
+    due_seconds: float
+    is_pod_gone: bool = False
 
 
 class _BusCache(Cache):
@@ -80,10 +106,15 @@ class Adapter:
     """Forwards requests and responders' reports to the bus, and writes the results back."""
 
     def __init__(
-        self, runtime: KubernetesRuntime, broker: Address, get_rules: Callable[[], ControllerRules]
+        self,
+        runtime: KubernetesRuntime,
+        broker: Address,
+        get_rules: Callable[[], ControllerRules],
+        health: AdapterHealth,
     ) -> None:
         self._runtime, self._client, self._node = runtime, runtime.client, runtime.node
         self._get_rules = get_rules
+        self._health = health
         self._changed = asyncio.Event()
         router = Router()
         self._link = MqttLink(router, broker)
@@ -94,7 +125,7 @@ class Adapter:
         self._evictions = Informer(
             self._client, EVICTIONS, resources.parse_resource, api=API_VERSION, query=self._selector
         )
-        self._lookup_seconds: dict[str, float] = {}
+        self._lookups: dict[str, _Lookup] = {}
         self._outdated: dict[str, tuple[str, int]] = {}
         """By request name, the UID and generation of the status that predates its last edit."""
         self._node_uid: str | UnsetType | None = UNSET
@@ -112,14 +143,14 @@ class Adapter:
                 with anyio.move_on_after(RESYNC_SECONDS):
                     await self._changed.wait()
                 self._changed.clear()
-                logged = self._errors
                 self._errors = {
                     str(item.error) for item in (self._requests, self._evictions) if item.error
                 }
-                if not self._errors and self._is_ready():
+                if self._errors:
+                    self._health.record(self._errors)
+                elif self._is_ready():
                     await self._synchronize()
-                for error in self._errors - logged:
-                    log.warning("failed to synchronize custom resources", problem=error)
+                    self._health.record(self._errors)
                 await anyio.sleep(BATCH_SECONDS)
 
     def _is_ready(self) -> bool:
@@ -143,15 +174,13 @@ class Adapter:
             if item["status"].get("node") == self._node
         }
         self._outdated = {name: value for name, value in self._outdated.items() if name in own}
-        self._lookup_seconds = {
-            name: due for name, due in self._lookup_seconds.items() if name in requests
-        }
-        await self._forward_reports(own)
+        self._lookups = {name: item for name, item in self._lookups.items() if name in requests}
+        rejections = await self._forward_reports(own)
         self._withdraw(lambda name: name not in own)
         for name, request in requests.items():
             if name in own:
                 await self._attempt(self._sync_request(name, request))
-            elif "node" not in request["status"]:
+            elif not (resources.is_settled(request) or resources.is_canceled(request)):
                 await self._attempt(self._claim(name, request))
 
         evictions = [entry.message for entry in self._bus.objects(topics.EVICTION)]
@@ -161,9 +190,12 @@ class Adapter:
         if anyio.current_time() - self._bus.connected_seconds > REPUBLISH_SECONDS:
             current = set(map(_resource_key, evictions))
             for namespace, name in self._evictions.objects.keys() - current:
-                path = api_path(EVICTIONS, namespace, name, API_VERSION)
-                await self._attempt(self._client.request("delete", EVICTIONS, path, Raw))
-        await self._record_events(evictions)
+                await self._delete_eviction(namespace, name)
+        await self._record_events(evictions, rejections)
+
+    async def _delete_eviction(self, namespace: str, name: str) -> bool:
+        path = api_path(EVICTIONS, namespace, name, API_VERSION)
+        return await self._attempt(self._client.request("delete", EVICTIONS, path, Raw))
 
     async def _attempt(self, step: Awaitable[object]) -> bool:
         """Run a step that the next pass can repeat. Return False if it failed."""
@@ -190,18 +222,39 @@ class Adapter:
                 self._bus.clear(topics.REQUEST, self._node, **names)
 
     async def _claim(self, name: str, request: Resource) -> None:
-        """Claim a request for a local pod, or for no existing pod so that it gets refused."""
-        metadata, target = request["metadata"], request["spec"]["target"]["pod"]
-        local = self._runtime.pods.objects.get((metadata["namespace"], target["name"]))
-        if local is None or local.pod.uid != target["uid"]:
-            now = anyio.current_time()
-            delay = 0 if local else random.uniform(*FIRST_LOOKUP_SECONDS)  # noqa: S311
-            if now < self._lookup_seconds.setdefault(name, now + delay):
-                return
-            if await self._read_pod_uid(metadata["namespace"], target["name"]) == target["uid"]:
-                self._lookup_seconds[name] = now + random.uniform(*NEXT_LOOKUP_SECONDS)  # noqa: S311
-                return
-        await self._write_status(REQUESTS, request, {**request["status"], "node": self._node})
+        """Claim a request for a local pod, or for no existing pod so that it gets an answer."""
+        status = request["status"]
+        if not self._has_target(request) and not await self._is_orphaned(name, request):
+            return
+
+        # The previous node's Eviction would stay with its responder for as long as the request.
+        namespace = request["metadata"]["namespace"]
+        if "eviction" not in status or await self._delete_eviction(namespace, status["eviction"]):
+            await self._write_status(REQUESTS, request, {**status, "node": self._node})
+
+    def _has_target(self, request: Resource) -> bool:
+        target = request["spec"]["target"]["pod"]
+        local = self._runtime.pods.objects.get((request["metadata"]["namespace"], target["name"]))
+        return local is not None and local.pod.uid == target["uid"]
+
+    async def _is_orphaned(self, name: str, request: Resource) -> bool:
+        """Whether a request's pod is gone, and the node that claimed it has had time to say so."""
+        now = anyio.current_time()
+        claimant = request["status"].get("node")
+        lookup = self._lookups.get(name)
+        if lookup is None or lookup.claimant != claimant:
+            delays = FIRST_LOOKUP_SECONDS if claimant is None else CLAIMED_LOOKUP_SECONDS
+            lookup = self._lookups[name] = _Lookup(claimant, now + random.uniform(*delays))  # noqa: S311
+
+        if now >= lookup.due_seconds and not lookup.is_pod_gone:
+            target = request["spec"]["target"]["pod"]
+            uid = await self._read_pod_uid(request["metadata"]["namespace"], target["name"])
+            lookup.is_pod_gone = uid != target["uid"]
+            if not lookup.is_pod_gone:
+                lookup.due_seconds = now + random.uniform(*NEXT_LOOKUP_SECONDS)  # noqa: S311
+            elif claimant is not None:
+                lookup.due_seconds = now + TAKEOVER_SECONDS
+        return now >= lookup.due_seconds
 
     async def _read_pod_uid(self, namespace: str, name: str) -> str | None:
         try:
@@ -220,16 +273,30 @@ class Adapter:
         try:
             request = resources.to_request(resource, self._get_rules())
         except ValueError as error:
-            self._withdraw(lambda other: other == name)
-            verdict = failure(ConditionReason.INVALID, str(error))
-            conditions, _ = apply_verdict((), verdict, truncate_to_second(datetime.now(UTC)))
-            await self._write_status(
-                REQUESTS, resource, resources.build_request_status(resource, conditions)
-            )
+            await self._answer(name, resource, failure(ConditionReason.INVALID, str(error)))
             return
-        if (status := self._forward(request)) is not None:
+
+        if self._is_eviction_lost(resource, request) and not self._has_target(resource):
+            # Without the Eviction, the controller would refuse the request for its missing pod.
+            verdict = CANCELED if resources.is_canceled(resource) else GONE
+            await self._answer(name, resource, verdict)
+        elif (status := self._forward(request)) is not None:
             updated = resources.build_request_status(resource, status.conditions, status.eviction)
             await self._write_status(REQUESTS, resource, updated)
+
+    def _is_eviction_lost(self, resource: Resource, request: EvictionRequest) -> bool:
+        """Whether a request had an Eviction in a discarded journal, or on another node."""
+        names = _topic_names(request.spec.requester, request.metadata)
+        status = self._bus.get(topics.REQUEST_STATUS, self._node, **names)
+        return "eviction" in resource["status"] and (status is None or status.eviction is None)
+
+    async def _answer(self, name: str, resource: Resource, verdict: DesiredConditions) -> None:
+        """Give a request its conditions without the controller."""
+        self._withdraw(lambda other: other == name)
+        now = truncate_to_second(datetime.now(UTC))
+        conditions, _ = apply_verdict(resources.read_conditions(resource), verdict, now)
+        status = resources.build_request_status(resource, conditions)
+        await self._write_status(REQUESTS, resource, status)
 
     def _forward(self, request: EvictionRequest) -> RequestStatus | None:
         """Publish a new or edited request. Return its status once that covers this version.
@@ -237,11 +304,7 @@ class Adapter:
         An edit waits for the status of the previous one, so that each gets its own generation.
         """
         metadata = request.metadata
-        names = {
-            **topics.levels(request.spec.requester),
-            "namespace": metadata.namespace,
-            "name": metadata.name,
-        }
+        names = _topic_names(request.spec.requester, metadata)
         published = self._bus.get(topics.REQUEST, self._node, **names)
         status = self._bus.get(topics.REQUEST_STATUS, self._node, **names)
         if published is not None:
@@ -256,11 +319,14 @@ class Adapter:
         self._bus.publish(topics.REQUEST, request, self._node, **names)
         return None
 
-    async def _forward_reports(self, requests: Mapping[str, Resource]) -> None:
+    async def _forward_reports(self, requests: Mapping[str, Resource]) -> dict[str, str]:
         """Publish what responders wrote to the Evictions, ahead of any change to `requests`.
 
         A point of no return must reach the controller before a later withdrawal. The two watches
         are not ordered, so the Evictions are then read from the server.
+
+        Returns why reports are invalid, by the UID of their Eviction. Each pass checks them again,
+        so one whose time was too far ahead is published later.
         """
         latest = dict(self._evictions.objects)
         wanted = {
@@ -273,8 +339,14 @@ class Adapter:
         }
         if any(name.startswith(KUBERNETES_REQUEST_PREFIX) for name in forwarded - wanted):
             await self._attempt(self._reread_evictions(latest))
+
+        rejections = {}
         for entry in self._bus.objects(topics.EVICTION):
-            self._forward_report(entry.message, latest.get(_resource_key(entry.message)))
+            try:
+                self._forward_report(entry.message, latest.get(_resource_key(entry.message)))
+            except ValueError as error:
+                rejections[entry.message.metadata.uid] = str(error)
+        return rejections
 
     async def _reread_evictions(self, copies: dict[tuple[str, str], Resource]) -> None:
         path = api_path(EVICTIONS, api=API_VERSION)
@@ -283,13 +355,9 @@ class Adapter:
             copies[item["metadata"]["namespace"], item["metadata"]["name"]] = {"status": {}, **item}
 
     def _forward_report(self, eviction: Eviction, resource: Resource | None) -> None:
-        if resource and (written := resources.to_report(resource, eviction)) is not None:
+        if resource and (written := resources.to_report(resource, eviction, SystemClock().now())):
             responder, report = written
-            names = {
-                **topics.levels(responder),
-                "namespace": eviction.metadata.namespace,
-                "name": eviction.metadata.name,
-            }
+            names = _topic_names(responder, eviction.metadata)
             if self._bus.get(topics.REPORT, self._node, **names) != report:
                 self._bus.publish(topics.REPORT, report, self._node, **names)
 
@@ -325,9 +393,18 @@ class Adapter:
             EVICTIONS, resource, resources.build_eviction_status(resource, eviction)
         )
 
-    async def _record_events(self, evictions: list[Eviction]) -> None:
-        now, recorded = datetime.now(UTC), set()
-        for event in (event for item in evictions for event in build_events(item, now)):
+    async def _record_events(
+        self, evictions: list[Eviction], rejections: Mapping[str, str]
+    ) -> None:
+        now = datetime.now(UTC)
+        events = [
+            event
+            for item in evictions
+            for event in build_events(item, now, rejections.get(item.metadata.uid))
+        ]
+
+        recorded = set()
+        for event in events:
             name = event["metadata"]["name"]
             if name in self._recorded_events or await self._attempt(
                 self._write("create", "events", event)
@@ -351,20 +428,25 @@ class Adapter:
 @asynccontextmanager
 async def run_adapter(
     runtime: KubernetesRuntime, broker: Address, get_rules: Callable[[], ControllerRules]
-) -> AsyncIterator[None]:
-    """Run the adapter during the block. A crash restarts it and leaves the workers running."""
+) -> AsyncIterator[Callable[[], str]]:
+    """Run the adapter during the block, and yield a function that describes its current fault.
+
+    A crash restarts the adapter and leaves the workers running.
+    """
+    health = AdapterHealth()
 
     async def supervise() -> None:
         while True:
             try:
-                await Adapter(runtime, broker, get_rules).run()
+                await Adapter(runtime, broker, get_rules, health).run()
             except Exception:
                 log.exception("the Kubernetes adapter crashed; please report this bug")
+                health.record({"the adapter crashed; please report this bug with evictd's log"})
                 await anyio.sleep(RESTART_SECONDS)
 
     task = asyncio.create_task(supervise())
     try:
-        yield
+        yield health.describe_fault
     finally:
         task.cancel()
         await asyncio.wait([task])

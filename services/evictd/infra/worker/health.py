@@ -269,6 +269,7 @@ class Health:
     link: MqttLink | None
     reloader: Reloader | None = None
     explain_unready: Callable[[], str] = report_nothing
+    explain_degraded: Callable[[], str] = report_nothing
     find_fault: Callable[[], WorkerFault | None] | None = None
 
     # Each heartbeat asks all reporters, and checking for a protocol is slow on Python 3.11.
@@ -303,7 +304,7 @@ class Health:
             faults.append(WorkerFault(code=FaultCode.CONFIGURATION, message=error))
         if self.find_fault and (fault := self.find_fault()):
             faults.append(fault)
-        others = [self.liveness.problem, self._describe_broker_problem()]
+        others = [self.liveness.problem, self._describe_broker_problem(), self.explain_degraded()]
         for worker in self._problem_reporters:
             others += worker.problems()[:WORKER_PROBLEMS_MAX]
         return (*faults, *(WorkerFault(message=text) for text in others if text))

@@ -175,6 +175,8 @@ class Process:
     extensions: Extensions = field(default_factory=Extensions)
     explain_unready: Callable[[], str] = report_nothing
     """Returns why a part of the process other than a worker is not ready; empty if all are."""
+    explain_degraded: Callable[[], str] = report_nothing
+    """Returns a fault that a restart would not cure, and that therefore fails no health check."""
     find_fault: Callable[[], WorkerFault | None] | None = None
     """Returns why health checks must fail although the workers respond; None if they need not."""
 
@@ -250,6 +252,7 @@ class _Supervisor:
             link=self._link,
             reloader=process.reloader,
             explain_unready=process.explain_unready,
+            explain_degraded=process.explain_degraded,
             find_fault=process.find_fault,
         )
         self._stop = asyncio.Event()
