@@ -95,6 +95,48 @@ def test_negative_maximum_grace_period_of_a_running_kubelet_is_accepted(dumps: D
     assert dumps.decide().action == "Evict"
 
 
+SOFT_CONFIG = {
+    "kind": "KubeletConfiguration",
+    "evictionHard": {"memory.available": "1Mi"},
+    "evictionSoft": {"memory.available": "1500Mi"},
+    "evictionSoftGracePeriod": {"memory.available": "2m"},
+}
+
+
+@pytest.mark.parametrize("seconds", [-1, 0, 60])
+def test_grace_period_warning_follows_the_file(dumps: Dumps, seconds: int) -> None:
+    dumps.config = SOFT_CONFIG | {"evictionMaxPodGracePeriod": seconds}
+    assert ("evictionMaxPodGracePeriod" in dumps.run().stderr) == (seconds == 0)
+
+
+def test_time_below_a_soft_threshold_is_unknown(dumps: Dumps) -> None:
+    dumps.config = SOFT_CONFIG
+    assert "An eviction for memory.available may be due" in dumps.run().stdout
+    assert dumps.decide().reason.endswith("grace period of 2m, and the elapsed time is unknown")
+
+
+@pytest.mark.parametrize(
+    "signal", ["memory.available", "nodefs.available", "nodefs.inodesFree", "pid.available"]
+)
+def test_usage_outside_the_candidates_is_pointed_out(dumps: Dumps, signal: str) -> None:
+    dumps.summary["node"]["rlimit"] |= {"maxpid": 10_000, "curproc": 5_000}
+    dumps.config["kubeletconfig"]["evictionHard"] = {signal: "99.99%"}
+    assert "usage is elsewhere" in dumps.run().stdout
+
+
+@pytest.mark.parametrize(("deficit", "is_shown"), [(0, False), (5 << 20, False), (1 << 30, True)])
+def test_deficit_is_compared_with_all_candidates(
+    dumps: Dumps, deficit: int, is_shown: bool
+) -> None:
+    for pod in dumps.summary["pods"]:
+        pod["memory"]["workingSetBytes"] = 1 << 20
+    threshold = dumps.summary["node"]["memory"]["availableBytes"] + deficit
+    dumps.config["kubeletconfig"]["evictionHard"] = {"memory.available": str(threshold)}
+    lines = [line for line in dumps.run().stdout.splitlines() if "elsewhere" in line]
+    amounts = "1Gi must be freed, but all candidates together hold 5Mi."
+    assert lines == [f"{amounts} The other usage is elsewhere."] * is_shown
+
+
 def test_missing_priorities_cause_a_warning(dumps: Dumps) -> None:
     del dumps.find_pod("high-over")["spec"]["priority"]
     assert "priorities are missing for default/high-over" in dumps.run().stderr

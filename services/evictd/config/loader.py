@@ -112,11 +112,17 @@ def load_one_key(key: str, text: str, variables: abc.Mapping[str, str]) -> Confi
 def load_kubelet_thresholds(text: str, source: str) -> Loaded:
     """Load a kubelet's configuration in order to predict when and what that kubelet evicts.
 
-    The maximum pod grace period is ignored: kubelets accept a negative one, which evictd rejects.
+    Kubelets accept a negative maximum pod grace period, which evictd rejects. It does not affect
+    the prediction, so it is replaced with a value that causes no warning.
     """
-    return load_text(
-        text, source, variables={"EVICTD_EVICTIONMAXPODGRACEPERIOD": "0"}, kubelet=True
-    )
+    files = ReferencedFiles()
+    normalized = normalize_text(text, source, kubelet=True, files=files)
+
+    root = normalized.root
+    maximum = root.get("evictionMaxPodGracePeriod") if isinstance(root, Mapping) else None
+    is_negative = isinstance(maximum, Scalar) and maximum.text.startswith("-")
+    variables = {"EVICTD_EVICTIONMAXPODGRACEPERIOD": "30"} if is_negative else NO_OVERRIDES
+    return _load_normalized(normalized, variables, NO_OVERRIDES, files)
 
 
 def load_tree(

@@ -5,10 +5,12 @@ from collections.abc import Iterator
 from evictd.core import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.signals.filesystems import with_containerfs
-from evictd.core.text.formatting import sanitize_text
+from evictd.core.signals.quantities import format_with_unit
+from evictd.core.text.formatting import describe_breach, sanitize_text
 from evictd.core.workloads.names import qualified_name
 from evictd.evictor.reporting.decision import Action
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, explain_ranking
+from evictd.evictor.selection.policies.covering.rule import measure_coverage
 from evictd.evictor.step import decide
 from evictd.views.predictions.ranking import (
     format_candidates,
@@ -16,8 +18,8 @@ from evictd.views.predictions.ranking import (
     format_node_summary,
     list_candidates,
 )
-from evictd.views.text.formatting import Output
-from evictd_schemas import Decision, Layout
+from evictd.views.text.formatting import Output, format_duration
+from evictd_schemas import Decision, Layout, ThresholdStatus
 
 HEADINGS: dict[str, str] = {
     Action.EVICT: "The kubelet would evict now",
@@ -33,6 +35,10 @@ def predict_decision(snapshot: NodeSnapshot, signal: str | None) -> tuple[Decisi
     decision, explanation = state.decision, explain_ranking(snapshot, signal)
     assert decision is not None  # noqa: S101 - every pass decides
     decision = structs.replace(decision, mode=Mode.OBSERVE, eviction_requests=(), order=None)
+
+    if decision.action not in HEADINGS and (soft := _find_soft_breach(snapshot, explanation)):
+        decision = structs.replace(decision, reason=_describe_soft_breach(soft))
+
     if not _has_threshold(snapshot, explanation.signal):
         explanation = structs.replace(explanation, chosen_uid=None)
         if signal is not None or decision.signal is None:
@@ -55,6 +61,20 @@ def predict_decision(snapshot: NodeSnapshot, signal: str | None) -> tuple[Decisi
     ), explanation
 
 
+def _find_soft_breach(snapshot: NodeSnapshot, explanation: Explanation) -> ThresholdStatus | None:
+    """Return a threshold that is met but not due, preferably that of the ranked signal."""
+    thresholds = (explanation.threshold, *snapshot.update.pressure.thresholds)
+    return next((item for item in thresholds if item.met and not item.due), None)
+
+
+def _describe_soft_breach(threshold: ThresholdStatus) -> str:
+    grace = format_duration(threshold.grace_period_seconds)
+    return (
+        f"{describe_breach(threshold)}; the kubelet evicts once that has lasted for the grace "
+        f"period of {grace}, and the elapsed time is unknown"
+    )
+
+
 def _has_threshold(snapshot: NodeSnapshot, signal: str) -> bool:
     layout = snapshot.update.observation.layout or Layout()
     thresholds = with_containerfs(snapshot.rules.thresholds, layout).thresholds
@@ -70,8 +90,8 @@ def format_kubelet_ranking(
         yield from (sanitize_text(qualified_name(row.pod)) for row in candidates)
         return
     yield sanitize_text(next(format_node_summary(snapshot, explanation.signal)))
-    heading = HEADINGS.get(decision.action, f"No eviction for {explanation.signal} is due")
-    yield sanitize_text(f"{heading}: {decision.reason}")
+    yield sanitize_text(f"{_choose_heading(decision, explanation)}: {decision.reason}")
+    yield from _describe_usage_elsewhere(explanation)
     yield ""
     if candidates:
         yield from format_candidates(snapshot, explanation, candidates)
@@ -79,3 +99,28 @@ def format_kubelet_ranking(
         yield "No pod can be evicted."
     exempt = [row for row in explanation.ranking if row not in candidates]
     yield from format_exempt(explanation, exempt, wide=True)
+
+
+def _choose_heading(decision: Decision, explanation: Explanation) -> str:
+    if decision.action in HEADINGS:
+        return HEADINGS[decision.action]
+    if explanation.threshold.met and not explanation.threshold.due:
+        return f"An eviction for {explanation.signal} may be due"
+    return f"No eviction for {explanation.signal} is due"
+
+
+def _describe_usage_elsewhere(explanation: Explanation) -> Iterator[str]:
+    """Say so if evicting every candidate would not bring the signal back to its threshold."""
+    coverage = measure_coverage(explanation.threshold, explanation.entries, explanation.ranking)
+    usages = [entry.usage for entry in coverage.candidates.values() if entry.usage is not None]
+    held = sum(usages)
+    if held >= coverage.deficit:
+        return
+
+    signal = explanation.signal
+    unmeasured = len(coverage.candidates) - len(usages)
+    caveat = f", or in the {unmeasured} without statistics" if unmeasured else ""
+    yield (
+        f"{format_with_unit(signal, coverage.deficit)} must be freed, but all candidates together "
+        f"hold {format_with_unit(signal, held)}. The other usage is elsewhere{caveat}."
+    )
