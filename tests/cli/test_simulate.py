@@ -75,6 +75,13 @@ def test_simulate_prints_a_table(run: Run) -> None:
     assert (result.exit_code, result.stdout) == (0, TABLE)
 
 
+def test_simulate_prints_long_times_in_days(run: Run, tmp_path: Path) -> None:
+    scenario = tmp_path / "long.yaml"
+    seconds = (51 * 24 + 20) * 3600
+    scenario.write_text(SCENARIO.read_text().replace("after: 300", f"after: {seconds}"))
+    assert run("simulate", scenario).stdout.splitlines()[-1].split()[0] == "51d20h"
+
+
 def test_simulate_json_is_deterministic(run: Run) -> None:
     first, second = (run("simulate", SCENARIO, "-o", "json").stdout for _ in range(2))
     assert first == second

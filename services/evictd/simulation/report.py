@@ -19,6 +19,7 @@ from evictd.evictor.reporting.decision import Action
 from evictd.simulation.pipeline import DecisionPipeline
 from evictd.simulation.pods import display_name
 from evictd.simulation.scenario import Scenario
+from evictd.views.text.formatting import DAY, format_duration
 from evictd_schemas import Decision, Event, EvictionRequest, Number, Order, PodReference, Pressure
 
 COLUMNS_MAX = 5
@@ -264,7 +265,9 @@ def _format_cells(names: Sequence[str], entry: TimelineEntry) -> list[str]:
         format_reading(name, entry.signals[name]) if name in entry.signals else EMPTY_CELL
         for name in names
     ]
-    return [f"{entry.seconds:g}s", *readings, _format_conditions(entry), format_decision(entry)]
+    # Steps are often seconds apart, which larger units would hide.
+    time = f"{entry.seconds:g}s" if entry.seconds < DAY else format_duration(entry.seconds)
+    return [time, *readings, _format_conditions(entry), format_decision(entry)]
 
 
 def _format_conditions(entry: TimelineEntry) -> str:
