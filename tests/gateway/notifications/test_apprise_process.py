@@ -10,6 +10,7 @@ from evictd.gateway.notifications import apprise_process
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")  # Apprise imports it.
 PUSHOVER = f"pover://{'u' * 30}@{'a' * 30}"
+TWILIO = f"twilio://AC{'a' * 32}:{'b' * 32}@15555550100/15555550101"
 
 
 @pytest.fixture
@@ -44,3 +45,10 @@ def test_long_message_fits_its_service(send, query, total):
     lengths = [len(item["data"]["message"]) for item in send(PUSHOVER + query, "x" * 2500)]
     assert max(lengths) <= 1024
     assert sum(lengths) == total
+
+
+def test_long_message_becomes_one_sms_unless_the_url_splits_it(send):
+    (request,) = send(TWILIO, "x" * 4000)
+    assert request["data"]["Body"].startswith("title")
+    assert len(request["data"]["Body"]) == 160
+    assert len(send(f"{TWILIO}?overflow=split", "x" * 4000)) > 25

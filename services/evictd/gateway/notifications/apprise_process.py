@@ -18,6 +18,8 @@ from evictd.infra.apprise_installation import NOT_INSTALLED, is_installed
 
 TIMEOUT_SECONDS = 60.0
 REASON_LENGTH_MAX = 300
+PART_LENGTH_MIN = 1000
+"""Services with a smaller limit get one truncated message, because each SMS costs money."""
 PRIORITY_URL = re.compile(r"(ntfys?|gotifys?|pover)://|https?://ntfy\.sh[/:]", re.IGNORECASE)
 """Apprise shows the notification type only as an icon, so these services also get a priority."""
 URL_PART = re.compile(r"[^/:@?&=#]{4,}")
@@ -83,7 +85,9 @@ def _main() -> int | str:
         return "Apprise does not accept this URL; compare it with the syntax for the service"
     if not _has_parameter(url, "overflow"):  # By default, Apprise ignores a service's size limit.
         for target in targets:
-            target.overflow_mode = apprise.OverflowMode.SPLIT
+            is_short = target.body_maxlen < PART_LENGTH_MIN
+            modes = apprise.OverflowMode
+            target.overflow_mode = modes.TRUNCATE if is_short else modes.SPLIT
     # Logging starts only now, because Apprise's parse errors quote the URL.
     logging.basicConfig(format="%(message)s", level=logging.WARNING)
     is_sent = targets.notify(
