@@ -27,6 +27,7 @@ services:
       - ./evictd-config:/etc/evictd
       - evictd-state:/var/lib/evictd
       - /:/host:ro
+      - /sys/fs/cgroup:/engine/cgroup:ro # if /host lacks it, as it may on Docker Desktop
       - ${DOCKER_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock
       - ${DOCKER_CONTAINERS:-/var/lib/docker/containers}:/engine/containers # for truncateLogs
 volumes:

@@ -13,8 +13,9 @@ fail() {
 
 # The Compose stack mounts EVICTD_FOLDER, so that the engine resolves links and relative paths. Its
 # file cannot choose between the two paths, because docker-compose 1.29 has no conditional values.
+# On Docker Desktop for Mac, a mount of / may hold only the Mac's shared folders, such as /Users.
 STACK_NODEFS='nodefs: /host/root/var/lib,'
-if [ -n "${EVICTD_FOLDER:-}" ]; then
+if [ -n "${EVICTD_FOLDER:-}" ] || { [ -d /host/nodefs ] && [ ! -d /host/root/var/lib ]; }; then
   case ${EVICTD_SOURCES:-} in *"$STACK_NODEFS"*)
     EVICTD_SOURCES="${EVICTD_SOURCES%%"$STACK_NODEFS"*}nodefs: /host/nodefs,${EVICTD_SOURCES#*"$STACK_NODEFS"}"
     ;;
@@ -34,8 +35,12 @@ imagefs=/var/lib/evictd
 # Desktop on WSL, it belongs to another PID namespace than the engine's, and so has no `self`.
 proc=/host/proc
 [ -d "$proc/self" ] || proc=/proc
-sources="{procPath: $proc, cgroupPath: /host/sys/fs/cgroup, rootPath: /host,
-  fileSystems: {nodefs: \"/host${EVICTD_FOLDER:-/var/lib}\", imagefs: \"$imagefs\"}}"
+cgroup=/host/sys/fs/cgroup
+[ -d "$cgroup" ] || cgroup=/engine/cgroup
+nodefs=/host${EVICTD_FOLDER:-/var/lib}
+[ -n "${EVICTD_FOLDER:-}" ] || [ -d "$nodefs" ] || nodefs=/var/lib/evictd
+sources="{procPath: $proc, cgroupPath: $cgroup, rootPath: /host,
+  fileSystems: {nodefs: \"$nodefs\", imagefs: \"$imagefs\"}}"
 
 export EVICTD_SOURCES="${EVICTD_SOURCES:-$sources}"
 export EVICTD_BROKER="${EVICTD_BROKER:-owned:${EVICTD_PORT:-18830}}"
@@ -48,7 +53,7 @@ export EVICTD_LOG_FORMAT="${EVICTD_LOG_FORMAT:-text}"
 [ "$PWD" != /var/lib/evictd ] || cd /etc/evictd
 
 if [ "${1:-}" = up ]; then
-  [ -d /host/etc ] || fail "the host is not visible; add the volume /:/host:ro"
+  [ -d /host/etc ] || [ -d /host/Users ] || fail "the host is not visible; add the volume /:/host:ro"
   read -r score </proc/self/oom_score_adj
   if [ "$score" -ge 0 ]; then
     # At boot, the engine answers only once it has started every container. The guard then finishes

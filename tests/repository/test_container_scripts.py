@@ -1,10 +1,12 @@
-"""The image's health check and its bytecode without docstrings."""
+"""The image's wrapper, its health check and its bytecode without docstrings."""
 
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 import pytest
+import yaml
 
 from evictd.cli.health import HEARTBEAT_TIMEOUT_SECONDS
 
@@ -33,6 +35,55 @@ def run_health_check(directory: Path, *arguments: str) -> str:
 def write_heartbeat(directory: Path, worker: str, age_seconds: float) -> None:
     now = float(Path("/proc/uptime").read_text().split()[0])
     (directory / f"{worker}.alive").write_text(f"{now - age_seconds:.3f}\n")
+
+
+def read_sources(root: Path, directories: list[str], **environment: str) -> Any:
+    """Return the `sources` that the wrapper passes to `evictd up`, if `root` has these mounts."""
+    for directory in directories:
+        (root / directory).mkdir(parents=True)
+    program = root / "evictd"
+    program.write_text('#!/bin/sh\necho "$EVICTD_SOURCES"\n')
+    program.chmod(0o755)
+    script = (SCRIPTS / "evictd.sh").read_text().replace("/opt/evictd/bin/evictd", str(program))
+    environment = {
+        name: text.replace("/host", f"{root}/host") for name, text in environment.items()
+    }
+
+    result = subprocess.run(
+        ["/bin/sh", "-c", script.replace("/host", f"{root}/host"), "evictd", "up"],
+        env={"PATH": root, **environment},  # The OOM guard cannot be started.
+        capture_output=True,
+        text=True,
+        check=True,
+    )
+    return yaml.safe_load(result.stdout.replace(str(root), ""))
+
+
+@pytest.mark.parametrize(
+    ("content", "nodefs"), [("var/lib", "/host/root/var/lib"), ("Users", "/host/nodefs")]
+)
+def test_stack_measures_a_directory_that_exists(tmp_path: Path, content: str, nodefs: str) -> None:
+    stack = yaml.safe_load((SCRIPTS.parents[1] / "docker-compose.yml").read_text())
+    configured = stack["services"]["collector"]["environment"]["EVICTD_SOURCES"]
+    sources = read_sources(
+        tmp_path, ["host/nodefs", f"host/root/{content}"], EVICTD_SOURCES=configured
+    )
+    assert sources["fileSystems"]["nodefs"] == nodefs
+
+
+@pytest.mark.parametrize(
+    ("contents", "cgroup", "nodefs"),
+    [
+        (["etc", "sys/fs/cgroup", "var/lib"], "/host/sys/fs/cgroup", "/host/var/lib"),
+        (["Users", "var/folders"], "/engine/cgroup", "/var/lib/evictd"),
+    ],
+)
+def test_single_container_accepts_a_root_of_shared_folders(
+    tmp_path: Path, contents: list[str], cgroup: str, nodefs: str
+) -> None:
+    directories = [f"host/{name}" for name in contents]
+    sources = read_sources(tmp_path, directories, EVICTD_SINGLE_CONTAINER="true")
+    assert (sources["cgroupPath"], sources["fileSystems"]["nodefs"]) == (cgroup, nodefs)
 
 
 def test_health_check_needs_a_liveness_file(tmp_path: Path) -> None:
