@@ -10,7 +10,6 @@ from evictd.core.text.formatting import describe_breach, sanitize_text
 from evictd.core.workloads.names import qualified_name
 from evictd.evictor.reporting.decision import Action
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, explain_ranking
-from evictd.evictor.selection.policies.covering.rule import measure_coverage
 from evictd.evictor.step import decide
 from evictd.views.predictions.ranking import (
     format_candidates,
@@ -111,16 +110,17 @@ def _choose_heading(decision: Decision, explanation: Explanation) -> str:
 
 def _describe_usage_elsewhere(explanation: Explanation) -> Iterator[str]:
     """Say so if evicting every candidate would not bring the signal back to its threshold."""
-    coverage = measure_coverage(explanation.threshold, explanation.entries, explanation.ranking)
-    usages = [entry.usage for entry in coverage.candidates.values() if entry.usage is not None]
-    held = sum(usages)
-    if held >= coverage.deficit:
+    threshold = explanation.threshold
+    deficit = (threshold.quantity or 0) - (threshold.available or 0)
+    usages = [row.usage for row in list_candidates(explanation)]
+    held = sum(filter(None, usages))
+    if not threshold.met or held >= deficit:
         return
 
     signal = explanation.signal
-    unmeasured = len(coverage.candidates) - len(usages)
+    unmeasured = usages.count(None)
     caveat = f", or in the {unmeasured} without statistics" if unmeasured else ""
     yield (
-        f"{format_with_unit(signal, coverage.deficit)} must be freed, but all candidates together "
+        f"{format_with_unit(signal, deficit)} must be freed, but all candidates together "
         f"hold {format_with_unit(signal, held)}. The other usage is elsewhere{caveat}."
     )
