@@ -75,11 +75,14 @@ def test_simulate_prints_a_table(run: Run) -> None:
     assert (result.exit_code, result.stdout) == (0, TABLE)
 
 
-def test_simulate_prints_long_times_in_days(run: Run, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("extra", "time"), [(0, "51d20h"), (185, "51d20h3m5s")])
+def test_simulate_prints_long_times_in_days(
+    run: Run, tmp_path: Path, extra: int, time: str
+) -> None:
     scenario = tmp_path / "long.yaml"
-    seconds = (51 * 24 + 20) * 3600
+    seconds = (51 * 24 + 20) * 3600 + extra - 80  # The previous step is at 80 s.
     scenario.write_text(SCENARIO.read_text().replace("after: 300", f"after: {seconds}"))
-    assert run("simulate", scenario).stdout.splitlines()[-1].split()[0] == "51d20h"
+    assert run("simulate", scenario).stdout.splitlines()[-1].split()[0] == time
 
 
 def test_simulate_json_is_deterministic(run: Run) -> None:

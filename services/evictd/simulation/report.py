@@ -19,7 +19,7 @@ from evictd.evictor.reporting.decision import Action
 from evictd.simulation.pipeline import DecisionPipeline
 from evictd.simulation.pods import display_name
 from evictd.simulation.scenario import Scenario
-from evictd.views.text.formatting import DAY, format_duration
+from evictd.views.text.formatting import DAY, HOUR, format_duration
 from evictd_schemas import Decision, Event, EvictionRequest, Number, Order, PodReference, Pressure
 
 COLUMNS_MAX = 5
@@ -265,9 +265,16 @@ def _format_cells(names: Sequence[str], entry: TimelineEntry) -> list[str]:
         format_reading(name, entry.signals[name]) if name in entry.signals else EMPTY_CELL
         for name in names
     ]
-    # Steps are often seconds apart, which larger units would hide.
-    time = f"{entry.seconds:g}s" if entry.seconds < DAY else format_duration(entry.seconds)
+    time = _format_time(entry.seconds)
     return [time, *readings, _format_conditions(entry), format_decision(entry)]
+
+
+def _format_time(seconds: float) -> str:
+    """Format a time such as `90s` or `51d20h3m`. Rounding it would hide how far apart rows are."""
+    if seconds < DAY:
+        return f"{seconds:g}s"
+    rest = seconds % HOUR
+    return format_duration(seconds) + (format_duration(rest) if rest else "")
 
 
 def _format_conditions(entry: TimelineEntry) -> str:
