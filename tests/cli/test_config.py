@@ -360,7 +360,7 @@ def test_unknown_command_is_a_usage_error(evictd_process: Process) -> None:
 
 
 def test_help_lists_commands(evictd_process: Process) -> None:
-    result = evictd_process("--help")
+    result = evictd_process("help", "--all")
     assert result.returncode == 0
     assert "health" in result.stdout
     assert "client-config" in result.stdout
@@ -391,7 +391,7 @@ def test_check_names_thresholds_in_a_narrow_table(
 ) -> None:
     file = tmp_path / "e.yaml"
     file.write_text(f"{host_config}thresholds: [{{name: mine, signal: pid.available, below: 9%}}]")
-    lines = run("config", "check", file).stdout.partition("THRESHOLD")[2].splitlines()
+    lines = run("config", "check", file, "--formulas").stdout.partition("THRESHOLD")[2].splitlines()
     assert lines[1].split()[:2] == ["mine", "hard"]
     assert "  mine: pid.available<9%" in lines
     assert max(map(len, lines)) <= 100
@@ -416,3 +416,9 @@ def test_check_names_the_responders_beyond_the_limit(
     result = run("config", "check", file, *options)
     assert result.exit_code == 0
     assert result.stderr.count("acme.io/k, acme.io/l will not run") == (not has_own_selectors)
+
+
+def test_check_shows_formulas_only_on_request(run: Run, file: Path) -> None:
+    file.write_text(file.read_text().replace("profile: kubelet\n", ""))
+    assert "min(max(" not in run("config", "check", file).stdout
+    assert "min(max(" in run("config", "check", file, "--formulas").stdout

@@ -101,7 +101,7 @@ def test_equivalent_forms_print_the_same(run: Run, line: str, same_as: str) -> N
 
 
 def test_help_groups_the_commands(run: Run) -> None:
-    assert {f"{title}:" for title in GROUPS} <= set(run("help").stdout.splitlines())
+    assert {f"{title}:" for title in GROUPS} <= set(run("help", "--all").stdout.splitlines())
 
 
 @pytest.mark.parametrize(

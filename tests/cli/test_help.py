@@ -39,7 +39,20 @@ def test_summaries_end_with_a_period() -> None:
     assert all(subcommand.summary.endswith(".") for subcommand in SUBCOMMANDS.values())
 
 
-def test_help_starts_with_the_everyday_commands_and_lists_each_once(run: Run) -> None:
-    names = re.findall(r"^  ([a-z][a-z-]+)  ", run("--help").stdout, re.MULTILINE)
+def list_commands(result: Result) -> list[str]:
+    return re.findall(r"^  ([a-z][a-z-]+)  ", result.stdout, re.MULTILINE)
+
+
+@pytest.mark.parametrize("word", ["--help", "help"])
+def test_default_help_is_short_and_leads_to_the_full_one(run: Run, word: str) -> None:
+    result = run(word)
+    names = list_commands(result)
+    assert len(set(names)) == len(names) <= 20
+    assert {"status", "up", "request"} <= set(names)
+    assert "evictd help --all" in result.stdout
+
+
+def test_full_help_starts_with_the_everyday_commands_and_lists_each_once(run: Run) -> None:
+    names = list_commands(run("help", "--all"))
     assert names[:3] == ["status", "doctor", "init"]
     assert sorted(names) == sorted(SUBCOMMANDS)

@@ -132,6 +132,23 @@ GROUPS = {
 SUBCOMMANDS = {name: subcommand for group in GROUPS.values() for name, subcommand in group.items()}
 EVERYDAY = ("status", "doctor", "init", "reload", "rank", "report", "get")
 """The commands that the help lists first, instead of in their groups."""
+COMMON = (
+    "up",
+    "client-config",
+    "config",
+    "explain",
+    "describe",
+    "history",
+    "request",
+    "plan",
+    "drain",
+    "hold",
+    "restore",
+    "demo",
+)
+"""The other commands in the default help."""
+SHOWS_ALL = "evictd.shows_all"
+"""The key in `click.Context.meta` that makes the help list every command."""
 
 
 def _split_leading_options(args: list[str]) -> tuple[list[str], list[str]]:
@@ -162,13 +179,16 @@ class LazyGroup(click.Group):
         command: click.Command = getattr(module, f"{cmd_name.replace('-', '_')}_command")
         return command
 
-    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002 - click's signature
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        others = {"Other common commands": list(COMMON)}
+        if ctx.meta.get(SHOWS_ALL):
+            others = {
+                title: [name for name in group if name not in EVERYDAY]
+                for title, group in GROUPS.items()
+            }
+
         width = max(map(len, SUBCOMMANDS))
-        sections = {"Everyday commands": list(EVERYDAY)} | {
-            title: [name for name in group if name not in EVERYDAY]
-            for title, group in GROUPS.items()
-        }
-        for title, names in sections.items():
+        for title, names in ({"Everyday commands": list(EVERYDAY)} | others).items():
             with formatter.section(title):
                 formatter.write_dl(
                     [(name.ljust(width), SUBCOMMANDS[name].summary) for name in names]
@@ -216,7 +236,7 @@ class LazyGroup(click.Group):
 def evictd(context: click.Context) -> None:
     """Evict container workloads when a host runs low on memory, disk, inodes or PIDs.
 
-    Use `evictd help COMMAND` for a command's options.
+    Use `evictd help COMMAND` for a command's options, and `evictd help --all` for all commands.
     """
     if context.invoked_subcommand is None:
         status = evictd.get_command(context, "status")

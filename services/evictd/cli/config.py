@@ -92,9 +92,16 @@ def config_command() -> None:
 @click.argument("argument", metavar="[FILE]", required=False, type=click.Path(path_type=Path))
 @click.option("--kubelet", is_flag=True, help="Read FILE as a kubelet configuration or flags.")
 @click.option("--node", help="Check the settings for this node without sampling the local host.")
+@click.option("--formulas", is_flag=True, help="Also show the formula of each named threshold.")
 @output_option(Output.TABLE, *STRUCTURED)
 def check(
-    file: Path | None, argument: Path | None, node: str | None, output: str, *, kubelet: bool
+    file: Path | None,
+    argument: Path | None,
+    node: str | None,
+    output: str,
+    *,
+    kubelet: bool,
+    formulas: bool,
 ) -> None:
     """Validate FILE, by default the file that evictd last started with on this host.
 
@@ -142,7 +149,7 @@ def check(
     if sample is not None:
         if not stopped:
             print_opt_in_block(configuration, sample.observation)
-        click.echo("\n".join(format_host_report(config, sample)))
+        click.echo("\n".join(format_host_report(config, sample, with_formulas=formulas)))
 
 
 def _check_startup(config: Loaded) -> None:
@@ -187,7 +194,9 @@ def _classify_node(configuration: Configuration, node: str | None) -> NodeKind:
     )
 
 
-def format_host_report(config: Loaded, sample: HostSample) -> Iterator[str]:
+def format_host_report(
+    config: Loaded, sample: HostSample, *, with_formulas: bool = False
+) -> Iterator[str]:
     """Yield the local host's effective settings, permitted actions and thresholds."""
     rules = rules_of(config.configuration, sample.observation.node)
     yield ""
@@ -209,7 +218,7 @@ def format_host_report(config: Loaded, sample: HostSample) -> Iterator[str]:
     yield from format_table(
         THRESHOLD_COLUMNS, [tuple(cell or EMPTY_CELL for cell in row) for row in table]
     )
-    if named := [row for row in rows if row.name]:
+    if named := [row for row in rows if row.name and with_formulas]:
         yield ""
         yield "named thresholds:"
     for row in named:

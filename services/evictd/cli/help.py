@@ -5,7 +5,7 @@ from importlib.metadata import version
 import click
 from click.shell_completion import BashComplete, FishComplete, ShellComplete, ZshComplete
 
-from evictd.cli.commands import SHORTCUTS
+from evictd.cli.commands import SHORTCUTS, SHOWS_ALL
 from evictd.cli.output import output_option, print_result
 from evictd.cli.parameter_types import Choice
 from evictd.views.text.formatting import STRUCTURED, Output
@@ -34,10 +34,12 @@ def completion_command(context: click.Context, shell: str) -> None:
 
 @click.command("help")
 @click.argument("words", metavar="[COMMAND]...", nargs=-1)
+@click.option("-a", "--all", "shows_all", is_flag=True, help="List all commands.")
 @click.pass_context
-def help_command(context: click.Context, words: tuple[str, ...]) -> None:
+def help_command(context: click.Context, words: tuple[str, ...], *, shows_all: bool) -> None:
     """Show help for evictd or for COMMAND."""
     context = context.find_root()
+    context.meta[SHOWS_ALL] = shows_all
     for word in words:
         if isinstance(context.command, click.Group):
             name, child, _ = context.command.resolve_command(
