@@ -106,3 +106,24 @@ def test_only_holds_that_cover_a_replica_are_related_to_it(target, expected) -> 
     bus.observe(pod("web-1") | {"service": "web"}, pod("db", uid=OTHER))
     hold = OperatorCommand(verb="Hold", target=target)
     assert is_related(bus.cache, NODE, hold, "shop/web-1") is expected
+
+
+@pytest.mark.parametrize("name", ["shop/web", "web", "shop-web-1"])
+def test_real_workload_wins_over_a_demo_node(name: str) -> None:
+    bus = FakeBus()
+    bus.observe(pod("web", uid=OTHER), pod("shop-web-1", uid=OTHER[:-1] + "1"), node="demo-7")
+    assert find_running_pod(bus.cache, name)[0] == "demo-7"
+
+    bus.observe(pod("web"))
+    assert find_running_pod(bus.cache, name)[0] == NODE
+    assert resolve_hold_target(bus.cache, name, NODE) == (NODE, "shop/web")
+
+
+def test_real_host_with_a_demo_name_stays_ambiguous() -> None:
+    bus = FakeBus()
+    bus.observe(pod("web"))
+    bus.observe(pod("web", uid=OTHER), node="demo-server")
+    status = {"worker": "all", "status": "ready", "machine": "real"}
+    bus.publish(topics.WORKER, status, node="demo-server", worker="all")
+    with pytest.raises(NotFoundError, match="use --node"):
+        find_running_pod(bus.cache, "shop/web")

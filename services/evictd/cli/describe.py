@@ -103,7 +103,7 @@ def find_resource(cache: Cache, selection: ResourceSelection, name: str) -> Item
         rows = KINDS["workloads"].items(cache, utc_now())
         return next(row for row in rows if (row.cells[0], row.document["uid"]) == (node, pod.uid))
     items = KINDS[selection.kind].items(cache, utc_now())
-    return find_one(selection.singular, name, items, selection.names_of)
+    return find_one(selection.singular, name, items, selection.names_of, cache)
 
 
 async def describe_resource(

@@ -25,16 +25,18 @@ from evictd.operations.name_lookup import (
 )
 from evictd.views.configuration.effective import requires_opt_in
 from evictd.views.configuration.process_settings import list_covered
-from evictd.views.predictions.node_snapshot import parse_signal, without_simulated_victims
+from evictd.views.predictions.node_snapshot import parse_signal
 from evictd.views.predictions.ranking import (
     build_explanation_document,
     build_ranking_document,
     filter_namespace,
     format_explanation,
+    format_node_summary,
     format_ranking,
     format_workloads_block,
     list_candidates,
 )
+from evictd.views.resources.demo_nodes import describe_simulated_stop
 from evictd.views.text.formatting import STRUCTURED, Output, format_document
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration
@@ -50,7 +52,7 @@ def rank_command(output: str, signal: str | None, namespace: str | None, **sourc
     -o wide also lists evictd's own containers. -o config prints a `workloads:` block for the
     configuration file, with the guesses of `evictd init` for unlisted workloads.
     """
-    snapshot = without_simulated_victims(load_snapshot(**source))
+    snapshot = load_snapshot(**source)
     explanation = explain_ranking(snapshot, parse_signal(signal))
     if output in STRUCTURED:
         lines = [format_document(build_ranking_document(explanation, namespace), output)]
@@ -87,6 +89,9 @@ def explain_command(pod: str, signal: str | None, output: str, **source: Any) ->
     try:
         index = find_rank_index(explanation, pod, snapshot)
     except NotFoundError as error:
+        if snapshot.rules.simulated:
+            _explain_simulated_stop(load_snapshot(**source, before_stops=True), pod, signal, output)
+            return
         for name in snapshot.state.restores.absent:
             if pod in (name, name.partition("/")[2]):
                 hint = "`evictd status` shows when it restarts, and `evictd history` why"
@@ -100,6 +105,28 @@ def explain_command(pod: str, signal: str | None, output: str, **source: Any) ->
         obstacle = _find_process_obstacle(snapshot, source)
         lines = format_explanation(snapshot, explanation, index, process_obstacle=obstacle)
         click.echo("\n".join(map(sanitize_text, lines)))
+
+
+def _explain_simulated_stop(
+    snapshot: NodeSnapshot, pod: str, signal: str | None, output: str
+) -> None:
+    """Print the ranking that a demo node had before the stop. Raises `NotFoundError`."""
+    explanation = explain_ranking(snapshot, parse_signal(signal))
+    index = find_rank_index(explanation, pod, snapshot)
+    if output in STRUCTURED:
+        document = build_explanation_document(snapshot, explanation, index)
+        click.echo(format_document(document | {"stopped": True}, output))
+        return
+
+    name = qualified_name(explanation.ranking[index].pod)
+    lines = (
+        *format_node_summary(snapshot, explanation.signal),
+        "",
+        f"{describe_simulated_stop(name, snapshot.rules.node)}.",
+        "The ranking before the stop was:",
+        *(f"  {qualified_name(row.pod)}: {row.why}" for row in explanation.ranking),
+    )
+    click.echo("\n".join(map(sanitize_text, lines)))
 
 
 def _find_process_obstacle(snapshot: NodeSnapshot, source: Mapping[str, Any]) -> str:

@@ -36,6 +36,7 @@ from evictd.infra import logs
 from evictd.infra.clock import SystemClock
 from evictd.runtimes.settings import apply_settings, build_settings_lookup, find_settings
 from evictd.views.predictions.node_snapshot import recover_snapshot
+from evictd.views.resources.demo_nodes import get_current_observation
 from evictd_schemas import Observation, Pod, Pressure, topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import segment_problem
@@ -81,11 +82,14 @@ def load_snapshot(
     broker: str | None,
     observation: Path | None,
     timeout: float = SNAPSHOT_TIMEOUT_SECONDS,
+    *,
+    before_stops: bool = False,
 ) -> NodeSnapshot:
     """Load the settings, workloads and resource pressure needed to rank a node's workloads.
 
     Reads the `observation` file if given, and otherwise the broker's retained messages. Raises
     `NotFoundError` if the node has no observation, and `PeerError` if the broker is unreachable.
+    `before_stops` includes the pods of a demo node whose stop was simulated.
     """
     configuration = load_active_config(file, broker)
     if observation is not None:
@@ -93,7 +97,12 @@ def load_snapshot(
     if node is not None and (problem := segment_problem(node)) is not None:
         raise InputError(f"invalid node name {node!r}: {problem}")
     return asyncio.run(
-        _fetch_snapshot(configuration, node or local_node_name(configuration), timeout)
+        _fetch_snapshot(
+            configuration,
+            node or local_node_name(configuration),
+            timeout,
+            before_stops=before_stops,
+        )
     )
 
 
@@ -170,11 +179,17 @@ def evaluate_once(rules: Rules, observation: Observation, now: Now) -> Pressure:
     return Pressure(node=rules.node, time=now.utc, sequence=0, conditions=(), thresholds=())
 
 
-async def _fetch_snapshot(configuration: Configuration, node: str, seconds: float) -> NodeSnapshot:
+async def _fetch_snapshot(
+    configuration: Configuration, node: str, seconds: float, *, before_stops: bool
+) -> NodeSnapshot:
     logs.configure(worker="reader", node=node, level=logging.CRITICAL)
     address = operator_address(configuration)
     async with connect_client(configuration, address, ALL_NODES, seconds) as cache:
-        observation = cache.get(topics.OBSERVATION, node)
+        observation = (
+            cache.get(topics.OBSERVATION, node)
+            if before_stops
+            else get_current_observation(cache, node)
+        )
         pressure = cache.get(topics.PRESSURE, node)
     if observation is None:
         raise NotFoundError(describe_unknown_node(cache, node))

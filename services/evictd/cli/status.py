@@ -108,7 +108,8 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
         yield f"killed:      {format_age(kill.time, now)} ago: {sanitize_text(kill.message)}{times}"
     source = "" if status.source == "bus" else " (from the journal)"
     yield from (_format_running_eviction(entry, now) + source for entry in status.leaving)
-    if not status.down:
+    yield from (f"stopped:     {name} (simulated)" for name in status.simulated_stops)
+    if not (status.down or status.simulated_stops):
         yield "stopped:     none"
     yield from (f"held:        {text}" for text in status.holds)
     if not status.forecasts:

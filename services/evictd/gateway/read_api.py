@@ -53,6 +53,7 @@ from evictd.views.predictions.ranking import (
     number_candidates,
 )
 from evictd.views.reports.history import list_requesters
+from evictd.views.resources.demo_nodes import get_current_observation
 from evictd.views.status import NodeStatus, build_status, find_next_victim
 from evictd.views.status import get_ranking as get_published_ranking
 from evictd_schemas import DiskInventory, Pod, RankedPod, topics
@@ -178,9 +179,14 @@ async def list_events(call: Call) -> EventList:
     return EventList(items=call.state.nodes[call.node].list_events(call.query.limit))
 
 
+def _get_evicted_uids(state: GatewayState, node: str) -> set[str]:
+    """Return the victims that a real host's next sample will no longer list."""
+    return set() if state.get_rules(node).simulated else state.nodes[node].evicted_uids
+
+
 def _build_status(state: GatewayState, view: Cache, node: str) -> NodeStatus:
     rules, now = state.get_rules(node), datetime.now(UTC)
-    status, evicted = build_status(view, rules, node, now), state.nodes[node].evicted_uids
+    status, evicted = build_status(view, rules, node, now), _get_evicted_uids(state, node)
     status = structs.replace(status, last_day=state.nodes[node].count_last_day(now))
     if not evicted:
         return status
@@ -191,11 +197,11 @@ def _build_status(state: GatewayState, view: Cache, node: str) -> NodeStatus:
 
 
 def _build_ranking(state: GatewayState, view: Cache, node: str, signal: str | None) -> Ranking:
-    observation = view.get(topics.OBSERVATION, node)
+    observation = get_current_observation(view, node)
     pressure = state.cache.get(topics.PRESSURE, node)
     if observation is None or pressure is None:
         return Ranking(signal=signal or SIGNAL_ALIASES["memory"], items=())
-    evicted = state.nodes[node].evicted_uids
+    evicted = _get_evicted_uids(state, node)
     running = tuple(pod for pod in observation.pods or () if pod.uid not in evicted)
     observation = structs.replace(observation, pods=running)
     update = PressureUpdate(pressure=pressure, observation=observation)

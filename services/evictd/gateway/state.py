@@ -13,7 +13,7 @@ from evictd.app.live_configuration import LiveConfiguration
 from evictd.client import Bus, Change
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
-from evictd.core.demo.detection import NodeKind, node_kind
+from evictd.core.demo.detection import NodeKind
 from evictd.core.observations import active_conditions
 from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.workloads.names import qualified_name
@@ -27,6 +27,11 @@ from evictd.views.health.displayed_health import assess_health, display_health
 from evictd.views.health.node_health import SILENCE_SECONDS_MIN, NodeHealth, observation_age_seconds
 from evictd.views.health.outages import describe_outage
 from evictd.views.health.problems import read_node_state
+from evictd.views.resources.demo_nodes import (
+    classify_node,
+    find_simulated_stops,
+    list_simulated_stops,
+)
 from evictd.views.resources.nodes import list_node_names
 from evictd.views.resources.workloads import find_evicting_uids
 from evictd_schemas import GrowthForecast, Observation, SuspectedLeak, topics
@@ -125,6 +130,7 @@ class GatewayState:
         ]
         stuck = () if decision is None else decision.stuck
         has_pressure = any(problem.code is Code.PRESSURE for problem in problems)
+        simulated_stops = self._count_simulated_stops(node)
         return NodeSummary(
             node=node,
             health=health,
@@ -137,8 +143,8 @@ class GatewayState:
             demo=self.is_demo(node),
             observed=None if observation is None else observation.time,
             age_seconds=observation_age_seconds(cache, node, now),
-            workloads=cache.workload_counts.get(node, 0),
-            stopped=len(stopped),
+            workloads=cache.workload_counts.get(node, 0) - simulated_stops,
+            stopped=len(stopped) + simulated_stops,
             evictions=len(find_evicting_uids(cache, node)),
             growing=tuple(dict.fromkeys(qualified_name(item.pod) for item in growing)),
             last_eviction=self.nodes[node].last_eviction if node in self.nodes else None,
@@ -165,8 +171,12 @@ class GatewayState:
     def _get_kind(self, node: str) -> NodeKind:
         if node == self.local_node:
             return NodeKind.HOST
-        workers = self.cache.objects(topics.WORKER, node)
-        return node_kind(node, (entry.message.machine for entry in workers))
+        return classify_node(self.cache, node)
+
+    def _count_simulated_stops(self, node: str) -> int:
+        if not find_simulated_stops(self.cache, node):  # Avoid decompressing the pods.
+            return 0
+        return len(list_simulated_stops(self.cache.select(node), node))
 
     def _handle_change(self, change: Change) -> None:
         self.revision += 1

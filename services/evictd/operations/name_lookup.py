@@ -5,11 +5,17 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TypeVar
 
 from evictd.client import Cache, CacheEntry
+from evictd.core.demo.detection import NodeKind
 from evictd.core.errors import NotFoundError
 from evictd.core.protocol.targets import is_terminal
 from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import list_reported
+from evictd.views.resources.demo_nodes import (
+    classify_node,
+    describe_simulated_stop,
+    find_simulated_stops,
+)
 from evictd.views.resources.evictions import target_of
 from evictd.views.text.spelling_suggestions import suggest
 from evictd_schemas import Eviction, EvictionRequest, Pod, PodReference, Stopped, topics
@@ -33,14 +39,24 @@ CONTAINER_ID = re.compile(r"[0-9a-f]{12,64}")
 
 
 def find_one(
-    kind: str, text: str, objects: Iterable[T], names_of: Callable[[T], Iterable[str]]
+    kind: str,
+    text: str,
+    objects: Iterable[T],
+    names_of: Callable[[T], Iterable[str]],
+    cache: Cache | None = None,
 ) -> T:
     """Return the object called `text`. Raises `NotFoundError` if none or several match.
 
     `names_of` returns an object's accepted names. The first must be unique and is used in errors.
+    If that starts with a node, pass the `cache`, so that a real host's object wins over a demo's.
     """
     by_name = {next(iter(names_of(item))): item for item in objects}
     matches = {name: item for name, item in by_name.items() if text in tuple(names_of(item))}
+    if cache is not None:
+        real = {
+            name: item for name, item in matches.items() if _is_real(cache, name.partition(" ")[0])
+        }
+        matches = real or matches
     if len(matches) == 1:
         return next(iter(matches.values()))
     if matches:
@@ -50,6 +66,10 @@ def find_one(
     message = f"there is no {kind} {text!r}{others}{NOT_FOUND_HINTS.get(kind, '')}"
     hint = suggest(text, (name for item in by_name.values() for name in names_of(item)))
     raise NotFoundError(f"{message}.{hint}" if hint else message)
+
+
+def _is_real(cache: Cache, node: str) -> bool:
+    return classify_node(cache, node) is NodeKind.HOST
 
 
 def _describe_ambiguity(text: str, matches: Sequence[str]) -> str:
@@ -121,6 +141,13 @@ def resolve_name(cache: Cache, text: str) -> str:
         and not any(key.startswith(f"{kind}/") for _, key in records)
     ):
         text = rest
+
+    # A demo's pod must not hide the container of a real workload, nor make its name ambiguous.
+    hosts = {node for node in {node for node, _ in records} if _is_real(cache, node)}
+    real = [(name, record) for (node, name), record in records.items() if node in hosts]
+    resolved = resolve_container(text, real)
+    if resolved != text or any(text in (name, name.partition("/")[2]) for name, _ in real):
+        return resolved
     return resolve_container(text, ((name, record) for (_, name), record in records.items()))
 
 
@@ -171,13 +198,20 @@ def find_workload(cache: Cache, name: str, running: Sequence[tuple[str, P]]) -> 
     stopped = next(
         (item for item in list_stopped_pods(cache) if name in tuple(pod_names(item))), None
     )
-    if stopped is not None and not any(name in tuple(pod_names(item)) for item in running):
+    nodes = {node for node, pod in running if name in tuple(pod_names((node, pod)))}
+    if stopped is not None and _is_real(cache, stopped[0]):
+        nodes = {node for node in nodes if _is_real(cache, node)}
+    if stopped is not None and not nodes:
         node, reference = stopped
         raise NotFoundError(
             f"{qualified_name(reference)} on {node} was stopped by evictd; see `evictd status` "
             "for details, or start it with `evictd restore`"
         )
-    return find_listed(cache, name, running)
+
+    node, pod = find_listed(cache, name, running)
+    if pod.uid in find_simulated_stops(cache, node):
+        raise NotFoundError(describe_simulated_stop(qualified_name(pod), node))
+    return node, pod
 
 
 def find_listed(
@@ -186,7 +220,7 @@ def find_listed(
     """Like `find_one`, but do not deny a workload that an incomplete list may lack."""
     if not any(name in tuple(pod_names(item)) for item in workloads):
         require_complete_list(name, list_incomplete_nodes(cache), alternative)
-    return find_one("workload", name, workloads, pod_names)
+    return find_one("workload", name, workloads, pod_names, cache)
 
 
 def list_incomplete_nodes(cache: Cache) -> list[str]:

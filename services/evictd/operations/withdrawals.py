@@ -177,7 +177,7 @@ def find_own_request(
     finished = {entry.topic for entry in list_finished_requests(cache, requester)}
     pending = [entry for entry in matches if entry.topic not in finished]
     kind = "CLI request" if requester == CLI_PARTICIPANT else "request"
-    return find_one(kind, name, pending or requests, request_names)
+    return find_one(kind, name, pending or requests, request_names, cache)
 
 
 def _find_requested_replica(

@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from evictd.client import Cache
 from evictd.core.compiled_config import Rules
-from evictd.core.demo.detection import NodeKind, node_kind
+from evictd.core.demo.detection import NodeKind
 from evictd.core.observations import all_conditions_unknown
 from evictd.core.protocol.constants import ConditionStatus, PresenceStatus
 from evictd.core.protocol.drains import describe_drain, format_restore_command
@@ -49,10 +49,15 @@ from evictd.views.health.outages import RestartSummary, summarize_restarts
 from evictd.views.health.problems import read_node_state
 from evictd.views.predictions.eligibility import collect_label_problems, list_ignored_restarts
 from evictd.views.predictions.forecasts import DescribedForecast
-from evictd.views.predictions.node_snapshot import recover_snapshot, without_simulated_victims
+from evictd.views.predictions.node_snapshot import recover_snapshot
 from evictd.views.predictions.ranking import explain_only_as_cause
 from evictd.views.reports.eviction_counts import EvictionCounts, EvictionKind
 from evictd.views.resources import workloads
+from evictd.views.resources.demo_nodes import (
+    classify_node,
+    get_current_observation,
+    list_simulated_stops,
+)
 from evictd.views.resources.evictions import end_time, next_deadline, target_name
 from evictd.views.resources.holds import HoldSummary, list_all_holds, summarize_holds
 from evictd.views.resources.nodes import (
@@ -174,6 +179,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `unreachable`: why the node counts as silent or disconnected, or empty. If set, the other
       fields describe its last reported state.
     - `leaving`, `down`: running evictions, and workloads stopped by evictd.
+    - `simulated_stops`: the pods that a demo node has pretended to stop.
     - `holds`: descriptions of the active operator holds. `hold_details` has their parts.
     - `workers`, `late`, `missing`: ready workers, worker problems and absent workers.
     - `served_by`: the nodes whose workers manage this one, if it has none of its own.
@@ -204,6 +210,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     conditions: tuple[ConditionSummary, ...] = ()
     leaving: tuple[RunningEviction, ...] = ()
     down: tuple[StoppedWorkload, ...] = ()
+    simulated_stops: tuple[str, ...] = ()
     drained: DrainSummary | None = None
     holds: tuple[str, ...] = ()
     hold_details: tuple[HoldSummary, ...] = ()
@@ -270,6 +277,7 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         conditions=tuple(list_notable_conditions(pressure)),
         leaving=running,
         down=tuple(_list_stopped(cache, node, now)),
+        simulated_stops=list_simulated_stops(cache, node),
         unready_restarts=summarize_restarts(present.unready_restarts),
         drained=_summarize_drain(cache, node),
         holds=tuple(map(str, holds)),
@@ -421,14 +429,14 @@ def get_ranking(cache: Cache, rules: Rules, node: str, now: datetime) -> tuple[R
         return filter_eligible(
             decision.ranking, spared=stops_only_writer(rules, decision.signal or "")
         )
-    observation = cache.get(topics.OBSERVATION, node)
+    observation = get_current_observation(cache, node)
     pressure = cache.get(topics.PRESSURE, node)
     if observation is None or pressure is None:
         return ()
     update = PressureUpdate(pressure=pressure, observation=observation)
     moment = Now(boot_seconds=observation.uptime_seconds or 0.0, utc=now)
     if rules.simulated:
-        snapshot = without_simulated_victims(recover_snapshot(cache, rules, update, moment))
+        snapshot = recover_snapshot(cache, rules, update, moment)
     else:
         state = EvictorState().with_holds(list_all_holds(cache, node, now))
         snapshot = NodeSnapshot(rules=rules, state=state, update=update, now=moment)
@@ -495,8 +503,7 @@ def list_serving_nodes(cache: Cache, node: str) -> list[str]:
 def list_other_nodes(cache: Cache, node: str, now: datetime) -> Iterator[OtherNode]:
     """Yield every node on the bus except `node` and the demo nodes."""
     for name in list_node_names(cache):
-        machines = (entry.message.machine for entry in cache.objects(topics.WORKER, name))
-        if name != node and node_kind(name, machines) is NodeKind.HOST:
+        if name != node and classify_node(cache, name) is NodeKind.HOST:
             pressure = get_current_pressure(cache, name, now)
             problems = find_problems(read_node_state(cache, name, now))
             yield OtherNode(

@@ -159,7 +159,7 @@ function lastDay({ history, events, detail }, now) {
   const failed = recent.filter(isFailed);
   const pressure = events.find((entry) => isRecent(entry.event) && entry.showsPressure);
   const kills = [...(detail.status.oomKills ?? [])].reverse();
-  const stopped = detail.status.down.length;
+  const stopped = detail.status.down.length + detail.status.simulatedStops.length;
   const [automatic, ...others] = detail.lastDayCounts;
   return [
     headline(automatic),

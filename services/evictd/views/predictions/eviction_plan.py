@@ -21,6 +21,7 @@ from evictd.responder.builtin.policy.kubernetes_default_responder import (
     PAUSE_BASE_SECONDS,
     PAUSE_MAX_SECONDS,
 )
+from evictd.views.resources.demo_nodes import get_current_observation
 from evictd.views.text.formatting import EMPTY_CELL, format_duration, format_table
 from evictd_schemas import Pod, Registration, topics
 
@@ -53,7 +54,7 @@ def build_plan(cache: Cache, node: str, pod: Pod, budgets: Sequence[Budget]) -> 
 
 def list_node_workloads(cache: Cache, node: str) -> NodeWorkloads:
     """Collect a node's observed and stopped workloads for the disruption budget check."""
-    observation = cache.get(topics.OBSERVATION, node)
+    observation = get_current_observation(cache, node)
     stopped = cache.objects(topics.STOPPED, node)
     complete = (
         observation is not None and observation.pods is not None and observation.pods_complete

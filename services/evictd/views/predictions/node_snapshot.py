@@ -3,12 +3,11 @@
 from evictd.client import Cache
 from evictd.config.errors import did_you_mean
 from evictd.core import structs
-from evictd.core.compiled_config import Candidates, Mode, Rules
+from evictd.core.compiled_config import Candidates, Rules
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.signals.names import SIGNALS, resource_of
 from evictd.core.time import Now
-from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import (
     CommandUpdate,
     EvictionUpdate,
@@ -18,7 +17,6 @@ from evictd.evictor.inputs import (
     RetainedRequest,
     StoppedUpdate,
 )
-from evictd.evictor.reporting.decision import Action
 from evictd.evictor.selection.explanation import NodeSnapshot
 from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
@@ -64,26 +62,6 @@ def recover_snapshot(cache: Cache, rules: Rules, update: PressureUpdate, now: No
     return NodeSnapshot(
         rules=rules, state=state.with_published_growth(state.decision), update=update, now=now
     )
-
-
-def without_simulated_victims(snapshot: NodeSnapshot) -> NodeSnapshot:
-    """Leave out a demo node's stopped pods, which its last observation still lists."""
-    state, observation = snapshot.state, snapshot.update.observation
-    if not snapshot.rules.simulated or observation.pods is None:
-        return snapshot
-    stopped = set(state.evictions.evicted_uids)
-    decision = state.decision  # It outlasts the Eviction of its victim.
-    if decision and decision.mode == Mode.ACT and not state.evictions.requests:
-        stopped.update(
-            row.pod.uid
-            for row in decision.ranking
-            if row.verdict == Verdict.VICTIM and decision.action == Action.EVICT
-        )
-    running = tuple(pod for pod in observation.pods if pod.uid not in stopped)
-    update = structs.replace(
-        snapshot.update, observation=structs.replace(observation, pods=running)
-    )
-    return structs.replace(snapshot, update=update)
 
 
 def _build_recovery_inputs(cache: Cache, node: str) -> list[EvictorInput]:

@@ -16,6 +16,7 @@ from evictd.views.health.node_health import (
     get_bridge_state,
     get_current_pressure,
 )
+from evictd.views.resources.demo_nodes import get_current_observation, list_simulated_stops
 from evictd.views.resources.evictions import build_message_document, end_time
 from evictd.views.resources.workloads import find_evicting_uids
 from evictd.views.text.formatting import (
@@ -168,19 +169,20 @@ def list_clearing_conditions(pressure: Pressure | None) -> tuple[str, ...]:
 
 
 def _build_node_item(cache: Cache, node: str, now: datetime) -> Item:
-    observation = cache.get(topics.OBSERVATION, node)
+    observation = get_current_observation(cache, node)
     pressure = get_current_pressure(cache, node, now)
     decision = cache.get(topics.DECISION, node)
     pods = () if observation is None else observation.pods or ()
     workers = cache.objects(topics.WORKER, node)
     running = find_evicting_uids(cache, node)
-    stopped = cache.objects(topics.STOPPED, node)
+    stopped = [entry.place.namespaced_name for entry in cache.objects(topics.STOPPED, node)]
+    stopped += list_simulated_stops(cache, node)
     summary: dict[str, Any] = {
         "node": node,
         "mode": None if decision is None else decision.mode,
         "conditions": [] if pressure is None else msgspec.to_builtins(pressure.conditions),
         "workloads": len(pods),
-        "stopped": [entry.place.namespaced_name for entry in stopped],
+        "stopped": stopped,
         "evictions": len(running),
         "observed": None if observation is None else msgspec.to_builtins(observation.time),
     }

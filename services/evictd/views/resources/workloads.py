@@ -1,6 +1,7 @@
 """Table rows for running and stopped workloads, and descriptions of restores and holds."""
 
 from collections.abc import Container, Iterator
+from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 
@@ -17,6 +18,7 @@ from evictd.core.workloads.restart_level import describe_stop_signal
 from evictd.evictor.commands.operator_commands import describe_hold
 from evictd.evictor.eligibility import VerdictCode
 from evictd.views.disk.usage import WRITES_COLUMN, format_disk_usage, format_write_rates
+from evictd.views.resources.demo_nodes import SIMULATED_STOP, find_simulated_stops
 from evictd.views.resources.evictions import build_message_document, end_time
 from evictd.views.resources.holds import HoldSummary
 from evictd.views.text.formatting import (
@@ -98,13 +100,15 @@ def list_workloads(cache: Cache, now: datetime) -> Iterator[Item]:
         node = cached.place.node
         decision = cache.get(topics.DECISION, node)
         evicting = find_evicting_uids(cache, node)
+        simulated = find_simulated_stops(cache, node)
         seen = set()
         stopped_uids = {item.message.uid for item in cache.objects(topics.STOPPED, node)}
         for pod in cached.message.pods or ():
             if not is_active(pod) and pod.uid in stopped_uids:
                 continue
             seen.add(qualified_name(pod))
-            yield _build_workload_item(node, pod, decision, evicting, now)
+            item = _build_workload_item(node, pod, decision, evicting, now)
+            yield _mark_simulated_stop(item) if pod.uid in simulated else item
         for stopped in cache.objects(topics.STOPPED, node):
             if stopped.place.namespaced_name not in seen:
                 yield _build_stopped_item(stopped, now)
@@ -149,6 +153,12 @@ def _build_workload_item(
         ),
         document={"node": node, **msgspec.to_builtins(pod)},
     )
+
+
+def _mark_simulated_stop(item: Item) -> Item:
+    node, name, _state, *others = item.cells
+    cells = (node, name, SIMULATED_STOP, *others)
+    return replace(item, cells=cells, document={**item.document, "stopped": True})
 
 
 def memory_used(pod: Pod) -> Number | None:
