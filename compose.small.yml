@@ -238,7 +238,7 @@ services:
     depends_on:
       config-check: {condition: service_completed_successfully}
 
-  # Ends the output of `docker compose up` with the ready line, and then sleeps. `up` reports a
+  # Ends the output of `docker compose up` with the next steps, and then sleeps. `up` reports a
   # failed service only if another depends on it.
   ready:
     <<: *check
@@ -247,7 +247,11 @@ services:
     command:
       - >-
         line=$$(evictd wait 2>/dev/null) &&
-        echo "$$line; next, run: docker compose -f compose.small.yml run --rm cli status";
+        echo "$$line; next, run: docker compose -f compose.small.yml run --rm cli status" &&
+        echo "state is kept in this project's volumes, which are listed by: docker volume ls" &&
+        echo "to connect the MQTT clients, run: docker compose -f compose.small.yml run --rm -T cli client-config -o script | sh" &&
+        echo "to subscribe to a demo node, run: mosquitto_sub -t 'evictd/v1/demo-7/events/#' -F %t" &&
+        echo "to simulate an eviction on it, run: mosquitto_pub -t evictd/v1/demo-7/observation -f examples/messages/memory-pressure.json";
         exec sleep infinity
     stop_signal: SIGKILL
     depends_on:

@@ -167,3 +167,15 @@ def test_script_overwrites_user_files_only_with_force(tmp_path: Path) -> None:
     assert ([*tmp_path.iterdir()], file.read_text()) == ([file], "-h mine\n")
     assert run_script(tmp_path, "--folder", str(tmp_path), "--force") == 0
     assert "-p 28830" in file.read_text()
+
+
+def test_both_ways_to_save_the_login_say_what_it_does(run: Run, tmp_path: Path) -> None:
+    command = ("client-config", "--broker", BROKER, "--folder", tmp_path)
+    script = run(*command, "-o", "script").stdout
+    scripted = subprocess.run(["sh"], input=script, capture_output=True, text=True, check=True)
+
+    for notice in (run(*command).stderr, scripted.stderr):
+        assert f"mosquitto_sub in {tmp_path}." in notice
+        assert "to any broker" in notice
+        assert "delete both files" in notice
+        assert "secret" not in notice

@@ -27,6 +27,7 @@ from evictd.core.effects import ControllerEffect
 from evictd.core.errors import HostError
 from evictd.core.signals.filesystems import filesystem_paths
 from evictd.infra import logs, storage
+from evictd.infra.bus import Listener
 from evictd.infra.bus.address import Address
 from evictd.infra.concurrency import in_thread
 from evictd.infra.runtime_directory import runtime_directory
@@ -56,6 +57,7 @@ class Application:
     extra_workers: Sequence[WorkerSpec] = ()
     """Workers from packages that this one may not import, such as the gateway."""
     reloader: ConfigReloader | None = None
+    listeners: Sequence[Listener] = ()
 
     @property
     def configuration(self) -> Configuration:
@@ -146,6 +148,7 @@ class Application:
             rules_by_kind=self.live.rules_for,
             reloader=self.reloader,
             extensions=NodeExtensions(),
+            listeners=self.listeners,
             explain_unready=explain_unready,
             state_directory=ensure_state_directory(self.configuration),
             runtime_directory=ensure_directory(runtime_directory()),

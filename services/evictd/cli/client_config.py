@@ -18,6 +18,7 @@ from evictd.app.credentials import (
 from evictd.app.single_container import is_single_container
 from evictd.cli.config_loading import load_client_config
 from evictd.cli.options import config_option
+from evictd.cli.output import print_notice
 from evictd.cli.parameter_types import Choice
 from evictd.core import structs
 from evictd.core.errors import HostError, InputError
@@ -49,7 +50,13 @@ SCRIPT = """\
     printf %s {options} >"$file"
     printf '%s\\n' "$file"
   done
+  printf {notice} "$directory" >&2
 )"""
+NOTICE = (
+    "Wrote the broker's address and login to the files mosquitto_pub and mosquitto_sub in %s.\n"
+    "These clients now send this login to any broker, even to one that you name with -h.\n"
+    "To undo that, delete both files."
+)
 
 
 @click.command("client-config")
@@ -115,6 +122,11 @@ def client_config_command(
     for path in paths:
         write_private_file(path, text)
         click.echo(str(path))
+    print_notice(NOTICE % directory)
+    if directory != client_options_directory():
+        print_notice(
+            f"The clients read them only with XDG_CONFIG_HOME={shlex.quote(str(directory))}."
+        )
 
 
 def save_pem_files(address: Address, directory: Path) -> Address:
@@ -177,6 +189,7 @@ def format_script(address: Address, directory: Path | None, *, force: bool) -> s
         protected="" if force else " ".join(CLIENTS),
         clients=" ".join(CLIENTS),
         signature=shlex.quote(OPTION_FILE_SIGNATURE.strip()),
+        notice=shlex.quote(f"{NOTICE}\n"),
         options=shlex.quote(format_option_file(address)),
     )
 

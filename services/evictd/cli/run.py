@@ -1,6 +1,7 @@
 """`evictd up` runs all workers in one process; `evictd run` runs a single worker."""
 
 import asyncio
+from dataclasses import replace
 from functools import partial
 from importlib import import_module
 from pathlib import Path
@@ -16,6 +17,7 @@ from evictd.app.credentials import (
     worker_address,
 )
 from evictd.app.host_discovery import save_config_path
+from evictd.app.next_steps import NextSteps, list_steps
 from evictd.cli.config_loading import load_startup_config
 from evictd.cli.options import process_options
 from evictd.cli.parameter_types import Choice
@@ -81,6 +83,8 @@ def up_command(file: Path | None, broker: str | None, node: str | None) -> None:
     save_config_path(ensure_state_directory(config.configuration), file)
     if not is_startup_quiet():
         _log_mode(application)
+        steps = [*list_steps(config.configuration, file, broker)]
+        application = replace(application, listeners=(NextSteps(application.node, steps),))
     asyncio.run(run_with_broker(application))
 
 

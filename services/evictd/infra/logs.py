@@ -178,7 +178,8 @@ def _describe_event(
         if event.time < start_time:
             place += f" at {event.time.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}, before evictd started"
         data = read_data(event)
-        line["event"] = f"{event_title(data.reason)}{place}: {data.message}"
+        title = event_title(data.reason)
+        line["event"] = f"{title}{place}: {data.message.removeprefix(f'{title} ')}"
     return line
 
 

@@ -173,6 +173,8 @@ class Process:
     """
     reloader: Reloader | None = None
     extensions: Extensions = field(default_factory=Extensions)
+    listeners: Sequence[Listener] = ()
+    """Receivers of bus messages that belong to no worker."""
     explain_unready: Callable[[], str] = report_nothing
     """Returns why a part of the process other than a worker is not ready; empty if all are."""
     explain_degraded: Callable[[], str] = report_nothing
@@ -263,6 +265,8 @@ class _Supervisor:
         """Run the workers, then cancel the background tasks, which closes the broker connection."""
         if self._served:
             self._router.attach(self._ownership)
+        for listener in self._process.listeners:
+            self._router.attach(listener)
         try:
             async with anyio.create_task_group() as background:
                 background.start_soon(self._await_stop, stopping)

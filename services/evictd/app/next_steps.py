@@ -1,0 +1,86 @@
+"""Tell the user of `evictd up` where its state is, and how to publish a first message."""
+
+import os
+import shlex
+import sys
+from collections.abc import Iterator, Sequence
+from fnmatch import fnmatchcase
+from pathlib import Path
+
+import structlog
+
+from evictd.app.credentials import state_directory_of
+from evictd.app.single_container import is_single_container
+from evictd.config import served_patterns
+from evictd.infra.bus import Delivery, RetainedSnapshot
+from evictd.infra.runtime_directory import runtime_directory
+from evictd_schemas import topics
+from evictd_schemas.configuration import Configuration
+
+DEMO_NODE = "demo-7"
+"""The same node as in the README, so that the commands of both can be mixed."""
+EXAMPLE_FILE = Path("examples/messages/memory-pressure.json")
+EXAMPLE_PAYLOAD = (
+    '{"signals": {"memory.available": {"available": "400Mi", "capacity": "4Gi"}},'
+    ' "pods": [{"namespace": "shop", "name": "web"}]}'
+)
+"""Used outside a checkout, which lacks the file."""
+
+log = structlog.get_logger(__name__)
+
+
+class NextSteps:
+    """A bus listener that logs the steps once, when the workers have first evaluated the node."""
+
+    def __init__(self, node: str, steps: Sequence[tuple[str, str]]) -> None:
+        self.filters: Sequence[str] = (topics.DECISION.at(node),)
+        self._steps = steps
+
+    def deliver(self, delivery: Delivery) -> None:
+        if delivery.payload and not delivery.listed:
+            for purpose, text in self._steps:
+                log.info(purpose, text=text)
+            self._steps = ()
+
+    def listed(self, listing: RetainedSnapshot) -> None:
+        """Ignore the retained messages, which are from an earlier run."""
+
+
+def list_steps(
+    configuration: Configuration, file: Path | None, broker: str | None
+) -> Iterator[tuple[str, str]]:
+    """Yield each step's purpose and text. `file` and `broker` are the options of `evictd up`."""
+    directories = f"{state_directory_of(configuration)} and {runtime_directory()}"
+    yield "evictd is ready, and keeps its state in", directories
+
+    serves_demo = any(fnmatchcase(DEMO_NODE, item) for item in served_patterns(configuration))
+    if not serves_demo or configuration.sources.runtimes.kubernetes.enabled:
+        return
+
+    events = f"{topics.ROOT}/{DEMO_NODE}/events/#"
+    payload = f"-f {EXAMPLE_FILE}" if EXAMPLE_FILE.exists() else f"-m '{EXAMPLE_PAYLOAD}'"
+    # Commands find the file by themselves, but only through the default state directory.
+    connect = _format_connect_command(file if configuration.state_folder else None, broker)
+    yield "to connect the MQTT clients, run", connect
+    yield "to subscribe to a demo node, run", f"mosquitto_sub -t '{events}' -F %t"
+    yield (
+        "to simulate an eviction on it, run",
+        f"mosquitto_pub -t {topics.OBSERVATION.at(DEMO_NODE)} {payload}",
+    )
+
+
+def _format_connect_command(file: Path | None, broker: str | None) -> str:
+    """Return the `client-config` command. The log hides a password in the broker's URL."""
+    if is_single_container():
+        return "docker exec evictd evictd client-config -o script | sh"
+    if "NOTIFY_SOCKET" in os.environ:  # a systemd service, whose state only root can read
+        return "sudo evictd client-config -o script | sh"
+
+    is_script = Path(sys.argv[0]).name == "evictd"
+    words = [sys.argv[0]] if is_script else [sys.executable, "-m", "evictd"]
+    words.append("client-config")
+    if file is not None:
+        words += ["--config", str(file)]
+    if broker is not None:
+        words += ["--broker", broker]
+    return shlex.join(words)
