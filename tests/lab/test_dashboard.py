@@ -17,6 +17,7 @@ from playwright.sync_api import Locator, Page, Route, expect
 from tests.lab.browser import (
     TOKEN,
     browser,
+    check_layout,
     click,
     expected_errors,
     forbid_blocking_calls,
@@ -414,3 +415,27 @@ def test_table_of_a_thousand_nodes(page: Page, evictd: WorkerProcesses) -> None:
     page.get_by_role("searchbox").press_sequentially("999", delay=30)
     expect(links).to_have_text(["edge-999"])
     page.unroute_all(behavior="wait")
+
+
+def test_host_without_workloads_offers_the_scenarios_first(
+    page: Page, evictd: WorkerProcesses
+) -> None:
+    visit(page, evictd, "")
+    expect(page.get_by_label("Scenario")).to_be_in_viewport()
+    for title in ("Workloads", "History"):
+        box = panel(page, title).bounding_box()
+        assert box is not None
+        assert box["height"] < 60
+    check_layout(page, "first-view")
+
+    click(page, "Report low memory")
+    expect(panel(page, "History")).to_contain_text(re.compile("shop/web.*Evicted"))
+    expect(page.get_by_role("main")).to_contain_text("2 workloads · sampled")
+    assert (
+        page.request.get(urljoin(page.url, "api/v1/nodes/demo-try")).json()["summary"]["workloads"]
+        == 2
+    )
+    check_layout(page, "first-eviction")
+
+    click(page, "Hide")
+    expect(panel(page, "Try it")).to_be_hidden()

@@ -23,7 +23,8 @@ const STATES = { Stopped: "stopped by evictd", Exited: "exited", Unused: "unused
 /** Build the panel. `incident` is the result of `getDiskIncident`. */
 export function diskPanel(node, incident, state, now) {
   const { fileSystems, problems, time } = node.disk;
-  if (fileSystems.length === 0 && !incident && node.detail.summary.demo) return null;
+  const unreported = placeholder("This node has not reported what uses its disks.");
+  if (fileSystems.length === 0 && !incident) return !node.detail.summary.demo && panel(TITLE, null, unreported);
   const affected = incident && findFileSystem(node, incident.signal);
   return panel(TITLE, incident && signalRangeButtons("Disk period", state),
     h("div", { class: "stack" },
@@ -34,7 +35,7 @@ export function diskPanel(node, incident, state, now) {
       affected && itemList(affected, incident),
       fileSystems.filter((other) => other !== affected).map((other) => itemList(other, null)),
       fileSystems.length === 0
-        ? placeholder("This node has not reported what uses its disks.")
+        ? unreported
         : h("div", {}, problems.map((text) => note(h("strong", {}, "Note: "), text)), note("Scanned ", age(time, now), ".")),
     ),
   );

@@ -14,7 +14,9 @@ import { askToSignIn, sessionButton, signIn, signInPage, signOut } from "./sessi
 import {
   connect, currentTime, disconnect, notifications, reload, selectedNode, setState, state,
 } from "./store.js";
-import { copyCommand, publishExample, selectScenario, startScenario, toggleTryIt, tryIt, tryItPanel } from "./try-it.js";
+import {
+  copyCommand, hideTryIt, offerTryIt, publishExample, selectScenario, showTryIt, startScenario, tryIt, tryItPanel,
+} from "./try-it.js";
 
 const byId = (id) => document.getElementById(id);
 
@@ -39,7 +41,8 @@ const actions = {
   publishExample,
   selectScenario,
   startScenario,
-  toggleTryIt,
+  showTryIt,
+  hideTryIt,
   filterNodes: (nodeFilter) => setState({ nodeFilter, nodePage: 0 }),
   filterWorkloads: (workloadFilter) => setState({ workloadFilter }),
   sortWorkloads: (workloadOrder) => setState({ workloadOrder }),
@@ -71,6 +74,7 @@ function render() {
   update(byId("main"), mainContent(name, now));
   byId("main").classList.toggle("stale", isStale(state, name));
 
+  offerTryIt(state.node?.detail);
   byId("try-it-toggle").hidden = !hasAccess;
   byId("try-it-toggle").setAttribute("aria-expanded", tryIt.isOpen);
   byId("try-it").hidden = !(hasAccess && tryIt.isOpen);

@@ -13,7 +13,7 @@ const EVENTS_MAX = 100;
 const RESPONSE_TIMEOUT_MS = 5000;
 
 export const tryIt = {
-  isOpen: false, scenario: Object.keys(SCENARIOS)[0], command: "", result: "", isCopied: false, error: "", publishTime: null, events: [],
+  isOpen: false, wasOffered: false, scenario: Object.keys(SCENARIOS)[0], command: "", result: "", isCopied: false, error: "", publishTime: null, events: [],
 };
 
 function change(changes) {
@@ -25,8 +25,20 @@ notifications.addEventListener("event", ({ detail }) => {
   if (detail.node === NODE) change({ events: [detail, ...tryIt.events].slice(0, EVENTS_MAX) });
 });
 
-export function toggleTryIt() {
-  change({ isOpen: !tryIt.isOpen });
+export function showTryIt() {
+  change({ isOpen: true, wasOffered: true });
+}
+
+export function hideTryIt() {
+  change({ isOpen: false });
+  document.getElementById("try-it-toggle").focus();
+}
+
+/** Open the panel once if the first node shown is a host without workloads, whose page has little else. */
+export function offerTryIt(detail) {
+  if (tryIt.wasOffered || !detail?.summary.observed) return;
+  tryIt.wasOffered = true;
+  tryIt.isOpen = !detail.summary.demo && detail.ranking.items.every((row) => row.partOfEvictd);
 }
 
 export function selectScenario(scenario) {
@@ -66,9 +78,13 @@ export async function copyCommand() {
 export function tryItPanel(now) {
   const { command, result, error, publishTime, events } = tryIt;
   const isUnanswered = publishTime !== null && now - publishTime > RESPONSE_TIMEOUT_MS && !state.nodes.has(NODE);
-  return panel("Try it", state.nodes.has(NODE) && button("Remove demo node", "publishExample", "remove"),
+  const controls = h("div", { class: "row" },
+    state.nodes.has(NODE) && button("Remove demo node", "publishExample", "remove"),
+    button("Hide", "hideTryIt", ""),
+  );
+  return panel("Try it", controls,
     h("div", { class: "stack" },
-      note(`These buttons publish MQTT messages for the demo node ${NODE}. Nothing real is stopped.`),
+      h("p", {}, `Choose a scenario to see evictd at work. Its buttons publish MQTT messages for the demo node ${NODE}, so nothing real is stopped.`),
       scenarioPicker(),
       scenarioSteps(SCENARIOS[tryIt.scenario]),
       result !== "" && h("p", { class: "notice info", role: "status" }, result),
@@ -96,7 +112,7 @@ function scenarioPicker() {
 
 function scenarioSteps({ description, steps }) {
   const step = ([label, example], index) =>
-    button(steps.length > 1 ? `${index + 1}. ${label}` : label, index === 0 ? "startScenario" : "publishExample", example);
+    button(steps.length > 1 ? `${index + 1}. ${label}` : label, index === 0 ? "startScenario" : "publishExample", example, { class: "primary" });
   return h("div", { class: "stack" },
     note(description),
     h("div", { class: "row", role: "group", "aria-label": "Steps" }, steps.map(step)),
