@@ -1,14 +1,13 @@
 """Check docs/guides/responders.md and docs/guides/writing-a-responder.md against the code."""
 
 import re
+import subprocess
+import sys
 from pathlib import Path
-from typing import Any
 
-import anyio
-import pytest
 from tests.responder.factories import make_work
 
-from evictd.responder import CancelReason, Responder, Work
+from evictd.responder import CancelReason, Responder
 from evictd.responder.api import TIMEOUT_SECONDS
 from evictd.responder.command_hook import build_environment
 
@@ -34,16 +33,14 @@ def test_every_registration_field_is_documented() -> None:
     assert f"({TIMEOUT_SECONDS:g} s)" in (MANUAL / "guides/responders.md").read_text()
 
 
-async def drain(_work: Work) -> None:
-    """Stand in for the handler in the documented example."""
-    await anyio.sleep(100)
+def test_documented_test_passes_with_the_documented_handler(tmp_path: Path) -> None:
+    handler, test = re.findall(r"```python\n(.*?)```", TEXT, re.DOTALL)
+    (tmp_path / "drainer.py").write_text(handler)
+    (tmp_path / "test_drainer.py").write_text(test)
 
-
-(SHOWN,) = re.findall(r"```python\n(from evictd.testing.*?)```", TEXT, re.DOTALL)
-NAMES: dict[str, Any] = {"Responder": Responder, "drain": drain}
-exec(SHOWN, NAMES)  # noqa: S102 - runs the documented example
-
-
-@pytest.mark.looptime
-async def test_documented_example_passes() -> None:
-    await NAMES["test_withdrawal_cancels_the_handler"]()
+    command = [sys.executable, "-m", "pytest"]
+    result = subprocess.run(
+        command, cwd=tmp_path, capture_output=True, text=True, timeout=60, check=False
+    )
+    assert result.returncode == 0, result.stdout
+    assert "1 passed" in result.stdout
