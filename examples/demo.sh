@@ -1,15 +1,23 @@
 #!/bin/sh
 # The steps of docs/walkthrough.md that are more than one published file. It needs only
-# mosquitto_pub and mosquitto_sub, and uses only the demo node demo-try.
+# mosquitto_pub and mosquitto_sub, and uses only demo nodes.
 set -eu
 
 NODE=evictd/v1/demo-try
+case ${1:-}:${2:-} in
+--node:demo-*)
+  NODE=evictd/v1/$2
+  shift 2
+  ;;
+esac
 REQUEST=$NODE/evictionrequests/example.com/admin/shop/maintenance
 SECOND_REQUEST=$NODE/evictionrequests/example.com/autoscaler/shop/scale-down
 
 usage() {
   cat >&2 <<END
-usage: $0 COMMAND
+usage: $0 [--node demo-NAME] COMMAND
+
+The default node is demo-try.
 
   watch                 print the reason and message of each event
   reset                 delete the node and its requests

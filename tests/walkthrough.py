@@ -6,6 +6,7 @@ commands before it.
 
 import os
 import re
+import shlex
 import signal
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
@@ -24,7 +25,6 @@ SECTIONS = dict(zip(_PARTS[::2], map(BLOCK.findall, _PARTS[1::2]), strict=True))
 ((_, WATCH),) = BLOCK.findall(INTRODUCTION)
 BLOCK_SECONDS = 150
 END = "end of block\n"
-PROBE = "evictd/v1/demo-try/events/tester/Probe"
 
 
 @dataclass
@@ -58,14 +58,15 @@ class Reader:
     environment: Mapping[str, str]
     evictd: str
     prefix: Sequence[str] = ()
+    checkout: Path = ROOT
 
     def follow(self, titles: Sequence[str]) -> None:
         """Run each section in a new shell, while one terminal watches them all."""
         expected: list[str] = []
-        with self._open_terminal("watch") as watcher:
-            self._subscribe(watcher)
+        with self.open_terminal("watch") as watcher:
+            self.subscribe(watcher, WATCH, "demo-try")
             for title in titles:
-                with self._open_terminal("commands") as terminal:
+                with self.open_terminal("commands") as terminal:
                     output = ""
                     for language, text in SECTIONS[title]:
                         if language == "sh":
@@ -74,20 +75,21 @@ class Reader:
                             assert output == text, f"{title}:\n{output}"
                         else:
                             expected += text.splitlines()
-                            _expect_events(watcher, title, expected)
+                            expect_events(watcher, title, expected)
 
-    def _subscribe(self, watcher: Terminal) -> None:
-        watcher.type(WATCH)
-        with self._open_terminal("commands") as terminal:
+    def subscribe(self, watcher: Terminal, command: str, node: str) -> None:
+        """Start a command that prints the node's events, and wait until it receives them."""
+        watcher.type(command)
+        with self.open_terminal("commands") as terminal:
 
             def is_subscribed() -> bool:
-                terminal.run(f"mosquitto_pub -t {PROBE} -n")
+                terminal.run(f"mosquitto_pub -t evictd/v1/{node}/events/tester/Probe -n")
                 return "Probe" in watcher.file.read_text()
 
             until("the events are watched", is_subscribed)
 
     @contextmanager
-    def _open_terminal(self, name: str) -> Iterator[Terminal]:
+    def open_terminal(self, name: str) -> Iterator[Terminal]:
         file = self.directory / f"{name}.txt"
         with (
             file.open("w") as output,
@@ -104,6 +106,7 @@ class Reader:
         ):
             try:
                 terminal = Terminal(process, file)
+                terminal.type(f"cd {shlex.quote(str(self.checkout))}")
                 terminal.type(f'evictd() ({self.evictd} "$@")')
                 yield terminal
             finally:
@@ -111,10 +114,10 @@ class Reader:
                     os.killpg(process.pid, signal.SIGKILL)
 
 
-def _expect_events(watcher: Terminal, title: str, expected: list[str]) -> None:
+def expect_events(watcher: Terminal, title: str, expected: list[str]) -> None:
     def read() -> list[str]:
         lines = watcher.file.read_text().split("\n")[:-1]
-        return [line for line in lines if not line.startswith("Probe")]
+        return [line for line in lines if "Probe" not in line]
 
     try:
         until(f"the events of {title!r} arrive", lambda: len(read()) >= len(expected))

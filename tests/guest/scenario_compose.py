@@ -89,7 +89,7 @@ def test_readme_example(host: StockHost, tmp_path: Path) -> None:
         re.findall(rf"^{client} .*$", readme, re.MULTILINE)[0]
         for client in ("mosquitto_sub", "mosquitto_pub")
     )
-    expected = re.findall(r"^evictd/v1/demo-7/events/.*$", readme, re.MULTILINE)
+    expected = re.findall(r"```console\n(.*?)```", readme, re.DOTALL)[0].split()
     received = tmp_path / "received"
 
     def topics() -> list[str]:

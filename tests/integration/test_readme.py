@@ -1,19 +1,21 @@
 """Run the commands in the README, and those that continue it, against `evictd up`."""
 
+import json
 import re
+import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 from tests.integration.deployment import TIMEOUT_SECONDS, Deployment, until
+from tests.readme import README, follow_readme
+from tests.walkthrough import Reader
 
 from evictd.config import load
 
 ROOT = Path(__file__).parents[2]
-README = (ROOT / "README.md").read_text()
 FIRST_HOST = (ROOT / "docs/operating/protect-your-first-host.md").read_text()
 _, MORE_TO_TRY = (ROOT / "docs/walkthrough.md").read_text().split("## More to try")
 
@@ -55,36 +57,11 @@ def run(deployment: Deployment, command: str) -> str:
     )
 
 
-@contextmanager
-def subscription(deployment: Deployment, command: str) -> Iterator[Path]:
-    """Run a documented `mosquitto_sub` command and yield its output file once it is subscribed."""
-    output = deployment.directory / "events"
-    script = f"exec stdbuf -oL {command.strip()} -d"
-    with (
-        output.open("wb") as file,
-        subprocess.Popen(["sh", "-c", script], env=deployment.environment, stdout=file) as process,
-    ):
-        try:
-            until("the client is subscribed", lambda: "SUBACK" in output.read_text())
-            yield output
-        finally:
-            process.kill()  # its SIGTERM handler occasionally deadlocks
-
-
-def expect_topics(output: Path, expected: list[str]) -> None:
-    def printed() -> list[str]:
-        return re.findall(r"^(evictd/.*)\n", output.read_text(), re.MULTILINE)
-
-    until(f"{expected[-1]} arrives", lambda: len(printed()) >= len(expected))
-    assert printed() == expected
-
-
-def test_readme_starts_with_the_rule_and_the_commands_to_run_and_test() -> None:
-    first_screen = "\n".join(README.splitlines()[:20])
-    for text in ("5% of memory", "mode: act", "docker compose up", "./up", "./test"):
-        assert text in first_screen
+def test_readme_is_short_and_puts_the_main_use_first() -> None:
+    assert len(re.sub(r"```.*?```", "", README, flags=re.DOTALL).split()) <= 900
     assert README.split("\n\n")[2].startswith("```sh\ndocker compose up")
-    assert README.index("dashboard.png") < README.index("mosquitto_pub -t")
+    order = ("./test", "mosquitto_pub -t", "](schemas/)", "./install", "5% of memory", "earlyoom")
+    assert sorted(order, key=README.index) == list(order)
 
 
 def test_readme_links_the_index_and_troubleshooting() -> None:
@@ -99,23 +76,62 @@ def test_first_host_configuration_causes_no_warning(tmp_path: Path) -> None:
     assert load(file).warnings == ()
 
 
-def test_readme_commands_produce_the_output_shown(deployment: Deployment) -> None:
-    _run_and_test, _install, connect_and_subscribe, publish = code_blocks(README, "sh")
-    _connect, subscribe = connect_and_subscribe.splitlines()
-    _publish_all, explain, publish_inline, clean_up = code_blocks(MORE_TO_TRY, "sh")
-    (shown,) = code_blocks(README, "console")
-    with subscription(deployment, subscribe) as output:
-        run(deployment, publish)
-        expect_topics(output, shown.split())
-    explanation = run(deployment, explain)
-    assert "shop/db" in explanation
-    assert "mode is act" in explanation
-    assert run(deployment, "evictd rank --node demo-7 -o name").split() == ["shop/cache"]
-    assert "demo-7" not in run(deployment, "evictd status; evictd report")
-    run(deployment, publish_inline)
+def test_readme_commands_produce_the_output_shown(deployment: Deployment, tmp_path: Path) -> None:
+    reader = Reader(directory=tmp_path, environment=deployment.environment, evictd="false")
+    follow_readme(reader, is_under_up=True)
+    assert deployment.subscriber.events("demo-7", "MessageIgnored") == []
+    assert "Stopped (simulated)" in run(deployment, "evictd get workloads --node demo-7")
+
+    (payload,) = code_blocks(README, "json")
+    run(deployment, f"mosquitto_pub -t evictd/v1/demo-7/observation -m {shlex.quote(payload)}")
+    wait_for_evictions(deployment, 3)
+
+
+def wait_for_evictions(deployment: Deployment, count: int) -> None:
     until(
-        "the second eviction", lambda: len(deployment.subscriber.events("demo-7", "Evicted")) == 2
+        f"eviction {count}", lambda: len(deployment.subscriber.events("demo-7", "Evicted")) == count
     )
+
+
+def test_log_shows_commands_that_lead_to_an_eviction(deployment: Deployment) -> None:
+    until("the steps are logged", lambda: "mosquitto_pub" in deployment.log("up"))
+    lines = [json.loads(line) for line in deployment.log("up").splitlines() if line.startswith("{")]
+    connect, _subscribe, publish = (
+        line["text"] for line in lines if line["event"].endswith(", run")
+    )
+    assert any(str(deployment.directory) in line.get("text", "") for line in lines)
+
+    run(deployment, f"{connect}\n{publish}")
+    wait_for_evictions(deployment, 1)
+    password = json.loads(run(deployment, "evictd client-config -o json"))["password"]
+    assert password not in deployment.log("up")
+
+
+def test_commands_agree_about_a_simulated_stop(deployment: Deployment) -> None:
+    publish = re.findall(r"^mosquitto_pub .*$", README, re.MULTILINE)[0]
+    _publish_all, explain, publish_inline, clean_up = code_blocks(MORE_TO_TRY, "sh")
+
+    def ask(command: str) -> str:
+        return run(deployment, f"evictd {command} --node demo-7 2>&1 || true")
+
+    run(deployment, publish)
+    wait_for_evictions(deployment, 1)
+    explanation = run(deployment, explain)
+    assert "shop/web on demo-7 was stopped" in explanation
+    assert "shop/db: critical" in explanation
+    assert "mode is act" in explanation
+    assert "shop/cache is evicted first" in ask("explain shop/cache")
+    assert ask("rank -o name").split() == ["shop/cache"]
+    assert re.search(r"stopped: +shop/web .*\nnext: +shop/cache", ask("status"))
+    assert re.search(r"shop/web +Stopped", ask("get workloads"))
+    assert "was stopped" in ask("plan shop/web")
+    assert "shop/web" not in ask("drain --dry-run")
+    (node,) = json.loads(ask("get nodes -o json"))
+    assert (node["workloads"], node["stopped"]) == (2, ["shop/web"])
+    assert "demo-7" not in run(deployment, "evictd status; evictd report")
+
+    run(deployment, publish_inline)
+    wait_for_evictions(deployment, 2)
     run(deployment, clean_up)
     until(
         "only finished Evictions remain",
