@@ -17,7 +17,7 @@ const GROWTH_BYTES_MIN = 8 << 20;
 export function usagePanel({ name, usage, history, detail }, state, now) {
   const ranges = rangeButtons("Usage period", RANGES, "setUsageRange", state.usageSeconds);
   if (usage.items.length === 0) {
-    return panel(TITLE, ranges, placeholder("No workload's memory was recorded in this period."));
+    return panel(TITLE, ranges, placeholder("None was recorded in this period."));
   }
   const selected = usage.items.find(({ workload }) => workload === state.chartedWorkload);
   const lines = (selected ? [selected] : pickNotable(usage.items)).map((item, index) => (
