@@ -1063,6 +1063,23 @@ components:
           items:
             type: string
           default: []
+        restartsAsCause:
+          type: boolean
+          default: false
+        stoppedUpstreams:
+          type: array
+          items:
+            type: string
+          default: []
+        publishesPort:
+          type: boolean
+          default: false
+        publishesDnsPort:
+          type: boolean
+          default: false
+        hasOwnEntry:
+          type: boolean
+          default: false
       required:
       - namespace
       - name
@@ -2627,7 +2644,8 @@ components:
         consumer that cannot be evicted, and what the operator can do about it.\n-
         `starved`: for `psi.workload.starved`, the workload that suffers (`starvedPod`),
         in words.\n- `process`: the process of the cause that is ended, in which case
-        no workload is stopped."
+        no workload is stopped.\n- `largerCause`: growth that exceeds that of `cause`,
+        but that no eviction can stop."
       type: object
       properties:
         deficit:
@@ -2684,6 +2702,11 @@ components:
         process:
           anyOf:
           - $ref: '#/components/schemas/WorkloadProcess'
+          - type: 'null'
+          default: null
+        largerCause:
+          anyOf:
+          - $ref: '#/components/schemas/Cause'
           - type: 'null'
           default: null
       required:

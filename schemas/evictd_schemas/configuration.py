@@ -214,9 +214,10 @@ class Workload(Section, frozen=True, kw_only=True):
     """True opts the workload in under `candidates: labelled`; false opts it out, even under
     `candidates: all`. Default: the label's value; without one, being listed here opts it in.
     """
-    protect: bool | None = None
-    """If true, the workload is never evicted, except for its own `restartAbove`. Default: the
-    label's value, or false.
+    protect: bool | Literal["unless-cause"] | None = None
+    """If true, the workload is never evicted, except for its own `restartAbove`. With
+    `unless-cause`, which suits a proxy, DNS server or VPN, nothing is stopped in its place, and it
+    is restarted if its own growth exhausts memory or PIDs. Default: the label's value, or false.
     """
     restore: Literal["auto", "manual", "never"] | None = None
     """When an evicted workload is started again: once pressure ends (`auto`), on an operator's

@@ -265,6 +265,18 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """True for an unlisted `docker run` with a client attached, whose `restore` is `manual`."""
     similar_names: tuple[str, ...] = ()
     """For a Kamal release, the other services whose names begin like those of its versions."""
+    restarts_as_cause: bool = False
+    """True for `protect: unless-cause`. Such a workload is also `protected`."""
+    stopped_upstreams: tuple[str, ...] = ()
+    """For a proxy with `restarts_as_cause` that resolves names when it starts, some of the stopped
+    services without which that start may fail.
+    """
+    publishes_port: bool = False
+    """True if the container publishes a port on the host."""
+    publishes_dns_port: bool = False
+    """True if one of its published ports is 53."""
+    has_own_entry: bool = False
+    """True if an entry under `workloads` names it without a wildcard."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

@@ -68,6 +68,7 @@ class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults
     - `consumer`: the main consumer that cannot be evicted, and what the operator can do about it.
     - `starved`: for `psi.workload.starved`, the workload that suffers (`starved_pod`), in words.
     - `process`: the process of the cause that is ended, in which case no workload is stopped.
+    - `larger_cause`: growth that exceeds that of `cause`, but that no eviction can stop.
     """
 
     deficit: int
@@ -86,6 +87,7 @@ class Shortfall(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults
     is_delayed: bool = False
     starved_pod: PodReference | None = None
     process: WorkloadProcess | None = None
+    larger_cause: Cause | None = None
 
 
 class Relief(Struct, frozen=True, kw_only=True, rename="camel"):

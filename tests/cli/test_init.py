@@ -18,6 +18,7 @@ from evictd.config import load, rules_for
 from evictd.core.compiled_config import Mode
 from evictd.doctor.probes import processes
 from evictd.runtimes.settings import apply_settings, build_settings_lookup, find_settings
+from evictd.views.configuration.suggested_entries import list_outdated_carriers
 from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Workload
 
@@ -78,7 +79,7 @@ def test_protects_servers_by_their_image_and_says_why(offline_run: Run, pods: li
     offline_run("init")
     assert load(FILE).configuration.workloads == {
         "shop/backup": Workload(priority="low"),
-        "shop/edge": Workload(protect=True),
+        "shop/edge": Workload(protect="unless-cause"),
         "shop/job-queue": Workload(protect=True),
         "shop/stats": Workload(priority="normal"),
         "shop/store": Workload(protect=True, evict_processes=True),
@@ -243,7 +244,7 @@ def test_only_explicit_dependencies_are_promoted_or_reported(
     result = offline_run("init")
     assert load(FILE).configuration.workloads == {
         "shop/api": Workload(priority="high"),
-        "shop/proxy": Workload(protect=True),
+        "shop/proxy": Workload(protect="unless-cause"),
         "shop/web": Workload(priority="normal"),
     }
     assert "warning: shop/api cannot be evicted" in result.stderr
@@ -382,7 +383,7 @@ def test_reload_command_is_kept_on_one_line(
     pods.append(pod("edge", image="nginx"))
     assert offline_run("init", *options).exit_code == 0
     entries = load(FILE).configuration.workloads
-    assert next(iter(entries.values())) == structs.replace(written, protect=True)
+    assert next(iter(entries.values())) == structs.replace(written, protect="unless-cause")
     assert len(FILE.read_text().split("workloads:\n")[1].splitlines()) == len(entries)
     assert "add reloadCommand" not in FILE.read_text()
 
@@ -570,3 +571,16 @@ def test_nginx_gets_its_reload_command_unless_exec_is_forbidden(
         None if has_socket_proxy else ("nginx", "-s", "reload")
     )
     assert entries["shop/proxy"].reload_command is None
+
+
+def test_carriers_with_another_entry_are_listed_for_doctor() -> None:
+    FILE.write_text(
+        "workloads: {shop/edge: {protect: true}, shop/filter: {}, shop/wg: {protect: unless-cause}}"
+    )
+    running = [
+        pod("edge", image="traefik", protected=True),
+        pod("filter", image="adguard/adguardhome"),
+        pod("wg", image="wg-easy/wg-easy", protected=True, restarts_as_cause=True),
+        pod("later", image="caddy"),
+    ]
+    assert list_outdated_carriers(load(FILE).configuration, running) == ["shop/edge", "shop/filter"]

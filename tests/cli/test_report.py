@@ -31,7 +31,7 @@ def last_at(hours_ago: float) -> str:
 def oom_kill(hours_ago: float, limit: str = "host") -> Delivery:
     victim = PodReference(namespace="shop", name="db", uid=str(uuid4()))
     kill = OomKill(pod=victim, time=NOW - timedelta(hours=hours_ago), limit=limit)
-    (effect,) = KillReporter(NODE).report(kill, None)
+    (effect,) = KillReporter(NODE, lambda: None).report(kill, None)
     return Delivery(topic=effect.topic, payload=msgspec.json.encode(effect.event))
 
 

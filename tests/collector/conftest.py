@@ -16,6 +16,7 @@ import pytest
 from blockbuster import BlockBuster
 
 from evictd.collector.service import Collector
+from evictd.config import load_text, rules_of
 from evictd.core.effects import StartOutcome, StopOutcome
 from evictd.core.observations import observation_problems
 from evictd.infra.bus import Delivery, RetainedSnapshot, Router
@@ -31,6 +32,7 @@ from evictd_schemas.sources import FileSystemSources, Sources
 
 FIXTURES = Path(__file__).parents[1] / "fixtures"
 MIB = 1 << 20
+RULES = rules_of(load_text("{}", "test").configuration, "edge")
 NODE = "edge"
 
 
@@ -222,7 +224,7 @@ class CollectorHarness:
             clock=clock,
             journal=MemoryJournal(),
             run_blocking=inline,
-            rules=lambda _: None,
+            rules=lambda _: RULES,
         )
         self.sources = sources
         self.runtimes = runtimes

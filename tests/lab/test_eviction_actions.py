@@ -15,7 +15,7 @@ from tests.lab.projects import (
     wait_for_allocation,
 )
 
-from evictd.evictor.restore.waits import USEFUL_SECONDS
+from evictd.core.backoff import USEFUL_SECONDS
 from lab.node import Node
 
 PROJECT = "ways"

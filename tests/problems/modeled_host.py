@@ -9,6 +9,7 @@ from uuid import NAMESPACE_OID, uuid5
 import anyio
 
 from evictd.collector.oom_kills.reports import KillReporter
+from evictd.config import load_text, rules_of
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.workloads.outages import ExitKind, ExitStatus
 from evictd.core.workloads.pods import pod_reference
@@ -82,7 +83,9 @@ class ModeledHost:
     name, node, interval_seconds = "docker", NODE, None
 
     def __init__(self, clock):
-        self._clock, self._ids, self._kills = clock, itertools.count(), KillReporter(NODE)
+        rules = rules_of(load_text("{}", "test").configuration, NODE)
+        self._clock, self._ids = clock, itertools.count()
+        self._kills = KillReporter(NODE, lambda: rules)
         self.containers = {}
         self.watched_since = 0
         for name in (*SHOP, *MEDIA, "web"):

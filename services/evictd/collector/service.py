@@ -142,7 +142,11 @@ class Collector:
         self._is_change_admitted = False
         self._changes = TokenBucket(CHANGES_BURST, CHANGES_PER_SECOND)
         self._oom_kills = OomKillMonitor(
-            context.node, sources, self._runtimes, context.run_blocking
+            context.node,
+            sources,
+            self._runtimes,
+            context.run_blocking,
+            get_rules=lambda: context.rules(context.node),
         )
         self._terminations = TerminationTracker()
         self._failures: dict[str, str] = {}

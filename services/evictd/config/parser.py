@@ -533,6 +533,10 @@ def _unwrap_optional(kind: inspect.Type) -> inspect.Type:
         others = [item for item in kind.types if not isinstance(item, inspect.NoneType)]
         if len(others) == 1:
             return _unwrap_optional(others[0])
+        # Beside a string, a blank value is read as text, and its validation reports it.
+        has_string = any(isinstance(item, inspect.StrType) for item in others)
+        if len(others) < len(kind.types) and not has_string:
+            return inspect.UnionType(tuple(others))
     return kind
 
 
@@ -566,6 +570,11 @@ def _describe_mismatch(kind: inspect.Type, text: str) -> str:
         case inspect.BoolType():
             old = LEGACY_BOOLEANS.get(text.lower())
             return "not true or false" + (f"; did you mean {old}?" if old else "")
+        case inspect.UnionType(types=(inspect.BoolType(), inspect.LiteralType(values=values))):
+            words = [str(value) for value in values]
+            old = LEGACY_BOOLEANS.get(text.lower())
+            hint = f"; did you mean {old}?" if old else did_you_mean(text, words)
+            return f"not true, false or {' or '.join(words)}{hint}"
         case inspect.IntType() | inspect.FloatType() if (
             NUMBER.fullmatch(text) and abs(float(text)) >= NUMBER_LIMIT
         ):

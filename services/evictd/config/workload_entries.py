@@ -8,6 +8,7 @@ from evictd.core.workloads.identity import (
     is_pattern,
     matches_workload,
 )
+from evictd.core.workloads.policy import Protect
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration, Workload
 
@@ -19,14 +20,16 @@ def is_auxiliary(workload: Workload) -> bool:
 
 
 def is_protection(workload: Workload) -> bool:
-    return workload.protect is True or workload.enable is False
+    return bool(workload.protect) or workload.enable is False
 
 
-def protects_container(configuration: Configuration, name: str) -> bool:
-    """Whether an entry, at any position, protects the container with exactly this name."""
+def protects_container(configuration: Configuration, name: str) -> Protect:
+    """Return how an entry, at any position, protects the container with exactly this name."""
     entry = configuration.workloads.get(name)
     is_name = bool(name) and "/" not in name and not is_pattern(name)
-    return entry is not None and is_name and is_protection(entry)
+    if entry is None or not is_name:
+        return False
+    return entry.enable is False or entry.protect or False
 
 
 def list_related_protections(configuration: Configuration, container: str) -> tuple[str, ...]:

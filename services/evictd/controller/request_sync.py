@@ -49,7 +49,6 @@ from evictd.core.protocol.conditions import (
 from evictd.core.protocol.constants import (
     NODE_PRESSURE,
     PRESSURE_REQUESTERS,
-    RESTART_ABOVE,
     ConditionReason,
     ParticipantRole,
     Policy,
@@ -63,10 +62,12 @@ from evictd.core.protocol.responders import (
 from evictd.core.text.restore_outlook import explain_unrestartable
 from evictd.core.time import Now, format_time
 from evictd.core.workloads import pods
+from evictd.core.workloads.classification import (
+    is_protected_from,
+)
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.processes import is_process
-from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd_schemas import (
     Eviction,
     EvictionRequestSpec,
@@ -177,7 +178,7 @@ def _check_protection(
         return f"{name} is critical and is not evicted for resource pressure."
     if pod.protected and pod.protected_reason:
         return f"{name} is exempt from eviction: {pod.protected_reason}."
-    if is_stop_forbidden(pod) if spec.requester == RESTART_ABOVE else pod.protected:
+    if is_protected_from(pod, (spec.requester,), spec.reason):
         return f"{name} is protected by a label or setting and is never evicted."
     pod_grace, requested_grace = pod.termination_grace_period_seconds, spec.grace_period_seconds
     if (

@@ -1,14 +1,12 @@
-"""Decide from the configuration alone whether a workload may be evicted."""
+"""Turn the classification of a workload into the verdict and reason of its ranking row."""
 
 from collections.abc import Sequence
 from enum import StrEnum
 
-from evictd.core.compiled_config import Candidates, LastResort, Rules
-from evictd.core.workloads.auto_coverage import (
-    AutoCoverage,
+from evictd.core.compiled_config import Rules
+from evictd.core.workloads.classification import (
+    classify,
     describe_auto_coverage,
-    find_auto_coverage,
-    is_excluded,
 )
 from evictd.core.workloads.pods import is_critical
 from evictd_schemas import Pod, RankedPod
@@ -32,33 +30,17 @@ class VerdictCode(StrEnum):
     NOT_OPTED_IN = "NotOptedIn"
     AUTOMATIC = "CoveredAutomatically"
     ONLY_AS_CAUSE = "OnlyAsCause"
-    """Only dependencies that are inferred from Compose shield it."""
+    """It has `protect: unless-cause`, or its dependents shield it unless it is the cause."""
+    BLOCKED = "Blocked"
+    """It would be stopped as the cause, but the row's obstacle prevents that at present."""
 
 
 ELIGIBLE_VERDICTS = frozenset({Verdict.CANDIDATE, Verdict.LEAVING})
 
 
 def is_evictable(rules: Rules, pod: Pod) -> bool:
-    """Return whether the node's configuration and the pod's settings allow its eviction."""
-    return find_exemption(rules, pod) is None
-
-
-def find_last_resort(rules: Rules, pod: Pod) -> LastResort:
-    """Return what `lastResort` does if this pod causes pressure and is not held."""
-    if pod.protected or is_critical(pod) or is_excluded(rules, pod):
-        return LastResort.NONE
-    is_spared = find_auto_coverage(rules, pod) is AutoCoverage.SPARED
-    return (
-        LastResort.STEER
-        if is_spared and rules.last_resort is LastResort.EVICT
-        else rules.last_resort
-    )
-
-
-def is_stopped_as_cause(rules: Rules, pod: Pod) -> bool:
-    """Return whether a cause is evicted at a hard threshold even if it is no candidate."""
-    is_covered = find_auto_coverage(rules, pod) is AutoCoverage.AS_CAUSE
-    return is_covered or find_last_resort(rules, pod) is LastResort.EVICT
+    """Return whether the pod is a full candidate, which any rule may evict."""
+    return classify(rules, pod).is_candidate
 
 
 def eligible_uids(ranking: Sequence[RankedPod]) -> tuple[str, ...]:
@@ -68,16 +50,20 @@ def eligible_uids(ranking: Sequence[RankedPod]) -> tuple[str, ...]:
 
 def find_exemption(rules: Rules, pod: Pod) -> tuple[Verdict, str] | None:
     """Return the verdict and reason that exempt the pod from eviction, or None if not exempt."""
+    if is_evictable(rules, pod):
+        return None
     if is_critical(pod):
         return Verdict.CRITICAL, "critical: never evicted"
+    return Verdict.PROTECTED, _explain_exemption(rules, pod)
+
+
+def _explain_exemption(rules: Rules, pod: Pod) -> str:
     if pod.protected:
-        return Verdict.PROTECTED, pod.protected_reason or "protected by a label or setting"
-    if rules.candidates is not Candidates.ALL and not pod.labelled:
-        if coverage := describe_auto_coverage(rules, pod):
-            return Verdict.PROTECTED, coverage
-        if pod.label_problems:
-            return Verdict.PROTECTED, "no candidate: none of its labels opts it in"
-        if pod.restart_above:
-            return Verdict.PROTECTED, "no candidate: restartAbove alone does not opt it in"
-        return Verdict.PROTECTED, "no candidate: it has no evictd label and no `workloads:` entry"
-    return None
+        return pod.protected_reason or "protected by a label or setting"
+    if coverage := describe_auto_coverage(rules, pod):
+        return coverage
+    if pod.label_problems:
+        return "no candidate: none of its labels opts it in"
+    if pod.restart_above:
+        return "no candidate: restartAbove alone does not opt it in"
+    return "no candidate: it has no evictd label and no `workloads:` entry"

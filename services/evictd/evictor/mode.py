@@ -7,10 +7,9 @@ must be restored.
 from evictd.core import structs
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
 from evictd.core.protocol.orders import OPT_IN_RECLAIM_STEPS
-from evictd.core.workloads.auto_coverage import AutoCoverage, find_auto_coverage
+from evictd.core.workloads.classification import classify
 from evictd.core.workloads.processes import Scope, find_scope
 from evictd.core.workloads.restart_level import has_restart_level
-from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Pod
@@ -46,9 +45,9 @@ def describe_mode(rules: Rules) -> str:
 
 def has_opted_in(rules: Rules, pod: Pod) -> bool:
     """Return whether the workload is a candidate, or has a setting that applies without that."""
+    classification = classify(rules, pod)
     return (
-        is_evictable(rules, pod)
-        or find_auto_coverage(rules, pod) is AutoCoverage.AS_CAUSE
+        (classification.is_covered and classification.is_stoppable)
         or has_restart_level(pod)
         or find_scope(rules, pod) is not Scope.NONE
     )

@@ -13,9 +13,7 @@ DEPLOYMENT_SECONDS = 60.0
 LASTING_SECONDS = 300.0
 """A workload that ends sooner is a job, which needs no entry."""
 UPDATE_ENTRIES = "run `evictd init --update`, check the new entries, and run `evictd reload`"
-COVER_SERVICES = (
-    f"{UPDATE_ENTRIES}; `candidates: auto` covers later containers that have a restart policy"
-)
+COVER_SERVICES = f"{UPDATE_ENTRIES}; `candidates: auto` covers the services that you add later"
 
 
 def find_lack_of_candidates(state: NodeState) -> Iterator[Problem]:

@@ -33,7 +33,13 @@ from evictd.core.workloads.identity import (
     list_names,
     matches_name,
 )
-from evictd.core.workloads.policy import EvictionAction, parse_priority, qualify_names
+from evictd.core.workloads.policy import (
+    UNLESS_CAUSE,
+    EvictionAction,
+    Protect,
+    parse_priority,
+    qualify_names,
+)
 from evictd_schemas import DeclaredResponder, Pod, Resources
 from evictd_schemas.configuration import Configuration, Requests, Workload
 from evictd_schemas.reclaim import UnusedImages as UnusedImagesSection
@@ -169,14 +175,14 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     named: bool = True
     position: int = 0
     is_pattern: bool = False
-    protects_container: bool = False
+    protects_container: Protect = False
     related_protections: tuple[str, ...] = ()
     covers_shortened_name: bool = True
     names_namespace: bool = True
     fallback: "WorkloadSettings | None" = None
     priority: int | None = None
     enable: bool | None = None
-    protect: bool | None = None
+    protect: Protect | None = None
     restore: str | None = None
     action: str | None = None
     group: str | None = None
@@ -237,7 +243,14 @@ def find_settings(settings_for: SettingsFor, pod: Pod) -> WorkloadSettings | Non
         or any(is_deployment_name(key, pod) for key in by_container.related_protections)
     ):
         first = first or WorkloadSettings(named=False)
-        return structs.replace(first, protect=True, evict_processes=first.evict_protected_processes)
+        # The stricter of the two entries decides.
+        protect = by_container.protects_container is True or first.protect
+        return structs.replace(
+            first,
+            protect=protect or by_container.protects_container or True,
+            evict_processes=first.evict_protected_processes,
+            is_pattern=False,
+        )
     return first
 
 
@@ -248,13 +261,20 @@ def apply_settings(pod: Pod, settings: WorkloadSettings | None) -> Pod:
     """
     if settings is None:
         return pod
+
+    own_protection = UNLESS_CAUSE if pod.restarts_as_cause else pod.protected
+    protect = settings.enable is False or _prefer(settings.protect, own_protection)
+    is_unless_cause = protect == UNLESS_CAUSE
+    is_entry = settings.named or bool(settings.protect)
     configured = structs.replace(
         pod,
         labelled=pod.labelled or settings.named,
         priority=_prefer(settings.priority, pod.priority),
-        protected=settings.enable is False or _prefer(settings.protect, pod.protected),
+        has_own_entry=is_entry and not settings.is_pattern,
+        protected=bool(protect),
+        restarts_as_cause=is_unless_cause,
         restore=_prefer(settings.restore, pod.restore),
-        action=_prefer(settings.action, pod.action),
+        action=EvictionAction.RESTART if is_unless_cause else _prefer(settings.action, pod.action),
         group=_prefer(settings.group, pod.group),
         restart_above=_prefer(settings.restart_above, pod.restart_above),
         evict_processes=_prefer(_merge_evict_processes(pod, settings), pod.evict_processes),

@@ -38,6 +38,14 @@ DIGEST = "sha256:" + "0" * 64
         (f"eclipse-mosquitto@{DIGEST}", "eclipse-mosquitto, a message broker"),
         ("jc21/nginx-proxy-manager:latest", "nginx-proxy-manager, a proxy"),
         ("haproxytech/haproxy-alpine", "haproxy, a proxy"),
+        ("hashicorp/vault", "vault, a data store"),
+        ("dxflrs/garage:v2", "garage, a data store"),
+        ("valkey/valkey-bundle", "valkey-bundle, a data store"),
+        ("ghcr.io/wg-easy/wg-easy:15", "wg-easy, network infrastructure"),
+        ("qmcgaw/gluetun", "gluetun, network infrastructure"),
+        ("linuxserver/wireguard", "wireguard, network infrastructure"),
+        ("adguard/adguardhome", "adguardhome, network infrastructure"),
+        ("pihole/pihole", "pihole, network infrastructure"),
     ],
 )
 def test_server_is_recognized(image: str, expected: str) -> None:
@@ -84,3 +92,16 @@ def test_other_image_is_not_recognized(image: str) -> None:
 )
 def test_role_is_not_read_from_an_application_name_or_an_id(name, image, role):
     assert getattr(guess(image, name), "role", None) is role
+
+
+@pytest.mark.parametrize(
+    ("image", "name", "has_dns_port", "role"),
+    [
+        ("acme/vpn:2", "office", False, Role.NETWORK),
+        ("acme/filter", "worker", True, Role.NETWORK),
+        ("acme/dns", "zone-db", True, Role.DATA_STORE),
+    ],
+)
+def test_network_service_is_recognized_without_a_product_name(image, name, has_dns_port, role):
+    pod = Pod(namespace="_", name=name, uid="", image=image, publishes_dns_port=has_dns_port)
+    assert guess_role(pod).role is role

@@ -120,3 +120,27 @@ def test_failed_process_eviction_stops_an_application_but_no_database(program, f
     host.obeys = False
     process, *others = host.run(330)
     assert (program in process, others) == (True, fallback)
+
+
+@pytest.mark.parametrize(
+    ("other", "growth", "victim"),
+    [
+        ({"priority": 1000, "termination_grace_period_seconds": 60}, 30, "app"),
+        ({"priority": -1000}, 30, "other"),
+        ({"priority": 0}, 60, "app"),
+    ],
+    ids=["slow to stop", "lower priority", "rival"],
+)
+@pytest.mark.parametrize("is_listed", [True, False])
+def test_covered_cause_gives_the_same_victim_as_a_listed_one(other, growth, victim, is_listed):
+    pods = {"app": CONTAINER | {"labelled": is_listed}, "other": {"labelled": True} | other}
+    curves = {"app": leak(50, 100, 60, 40), "other": leak(6_000, growth, 60, 40)}
+    assert DefaultHost(3_000, curves, pods, "candidates: auto").run(1_000, 5) == [victim]
+
+
+def test_reason_names_a_larger_growth_that_cannot_be_stopped():
+    pods = {"app": CONTAINER, "db": {"protected": True}}
+    curves = {"app": leak(50, 25, 60, 10), "db": leak(500, 75, 60, 10)}
+    host = DefaultHost(3_000, curves, pods, "candidates: auto")
+    assert host.run(340, 5) == ["app"]
+    assert "shop/db grew from" in read_annotations(host.requests[0].spec.reason).note

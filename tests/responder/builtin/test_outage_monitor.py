@@ -9,6 +9,7 @@ from tests.responder.builtin.fake_node import NODE, START, WEB, FakeNode, evict_
 from tests.responder.builtin.outages import list_events, list_failures, list_running, sample
 
 from evictd.collector.oom_kills.reports import KillReporter
+from evictd.config import load_text, rules_of
 from evictd.core import structs
 from evictd.core.events.restarts import RestartFailure
 from evictd.core.workloads.outages import ExitKind, ExitStatus
@@ -179,7 +180,8 @@ async def stop_web(node: FakeNode) -> PodReference:
 
 
 async def kill(node: FakeNode, pod: Pod, ending=ExitKind.FAILED, **fields) -> tuple[OomKill, ...]:
-    reference, reporter = node.runtime.begin(pod), KillReporter(NODE)
+    rules = rules_of(load_text("{}", "test").configuration, NODE)
+    reference, reporter = node.runtime.begin(pod), KillReporter(NODE, lambda: rules)
     (running,), time = await list_running(node), LoopClock(START).now().utc
     node.runtime.end(pod.namespace, pod.name, ending=ending)
     reporter.report(OomKill(pod=reference, time=time, **{"ended": True} | fields), running)

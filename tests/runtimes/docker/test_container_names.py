@@ -52,7 +52,7 @@ async def test_other_keys_do_not_apply(shop, protects):
     keys = f"protect: {str(protects).lower()}, priority: low, restartAbove: 100Mi, group: a"
     unlisted = (await list_pods(shop))["shop/db"]
     listed = (await list_pods(shop, f"workloads: {{shop-db-1: {{{keys}}}}}"))["shop/db"]
-    assert listed == structs.replace(unlisted, protected=protects)
+    assert listed == structs.replace(unlisted, protected=protects, has_own_entry=protects)
 
 
 async def test_name_keeps_a_log(shop):

@@ -24,6 +24,7 @@ from evictd.collector.sampler import Sample
 from evictd.collector.sources.kernel_files import is_nested_host
 from evictd.collector.sources.memory import is_meminfo_virtualized
 from evictd.collector.sources.workloads import MeasuredWorkload
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit
 from evictd.core.errors import EvictdError, HostError
 from evictd.core.signals.names import MEMORY_AVAILABLE
@@ -50,9 +51,14 @@ class OomKillMonitor:
     """Explains one host's OOM kills. No sample waits for it."""
 
     def __init__(
-        self, node: str, sources: Sources, runtimes: Sequence[Runtime], run_blocking: RunBlocking
+        self,
+        node: str,
+        sources: Sources,
+        runtimes: Sequence[Runtime],
+        run_blocking: RunBlocking,
+        get_rules: Callable[[], Rules | None],
     ) -> None:
-        self.reporter = KillReporter(node)
+        self.reporter = KillReporter(node, get_rules)
         self.thresholds: Sequence[ThresholdStatus] = ()
         """The evaluator's latest thresholds, which advice must keep clear of."""
         self._runtimes = runtimes

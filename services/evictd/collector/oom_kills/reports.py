@@ -1,12 +1,13 @@
 """Put OOM kills into words, build their events, and keep the latest one of each workload."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from evictd.collector.oom_kills.limits import Limit
 from evictd.core import structs
 from evictd.core.bounded import store_recent
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit
 from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import emit
@@ -16,8 +17,11 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.advice import advise, build_offender, suggest_setting
 from evictd.core.text.causes import format_amount
 from evictd.core.text.formatting import format_period
-from evictd.core.workloads.host_processes import is_host_process
-from evictd.core.workloads.identity import is_unnamed_job, service_key
+from evictd.core.workloads.classification import (
+    Lifetime,
+    classify,
+)
+from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.image_roles import needs_protection
 from evictd.core.workloads.kinds import is_replaced
 from evictd.core.workloads.names import qualified_name
@@ -69,8 +73,9 @@ class _Series:
 class KillReporter:
     """Builds the `SystemOOM` and `OOMKillLoop` events of one node."""
 
-    def __init__(self, node: str) -> None:
+    def __init__(self, node: str, get_rules: Callable[[], Rules | None]) -> None:
         self._node = node
+        self._get_rules = get_rules
         self._recent: dict[tuple[str, str], OomKill] = {}
         self._series: dict[str, _Series] = {}
 
@@ -89,7 +94,8 @@ class KillReporter:
         earlier = self._recent.get(_key_of(kill))
         times = earlier.times if earlier and kill.time - earlier.time < RECENT_TIME else 0
         kill = structs.replace(kill, message=describe_kill(kill), times=times + 1)
-        if pod is not None and _is_listed_service(pod):
+        rules = self._get_rules()
+        if pod is not None and rules is not None and _is_expected_back(rules, pod):
             kill = structs.replace(
                 kill,
                 listed=True,
@@ -163,12 +169,12 @@ class KillReporter:
         )
 
 
-def _is_listed_service(pod: Pod) -> bool:
-    """Whether the operator has listed or protected it, and expects this very workload to return."""
-    is_transient = is_replaced(pod) or is_unnamed_job(pod) or is_host_process(pod)
-    return (pod.labelled or pod.protected) and not (
-        is_transient or pod.managed_by in OWN_COMPONENTS
-    )
+def _is_expected_back(rules: Rules, pod: Pod) -> bool:
+    """Whether the settings cover the workload, and it should return under the same name."""
+    classification = classify(rules, pod)
+    is_one_off = classification.lifetime is Lifetime.ONE_OFF_JOB
+    has_supervisor = is_replaced(pod) or pod.managed_by in OWN_COMPONENTS
+    return classification.is_covered and not (is_one_off or has_supervisor)
 
 
 def _key_of(kill: OomKill) -> tuple[str, str]:

@@ -11,7 +11,13 @@ from evictd.config.validation.commands import command_problems
 from evictd.config.validation.reclaim import size_problem
 from evictd.core.signals.quantities import MEBIBYTE
 from evictd.core.validation.messages import declared_responder_problems
-from evictd.core.workloads.policy import PRIORITIES, EvictionAction, parse_priority
+from evictd.core.workloads.policy import (
+    PRIORITIES,
+    UNLESS_CAUSE,
+    EvictionAction,
+    RestorePolicy,
+    parse_priority,
+)
 from evictd.core.workloads.restart_level import RestartLevelError, parse_restart_level
 from evictd_schemas.configuration import Configuration, Workload
 from evictd_schemas.topics import segment_problem
@@ -49,6 +55,17 @@ def warn_about_workloads(configuration: Configuration) -> Iterator[Note]:
         elif workload.reload_command and not pattern.strip("*/"):
             text = "would run in every container; move it to the proxy's entry, such as shop/proxy"
             yield (*path, "reloadCommand"), text
+        if workload.protect == UNLESS_CAUSE and workload.restore not in (None, RestorePolicy.AUTO):
+            text = "keeps evictd from restarting this workload, so it stays protected as the cause"
+            yield (*path, "restore"), text
+        if workload.protect == UNLESS_CAUSE and workload.action not in (
+            None,
+            EvictionAction.RESTART,
+        ):
+            yield (
+                (*path, "action"),
+                "has no effect, because `protect: unless-cause` always restarts",
+            )
         if workload.enable is False and workload.protect is False:
             yield (
                 (*path, "protect"),

@@ -15,7 +15,7 @@ from fnmatch import fnmatchcase
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.workloads.kinds import SWARM_SERVICE_LABEL
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.pods import COMPOSE_SERVICE_LABEL, is_active
+from evictd.core.workloads.pods import COMPOSE_SERVICE_LABEL, is_active, is_one_off
 from evictd.core.workloads.releases import Platform, find_application, is_release_name
 from evictd_schemas import Pod, PodReference, Stopped
 
@@ -25,9 +25,19 @@ GENERATED_NAME = re.compile(r"[a-z]+_[a-z]+\d?|.+[-_]run[-_][0-9a-f]{12}")
 """The names that `docker run` and `docker compose run` give to a container without one."""
 
 
+def is_compose_service(pod: Pod) -> bool:
+    """Whether Compose runs the container as a service, and not for one command or hook."""
+    return COMPOSE_SERVICE_LABEL in pod.labels and not is_one_off(pod.labels)
+
+
 def is_unnamed_job(pod: Pod) -> bool:
-    """Whether each run of this container has another name, so that only its image identifies it."""
-    return pod.lacks_restart_policy and GENERATED_NAME.fullmatch(pod.runtime_name) is not None
+    """Whether each run of this container has another name, so that only its image identifies it.
+
+    A name such as `postgres_db` looks generated, so a Compose service or an entry overrules it.
+    """
+    if not pod.lacks_restart_policy or pod.has_own_entry or is_compose_service(pod):
+        return False
+    return GENERATED_NAME.fullmatch(pod.runtime_name) is not None
 
 
 def service_key(pod: Pod) -> str:

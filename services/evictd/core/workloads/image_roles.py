@@ -19,7 +19,7 @@ class Role(StrEnum):
 
 
 class Guess(Struct, frozen=True):
-    """A role. `product` is the server in the image, or empty if only the name suggests the role."""
+    """A role. `product` is the server that it runs, or empty if only a name suggests the role."""
 
     role: Role
     product: str = ""
@@ -29,8 +29,15 @@ class Guess(Struct, frozen=True):
         return self.role is not Role.JOB
 
     @property
+    def carries_traffic(self) -> bool:
+        """Whether other services depend on it to be reached, and a restart loses no data."""
+        return self.role in (Role.PROXY, Role.NETWORK)
+
+    @property
     def reason(self) -> str:
-        return f"runs {self.product}, {self.role}" if self.product else f"named like {self.role}"
+        if self.product:
+            return f"runs {self.product}, {self.role}"
+        return f"named like {self.role}"
 
 
 POSTGRESQL = (
@@ -45,7 +52,8 @@ REPOSITORIES = {
         "(redis|valkey)(-cluster|-sentinel)?|redis-stack(-server)?|keydb|dragonfly|memcached|"
         "etcd|zookeeper|cp-zookeeper|influxdb|victoria-metrics|questdb|clickhouse(-server)?|"
         "cassandra|scylla|neo4j|elasticsearch(-oss)?|opensearch|solr|meilisearch|typesense|"
-        "qdrant|weaviate|chroma(db)?|milvus|minio|"
+        "qdrant|weaviate|chroma(db)?|milvus|minio|garage|surrealdb|azure-sql-edge|"
+        "valkey-bundle|vault|openbao|"
         "oracle-(xe|free)|oracle/database|database/(free|express|standard|enterprise)"
     ),
     Role.BROKER: (
@@ -55,6 +63,10 @@ REPOSITORIES = {
     Role.PROXY: (
         "traefik|caddy(-docker-proxy)?|haproxy|envoy|kong|varnish|squid|openresty|swag|"
         "nginx(-unprivileged|-proxy|-proxy-manager)?|cloudflared|pgbouncer|pgpool|proxysql"
+    ),
+    Role.NETWORK: (
+        "wireguard|wg-easy|gluetun|openvpn(-as|-client)?|tailscaled?|headscale|netbird|"
+        "pihole|adguardhome|unbound|coredns"
     ),
 }
 """The last path components of each role's images. They must match in full, because tools for a
@@ -90,7 +102,10 @@ RELOAD_COMMANDS = {
 
 def guess_role(pod: Pod) -> Guess | None:
     """Return the workload's likely role, or None for an ordinary application."""
-    return _guess(pod.image, name_entry(pod).partition("/")[2])
+    guess = _guess(pod.image, name_entry(pod).partition("/")[2])
+    if pod.publishes_dns_port and not (guess and guess.needs_protection):
+        return Guess(Role.NETWORK, "a DNS server")
+    return guess
 
 
 @lru_cache(maxsize=1024)
@@ -101,10 +116,23 @@ def _guess(image: str, name: str) -> Guess | None:
         for role, pattern in NAME_WORDS.items()
         if re.fullmatch(pattern, word)
     ]
+    by_name = Guess(hints[-1][1]) if hints else None
     is_client = hints and hints[-1][0] in CLIENT_WORDS and not APPLICATION_NAME.match(name)
-    if not is_client and (found := _identify_image(image)):
-        return Guess(found[1], found[0])
-    return Guess(hints[-1][1]) if hints else None
+    if is_client:
+        return by_name
+
+    if found := _identify_image(image):
+        product, role = found
+        return Guess(role, product)
+    is_network_image = re.fullmatch(NAME_WORDS[Role.NETWORK], name_product(image))
+    if is_network_image and not (by_name and by_name.needs_protection):
+        return Guess(Role.NETWORK)
+    return by_name
+
+
+def name_product(image: str) -> str:
+    """Return the last path component of an image, without its tag or digest."""
+    return image.partition("@")[0].rpartition("/")[2].partition(":")[0]
 
 
 def _list_words(name: str) -> list[str]:
@@ -145,6 +173,15 @@ def guess_reload_command(image: str, name: str) -> str | None:
     return (
         f"{NGINX_RELOAD} if it is nginx" if words[-1] == "proxy" else RELOAD_COMMANDS.get(words[-1])
     )
+
+
+def keeps_addresses(pod: Pod) -> bool:
+    """Whether a container is probably a proxy that resolves its upstreams' names only once."""
+    product = name_product(pod.image)
+    if product in ("nginx-proxy", "nginx-proxy-manager"):  # They follow the engine or its DNS.
+        return False
+    is_like_nginx = guess_reload_command(pod.image, pod.service or pod.name) is not None
+    return is_like_nginx or product in ("haproxy", "varnish")
 
 
 @lru_cache(maxsize=1024)

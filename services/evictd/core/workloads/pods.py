@@ -4,7 +4,7 @@ A pod without statistics has None, which differs from zero usage. A missing valu
 statistics counts as zero.
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 
 from evictd.core.signals.filesystems import DiskPart
 from evictd.core.signals.names import PID_AVAILABLE
@@ -31,6 +31,8 @@ DEFAULT_GRACE_SECONDS = 30
 SOURCE_ANNOTATION = "kubernetes.io/config.source"
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 COMPOSE_SERVICE_LABEL = "com.docker.compose.service"
+COMPOSE_ONE_OFF_LABEL = "com.docker.compose.oneoff"
+COMPOSE_HOOK_LABEL = "com.docker.compose.hook"
 PROTECTED_ANNOTATION = "evictd.io/protected"
 """The annotation that explains why a systemd unit is protected regardless of configuration."""
 KUBERNETES_RUNTIME = "kubernetes"
@@ -80,6 +82,11 @@ def is_critical(pod: Pod) -> bool:
         or (bool(pod.annotations) and (is_static(pod) or is_mirror(pod)))
         or priority(pod) >= PRIORITY_SYSTEM_CRITICAL
     )
+
+
+def is_one_off(labels: Mapping[str, str]) -> bool:
+    """Whether Compose created a container for `docker compose run`, or for a `pre_start` hook."""
+    return COMPOSE_HOOK_LABEL in labels or labels.get(COMPOSE_ONE_OFF_LABEL, "").lower() == "true"
 
 
 def has_built_in_protection(pod: Pod) -> bool:

@@ -5,6 +5,7 @@ Labels and the configuration file share these parsers.
 
 from collections.abc import Iterable
 from enum import StrEnum
+from typing import Final, Literal, TypeAlias
 
 from evictd.core.protocol.annotations import (
     read_annotations,
@@ -18,6 +19,10 @@ RESOURCES_FREED_BY_STOP = frozenset({Resource.MEMORY, Resource.PIDS})
 would resume if the workload were restarted.
 """
 
+
+UNLESS_CAUSE: Final = "unless-cause"
+Protect: TypeAlias = bool | Literal["unless-cause"]
+"""The values of the setting `protect`."""
 
 PRIORITIES = {"low": -1000, "normal": 0, "high": 1000}
 """Named priority levels. Workloads with a higher priority are evicted later."""
@@ -92,12 +97,6 @@ def has_restart_policy(pod: Pod) -> bool:
     is_service = pod.runtime == "systemd" and pod.name.endswith(".service")
     is_container = pod.runtime in ("docker", "podman") and pod.managed_by is None
     return (is_service or is_container) and not pod.lacks_restart_policy
-
-
-def is_job(pod: Pod) -> bool:
-    """Whether neither its runtime nor its settings ask for the workload to be restarted."""
-    is_restarted_by_setting = pod.action == EvictionAction.RESTART or bool(pod.restart_above)
-    return pod.lacks_restart_policy and not is_restarted_by_setting
 
 
 def parse_priority(value: int | str) -> int:

@@ -6,13 +6,16 @@ eviction and checks the result, and the responder signals it like a host process
 
 from enum import StrEnum
 
-from evictd.core.compiled_config import Candidates, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.protocol.annotations import (
     read_annotations,
 )
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.workloads.auto_coverage import AutoCoverage, find_auto_coverage, is_excluded
+from evictd.core.workloads.classification import (
+    classify,
+    is_excluded,
+)
 from evictd.core.workloads.host_processes import is_host_process, name_process
 from evictd.core.workloads.identity import list_exact_names
 from evictd.core.workloads.image_roles import is_postgresql
@@ -100,11 +103,13 @@ def find_scope(rules: Rules, pod: Pod) -> Scope:
         return Scope.NONE
     if pod.evict_processes:
         return Scope.WORKERS
-    if (coverage := find_auto_coverage(rules, pod)) is AutoCoverage.SPARED:
+
+    classification = classify(rules, pod)
+    if classification.is_automatic and classification.is_protected:
         has_queries = is_postgresql(pod.image) and not is_excluded(rules, pod)
         return Scope.QUERIES if has_queries else Scope.NONE
-    is_listed = pod.labelled or rules.candidates is Candidates.ALL
-    is_candidate = not pod.protected and (is_listed or coverage is AutoCoverage.AS_CAUSE)
+
+    is_candidate = classification.is_candidate or classification.is_automatic
     timeout = pod.termination_grace_period_seconds or 0
     is_slow = (
         rules.profile.hard_grace_seconds < timeout != RUNTIME_TIMEOUTS_SECONDS.get(pod.runtime)

@@ -130,11 +130,13 @@ def describe_stop_signal(signal: str) -> str:
 
 
 def is_stop_forbidden(pod: Pod) -> bool:
-    """Whether protection rules out every stop, even a restart for `restartAbove`.
+    """Whether protection rules out every stop, even a restart.
 
-    The operator can combine `protect: true` with that setting, but cannot lift built-in protection.
+    The operator can allow a restart with `restartAbove` or `protect: unless-cause`, but cannot lift
+    built-in protection.
     """
-    return has_built_in_protection(pod) or (pod.protected and _find_setting(pod) is None)
+    allows_restart = pod.restarts_as_cause or has_restart_setting(pod)
+    return has_built_in_protection(pod) or (pod.protected and not allows_restart)
 
 
 def describe_ignored_level(pod: Pod) -> str | None:
@@ -171,9 +173,14 @@ def _describe_overestimate(statistics: PodStatistics) -> str | None:
     return None
 
 
+def has_restart_setting(pod: Pod) -> bool:
+    """Whether the workload has a valid `restartAbove`, even one that cannot take effect."""
+    return _find_setting(pod) is not None
+
+
 def has_restart_level(pod: Pod) -> bool:
     """Whether the workload has a `restartAbove` that can take effect."""
-    return _find_setting(pod) is not None and describe_ignored_level(pod) is None
+    return has_restart_setting(pod) and describe_ignored_level(pod) is None
 
 
 def measure_memory_use(pod: Pod) -> MemoryUse | None:

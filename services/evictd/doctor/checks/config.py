@@ -18,6 +18,7 @@ class ConfigFacts(Struct, frozen=True, kw_only=True):
     - `startup_problems`: what keeps a worker from starting with it on this host.
     - `keep_errors`: the entries of `keep` lists that can never match.
     - `warnings`: settings that are valid but probably unintended on this host.
+    - `outdated_carriers`: the proxies, DNS servers and VPNs whose entry `init` would not write.
     - `lines`: the number of active thresholds.
     - `failures`: the error of each source that could not be read.
     - `diagnoses`: the cause and the remedy of each such error that has a known remedy.
@@ -29,6 +30,7 @@ class ConfigFacts(Struct, frozen=True, kw_only=True):
     startup_problems: tuple[str, ...] = ()
     keep_errors: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    outdated_carriers: tuple[str, ...] = ()
     mode: str = "observe"
     lines: int = 0
     failures: dict[str, str] = {}
@@ -63,8 +65,7 @@ def check_config(facts: ConfigFacts) -> Iterator[Finding]:
     if not (facts.errors or facts.startup_problems or facts.keep_errors):
         noun = "threshold" if facts.lines == 1 else "thresholds"
         yield ok("configuration", f"{name}: valid; {facts.lines} {noun} active")
-    for text in facts.warnings[:SHOWN_MAX]:
-        yield note("configuration", text)
+    yield from _list_notes(facts)
     if facts.mode != "act" and not facts.errors:
         yield note(
             "mode",
@@ -89,4 +90,19 @@ def check_config(facts: ConfigFacts) -> Iterator[Finding]:
                 "this source's signals cannot trigger evictions, or its workloads are not listed"
             ),
             remedy=remedy or "check the `sources` section of the configuration",
+        )
+
+
+def _list_notes(facts: ConfigFacts) -> Iterator[Finding]:
+    for text in facts.warnings[:SHOWN_MAX]:
+        yield note("configuration", text)
+    if facts.outdated_carriers:
+        yield note(
+            "configuration",
+            "`evictd init` would now write `protect: unless-cause` for "
+            f"{', '.join(facts.outdated_carriers[:SHOWN_MAX])}",
+            remedy=(
+                "use that for a proxy, DNS server or VPN, so that it is restarted if it leaks, is "
+                "never stopped for another workload, and nothing is stopped for it"
+            ),
         )

@@ -29,6 +29,7 @@ from evictd.doctor.probes.processes import Process
 from evictd.evaluator.reading_plausibility import effective_readings
 from evictd.evaluator.thresholds import comparator_for
 from evictd.views.configuration.effective import host_warnings, threshold_rows
+from evictd.views.configuration.suggested_entries import list_outdated_carriers
 from evictd.views.reports.stopped_records import read_stopped_pods
 
 ENGINES = frozenset({"docker", "podman"})
@@ -118,6 +119,8 @@ def probe_config(resolved: ResolvedConfig, node: str) -> ConfigProbe:
     rows = tuple(threshold_rows(rules, sample.observation))
     stopped = read_stopped_pods(loaded.configuration)
     warnings = (*loaded.warnings, *host_warnings(loaded, sample.observation, stopped))
+    pods = sample.observation.pods or ()
+    carriers = list_outdated_carriers(loaded.configuration, pods)
     facts = ConfigFacts(
         source=resolved.source,
         errors=resolved.errors,
@@ -125,13 +128,13 @@ def probe_config(resolved: ResolvedConfig, node: str) -> ConfigProbe:
         startup_problems=tuple(map(str, find_startup_problems(loaded))),
         keep_errors=tuple(map(str, find_keep_errors(loaded))),
         warnings=tuple(map(str, (*warnings, *find_keep_warnings(loaded)))),
+        outdated_carriers=tuple(carriers if rules.profile.attributes_growth else ()),
         mode=rules.mode,
         lines=len(rows),
         failures={name: error for name, error in sample.failures.items() if name not in ENGINES},
         diagnoses=dict(sample.diagnoses),
     )
     filesystems = host.probe_filesystems(loaded.configuration.sources, sample.observation, rows)
-    pods = sample.observation.pods or ()
     paths = {item.pod.uid: item.whereabouts for item in sample.workloads}
     return ConfigProbe(
         facts=facts,

@@ -1,6 +1,6 @@
 """Step 2: compare the consumers' growth, and find those that cause memory or PID pressure.
 
-This step knows which workloads are candidates, but nothing about holds or `lastResort`.
+This step knows how each workload is classified, but nothing about holds or dependents.
 """
 
 from collections import defaultdict
@@ -48,9 +48,12 @@ class Exemption(IntEnum):
     """How far a consumer is out of evictd's reach."""
 
     NONE = 0
+    """A candidate, or anything else that is stopped if it is the cause."""
     UNLISTED = 1
     """A workload that has not opted in, a host process, or the remainder."""
     PROTECTED = 2
+    TRAFFIC_CARRIER = 3
+    """A proxy, DNS server or VPN, in whose place nothing is stopped."""
 
 
 class GrowingConsumer(Struct, frozen=True):
@@ -84,7 +87,7 @@ class GrowingConsumer(Struct, frozen=True):
         Settled growth counts only if an eviction or `lastResort` could take it back. Otherwise it
         would shield a smaller leak, and others would yield to a rise that has ended.
         """
-        is_stoppable = self.pod is not None and self.exemption is not Exemption.PROTECTED
+        is_stoppable = self.pod is not None and self.exemption < Exemption.PROTECTED
         settled = self.amount - self.unsettled if is_stoppable else 0
         return self.unsettled + settled * SETTLED_WEIGHT
 
@@ -165,11 +168,15 @@ def _combine_groups(workloads: Iterable[GrowingConsumer]) -> Iterable[GrowingCon
 
 
 def _list_rivals(consumers: Iterable[GrowingConsumer], least: float = 0) -> list[GrowingConsumer]:
-    """Return those near the largest weight. A less exempt consumer need not come as near."""
+    """Return those near the largest weight.
+
+    A less exempt consumer need not come as near, unless that would stop it for a traffic carrier.
+    """
     ordered = sorted(consumers, key=attrgetter("weight"), reverse=True)
 
     def is_rival(item: GrowingConsumer) -> bool:
-        fraction = NOTABLE_FRACTION if item.exemption < ordered[0].exemption else RIVAL_FRACTION
+        is_easier_to_stop = item.exemption < ordered[0].exemption < Exemption.TRAFFIC_CARRIER
+        fraction = NOTABLE_FRACTION if is_easier_to_stop else RIVAL_FRACTION
         return item.weight >= max(least, ordered[0].weight * fraction)
 
     return list(filter(is_rival, ordered))

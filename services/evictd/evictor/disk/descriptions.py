@@ -8,10 +8,12 @@ from evictd.core import structs
 from evictd.core.events.pressure import GrowingWorkload, NothingLeftToEvict
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.text.formatting import format_period
+from evictd.core.workloads.classification import (
+    classify,
+)
 from evictd.core.workloads.identity import format_workload_key, name_entry
 from evictd.core.workloads.image_roles import needs_protection
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.pods import is_critical
 from evictd.evictor.attribution.disk import growth as disk_growth
 from evictd.evictor.attribution.disk.forecast import (
     DiskForecast,
@@ -20,7 +22,7 @@ from evictd.evictor.attribution.disk.forecast import (
     with_latest_interval,
 )
 from evictd.evictor.disk.selection import find_loss
-from evictd.evictor.eligibility import Verdict, eligible_uids, is_evictable
+from evictd.evictor.eligibility import Verdict, eligible_uids
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.state import EvictorState
 from evictd_schemas import DiskDecline, DiskGrowth, Pod, RankedPod, ThresholdStatus
@@ -111,9 +113,10 @@ def _diagnose_writers(
 
 
 def _describe_obstacle(context: PassContext, pod: Pod, row: RankedPod) -> str:
-    if pod.protected or is_critical(pod):
+    classification = classify(context.rules, pod)
+    if classification.is_protected or pod.protected:
         return f"it is {'critical' if row.verdict == Verdict.CRITICAL else 'protected'}"
-    if not is_evictable(context.rules, pod):
+    if not classification.is_candidate:
         advice = "" if needs_protection(pod) else f"; to let evictd stop it, {suggest_entry(pod)}"
         return f"it is not opted in{advice}"
     return f"it cannot be evicted: {row.obstacle}"

@@ -1,7 +1,7 @@
 """Decide what `lastResort` does about a cause of pressure, whether or not it is a candidate.
 
-`update_steering` lists the causes whose OOM score the responder raises. `admit_causes` lets a hard
-threshold evict an unlisted workload or a host process.
+`update_steering` lists the causes whose OOM score the responder raises. `cause.admission` lets a
+hard threshold evict an unlisted workload or a host process.
 """
 
 import math
@@ -12,15 +12,18 @@ from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import LastResort
 from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_STARVED, Resource, resource_of
 from evictd.core.time import elapsed_seconds
+from evictd.core.workloads.classification import (
+    find_last_resort,
+)
 from evictd.evictor.attribution.causes import GrowingConsumer
 from evictd.evictor.attribution.samples import UsageSample
 from evictd.evictor.inputs import PassContext, is_hard_threshold, sort_by_urgency
 from evictd.evictor.reporting.decision import Action
+from evictd.evictor.selection.policies.cause.admission import is_held
 from evictd.evictor.selection.policies.cause.breach import Breach
-from evictd.evictor.selection.policies.cause.last_resort import may_act_on
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.usage import SteeringState
-from evictd_schemas import ThresholdStatus
+from evictd_schemas import Pod, ThresholdStatus
 
 NEAR_RATIO = 2
 """Memory is near its hard threshold below this multiple of it."""
@@ -91,13 +94,19 @@ def _keep_causes(
     """
     pods = (*context.active_pods, *context.host_processes)
     uids = {cause.uid for cause in steering.steered}
-    allowed = {pod.uid for pod in pods if pod.uid in uids and may_act_on(context, state, pod)}
+    allowed = {pod.uid for pod in pods if pod.uid in uids and _may_steer(context, state, pod)}
     return tuple(
         cause
         for cause in steering.steered
         if cause.uid in allowed
         if is_met or cause.uid in steering.released or _has_kept_growth(sample, cause)
     )[:STEERED_MAX]
+
+
+def _may_steer(context: PassContext, state: EvictorState, pod: Pod) -> bool:
+    """Return whether no protection, exclusion or hold keeps `lastResort` from a pod."""
+    is_reached = find_last_resort(context.rules, pod) is not LastResort.NONE
+    return is_reached and not is_held(context, state, pod)
 
 
 def _note_releases(

@@ -11,11 +11,13 @@ from evictd.core.effects import BusEffect, Retract
 from evictd.core.protocol.annotations import RequestAnnotations, read_annotations
 from evictd.core.protocol.constants import MessageKind
 from evictd.core.time import Now
+from evictd.core.workloads.classification import (
+    classify,
+)
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.evictor.disk.descriptions import describe_disk_victim
 from evictd.evictor.disk.selection import victim_growth
-from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.inputs import PressureUpdate
 from evictd.evictor.requests.annotations import restore_annotations
 from evictd.evictor.requests.builder import build_pressure_request, publish_request
@@ -96,6 +98,15 @@ def _remaining_followers(
     Empty if that member's eviction failed or was withdrawn, since the group can then no longer be
     evicted completely.
     """
+    queued = [active[item.uid] for item in following.pods if item.uid in active]
+    staying = [
+        pod
+        for pod in queued
+        if _find_request(state, pod) is None and not _can_evict(rules, state, pod, following, now)
+    ]
+    queued_names = set(map(qualified_name, queued))
+    staying_names = set(map(qualified_name, staying))
+
     for index, reference in enumerate(following.pods):
         pod = active.get(reference.uid)
         if pod is None:
@@ -104,12 +115,16 @@ def _remaining_followers(
         failure = find_failure(state.evictions.failures, pod, now, hard=following.hard)
         if failure is not None or (request is not None and request.withdrawn):
             return ()
-        if request is not None or _can_evict(rules, state, pod, following, now):
+
+        # A dependent is stopped only for the sake of a dependency that is still going to stop.
+        dependencies = queued_names.intersection(pod.depends_on)
+        is_needless = not pod.group and bool(dependencies) and dependencies <= staying_names
+        if request is not None or not (qualified_name(pod) in staying_names or is_needless):
             return following.pods[index:]
     return ()
 
 
-def _find_request(state: EvictorState, pod: PodReference) -> TrackedRequest | None:
+def _find_request(state: EvictorState, pod: Pod | PodReference) -> TrackedRequest | None:
     return next(
         (request for request in state.evictions.requests if request.pod.uid == pod.uid), None
     )
@@ -140,4 +155,9 @@ def _follower_reason(
 def _can_evict(
     rules: Rules, state: EvictorState, pod: Pod, following: FollowerQueue, now: Now
 ) -> bool:
-    return state.hold(pod, hard=following.hard, now=now) is None and is_evictable(rules, pod)
+    """A member that is no candidate was queued as the cause, or for sharing its namespace."""
+    classification = classify(rules, pod)
+    if classification.is_candidate:
+        return state.hold(pod, hard=following.hard, now=now) is None
+    is_held = state.hold(pod, hard=False, now=now) is not None
+    return classification.is_only_cause and following.hard and not is_held

@@ -102,12 +102,14 @@ def _plan_unit(
         restarted = (p for p in list_leaders(choice.unit) if p.action == EvictionAction.RESTART)
         leader = next(restarted, leader)
     uptime_seconds, previous = _find_last_run(context, state, leader)
+    # Such a unit is selected only if it need not back off.
+    is_immediate = signal != RESTART_SIGNAL and any(pod.restarts_as_cause for pod in choice.unit)
     wait = waits.FULL_HOST
     why = ""
     yielded_to = None
     if choice.is_writer:
         wait = waits.DISK_WRITER
-    elif not context.rules.restores_early(signal):
+    elif is_immediate or not context.rules.restores_early(signal):
         wait = waits.NO_WAIT
     elif is_cause:
         is_repeat = previous is not None

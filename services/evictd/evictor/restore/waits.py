@@ -8,14 +8,16 @@ repetition, and is forgotten once the workload has run for `HEALTHY_SECONDS`.
 
 from msgspec import Struct
 
+from evictd.core.backoff import USEFUL_SECONDS
 from evictd.core.text.formatting import format_period
-from evictd.core.workloads.policy import is_job
+from evictd.core.workloads.classification import (
+    Lifetime,
+    find_lifetime,
+)
 from evictd_schemas import Pod
 
 HEALTHY_SECONDS = 600.0
 """As in the kubelet's back-off for a container that keeps crashing."""
-USEFUL_SECONDS = 10.0
-"""A shorter run is useless. Docker's restart policies draw the same limit."""
 
 
 class Wait(Struct, frozen=True):
@@ -41,7 +43,8 @@ YIELDED = Wait(10, 10)
 
 def is_restarted_by_engine(pod: Pod) -> bool:
     """Whether a crash would be followed by a container engine's wait, and not by systemd's."""
-    return not is_job(pod) and pod.runtime != "systemd" and pod.managed_by is None
+    is_service = find_lifetime(pod) is Lifetime.SERVICE
+    return is_service and pod.runtime != "systemd" and pod.managed_by is None
 
 
 def choose_back_off(
@@ -53,6 +56,6 @@ def choose_back_off(
     if uptime_seconds < USEFUL_SECONDS:
         wait = CRASH_LOOP if follows_engine else USELESS_RUN
         return wait, f"it ran for only {format_period(uptime_seconds)}"
-    if is_repeat and is_job(cause):
+    if is_repeat and find_lifetime(cause) is not Lifetime.SERVICE:
         return USELESS_RUN, "it has no restart policy and was evicted again"
     return NO_WAIT, ""

@@ -1,6 +1,6 @@
 """Decide which ranked pods are eligible for eviction, and explain each verdict."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
@@ -8,7 +8,9 @@ from evictd.core.protocol.holds import format_hold_expiry
 from evictd.core.signals.names import DISK_RESOURCES, Resource, resource_of
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.time import Now
-from evictd.core.workloads.auto_coverage import AutoCoverage, find_auto_coverage
+from evictd.core.workloads.classification import (
+    classify,
+)
 from evictd.core.workloads.pods import pod_reference
 from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode, find_exemption
 from evictd.evictor.selection.ranking import RankingEntry
@@ -26,22 +28,22 @@ def assign_verdicts(
     hard: bool,
     now: Now,
     retry_failed: bool = False,
+    admitted: Collection[str] = (),
     described_max: int | None = None,
 ) -> tuple[RankedPod, ...]:
     """Build the ranking rows with an eligibility verdict for each pod; no victim is marked yet.
 
     With `retry_failed`, pods whose eviction failed recently may be selected again, because the host
     would otherwise run out of the resource. Rows after the first `described_max` get no description
-    of their usage.
+    of their usage. The `admitted` UIDs count as candidates, whatever their settings.
     """
     return tuple(
         _build_row(
             rules,
             signal,
             entry,
-            _assess_eligibility(
-                rules, state, entry.pod, hard=hard, retry_failed=retry_failed, now=now
-            ),
+            (None if entry.pod.uid in admitted else find_exemption(rules, entry.pod))
+            or _assess_candidate(state, entry.pod, hard=hard, retry_failed=retry_failed, now=now),
             is_described=described_max is None or index < described_max,
         )
         for index, entry in enumerate(entries)
@@ -88,8 +90,8 @@ def _build_row(
     obstacle = why
     code = ""
     if verdict is Verdict.PROTECTED and not entry.pod.protected:
-        is_uncovered = find_auto_coverage(rules, entry.pod) is AutoCoverage.NONE
-        code = VerdictCode.NOT_OPTED_IN if is_uncovered else VerdictCode.AUTOMATIC
+        is_automatic = classify(rules, entry.pod).is_automatic
+        code = VerdictCode.AUTOMATIC if is_automatic else VerdictCode.NOT_OPTED_IN
     if is_described:
         is_eligible = verdict in ELIGIBLE_VERDICTS
         ignored = _describe_ignored_budgets(rules, entry.pod) if is_eligible else ""
@@ -108,13 +110,10 @@ def _build_row(
     )
 
 
-def _assess_eligibility(
-    rules: Rules, state: EvictorState, pod: Pod, *, hard: bool, retry_failed: bool, now: Now
+def _assess_candidate(
+    state: EvictorState, pod: Pod, *, hard: bool, retry_failed: bool, now: Now
 ) -> tuple[Verdict, str]:
-    """Return the first eligibility verdict that applies to the pod, with its reason."""
-    exemption = find_exemption(rules, pod)
-    if exemption is not None:
-        return exemption
+    """Return the verdict of a pod that is not exempt, with its reason."""
     hold = state.hold(pod, hard=hard, now=now)
     if hold is not None:
         return Verdict.HELD, f"held {format_hold_expiry(hold)}"

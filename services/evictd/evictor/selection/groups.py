@@ -64,7 +64,7 @@ def apply_relations(
 
 def _block(row: RankedPod, pod: Pod, blocker: Pod, verdict: str) -> RankedPod:
     """Give a pod the verdict of the one that keeps it from being evicted."""
-    obstacle = f"{_describe_relation(pod, blocker)} and cannot be evicted ({verdict})"
+    obstacle = f"{describe_relation(pod, blocker)} and cannot be evicted ({verdict})"
     return structs.replace(row, verdict=verdict, why=f"{obstacle}; {row.why}", obstacle=obstacle)
 
 
@@ -115,7 +115,8 @@ def _describe_members(relations: Relations, pod: Pod) -> Iterable[str]:
         yield f"together with {', '.join(peers)}" + (f" (group {pod.group})" if pod.group else "")
 
 
-def _describe_relation(pod: Pod, other: Pod) -> str:
+def describe_relation(pod: Pod, other: Pod) -> str:
+    """Say why `other` would have to stop with `pod`."""
     name = qualified_name(other)
     if qualified_name(pod) in other.attached_to:
         return f"{name} shares its network, PID or IPC namespace"

@@ -8,6 +8,9 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from evictd.core.compiled_config import Rules
+from evictd.core.workloads.classification import (
+    classify,
+)
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.evictor.eligibility import is_evictable
@@ -40,7 +43,7 @@ def find_ties(rules: Rules, pods: Sequence[Pod]) -> Iterator[Tie]:
     by_name = {qualified_name(pod): pod for pod in active}
     for holder in (pod for pod in active if not is_evictable(rules, pod)):
         needed = {names[0] for names in list_alternatives(holder, by_name) if len(names) == 1}
-        for names, relation, remedy in _list_relations(holder, needed, candidates):
+        for names, relation, remedy in _list_relations(rules, holder, needed, candidates):
             if targets := sum(bits.get(name, 0) for name in names):
                 pairs = zip(candidates, units, strict=True)
                 exempted = tuple(pod for pod, unit in pairs if unit & targets)
@@ -48,16 +51,17 @@ def find_ties(rules: Rules, pods: Sequence[Pod]) -> Iterator[Tie]:
 
 
 def _list_relations(
-    holder: Pod, needed: set[str], candidates: Sequence[Pod]
+    rules: Rules, holder: Pod, needed: set[str], candidates: Sequence[Pod]
 ) -> Iterator[tuple[set[str], str, str]]:
     """Yield the names to which a workload is tied, how it is tied, and how to undo that."""
     name = qualified_name(holder)
     attached = set(holder.attached_to)
-    yield (
-        attached,
-        "shares a network, PID or IPC namespace",
-        f"remove `network_mode`, `pid` or `ipc` from the container of {name}",
-    )
+    if not classify(rules, holder).is_only_cause:  # Otherwise it restarts with the cause.
+        yield (
+            attached,
+            "shares a network, PID or IPC namespace",
+            f"remove `network_mode`, `pid` or `ipc` from the container of {name}",
+        )
     yield (
         needed - attached - set(holder.inferred_dependencies),
         "has an explicit dependency",

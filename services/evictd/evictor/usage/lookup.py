@@ -6,10 +6,12 @@ from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE
 from evictd.core.time import elapsed_seconds
 from evictd.core.usage.history import HOST_PROCESSES, OUTSIDE
+from evictd.core.workloads.classification import (
+    classify,
+)
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.kinds import is_build
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.pods import is_critical
 from evictd.evictor.attribution.causes import (
     NOTABLE_FRACTION,
     Exemption,
@@ -21,7 +23,6 @@ from evictd.evictor.attribution.causes import (
 from evictd.evictor.attribution.growth import Growth, Measurement
 from evictd.evictor.attribution.samples import gauge_of
 from evictd.evictor.attribution.tracking import TRACKED_SIGNALS
-from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.state import EvictorState
 from evictd_schemas import Cause, Pod
 
@@ -110,10 +111,14 @@ def _measure(measurement: Measurement, pod: Pod) -> Growth | None:
 
 
 def _find_exemption(rules: Rules, pod: Pod) -> Exemption:
-    if pod.protected or is_critical(pod):
-        return Exemption.PROTECTED
-    is_candidate = is_evictable(rules, pod) and not is_host_process(pod)
-    return Exemption.NONE if is_candidate else Exemption.UNLISTED
+    classification = classify(rules, pod)
+    if classification.carries_traffic:
+        return Exemption.TRAFFIC_CARRIER
+    if classification.is_stoppable:
+        return Exemption.NONE
+    # Only a protection that the operator has confirmed lets every priority yield.
+    is_confirmed = classification.is_protected and not classification.is_automatic
+    return Exemption.PROTECTED if is_confirmed else Exemption.UNLISTED
 
 
 def _measure_unreleased(state: EvictorState, gauge: str) -> int:

@@ -2,22 +2,22 @@
 
 from collections.abc import Iterator, Sequence
 
-from evictd.core.compiled_config import LastResort, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.protocol.drains import format_names
-from evictd.core.workloads.auto_coverage import AutoCoverage, find_auto_coverage
+from evictd.core.workloads.classification import (
+    Lifetime,
+    classify,
+)
 from evictd.core.workloads.identity import (
     identify_stopped,
     is_container_name,
     is_deployment_name,
-    is_unnamed_job,
     matches_workload,
     name_entry,
 )
 from evictd.core.workloads.image_roles import is_data_store
-from evictd.core.workloads.kinds import is_build
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME, has_built_in_protection, is_critical
 from evictd.core.workloads.restart_level import has_restart_level
-from evictd.evictor.eligibility import find_last_resort, is_evictable, is_stopped_as_cause
 from evictd.evictor.inputs import PassContext
 from evictd.evictor.mode import has_opt_in_reclaim, has_opted_in
 from evictd.evictor.state import EvictorState
@@ -34,14 +34,14 @@ def list_coverage_gaps(context: PassContext, state: EvictorState) -> Iterator[Co
         return
     rules = context.rules
     now = context.now.utc
-    services = [pod for pod in context.active_pods if _is_service(pod)]
+    services = [pod for pod in context.active_pods if _could_have_entry(rules, pod)]
     unlisted = [pod for pod in services if not _is_covered(rules, pod)]
     if services and not state.restores.absent and _lacks_candidates(context, unlisted):
         yield Concern(kind=ConcernKind.NO_CANDIDATES, since=now)
     stores = [
         name_entry(pod)
         for pod in unlisted
-        if find_last_resort(rules, pod) is LastResort.EVICT and is_data_store(pod)
+        if classify(rules, pod).is_stoppable and is_data_store(pod)
     ]
     if stores and (entries := format_names(_list_unmatched_protections(context, state))):
         detail = f"it has no entry, and the protection of {entries} matches nothing"
@@ -52,15 +52,14 @@ def list_coverage_gaps(context: PassContext, state: EvictorState) -> Iterator[Co
 
 
 def _is_covered(rules: Rules, pod: Pod) -> bool:
-    is_spared = find_auto_coverage(rules, pod) is AutoCoverage.SPARED
-    return pod.protected or is_spared or has_opted_in(rules, pod)
+    return classify(rules, pod).is_covered or has_opted_in(rules, pod)
 
 
-def _is_service(pod: Pod) -> bool:
-    """Whether the workload could need an entry. What runs on a Kubernetes node is up to chance."""
+def _could_have_entry(rules: Rules, pod: Pod) -> bool:
+    """What runs on a Kubernetes node is up to chance, so its pods need no entry either."""
     is_exempt = has_built_in_protection(pod) or is_critical(pod)
-    is_passing = is_build(pod) or is_unnamed_job(pod) or pod.runtime == KUBERNETES_RUNTIME
-    return not (is_exempt or is_passing)
+    is_one_off = classify(rules, pod).lifetime is Lifetime.ONE_OFF_JOB
+    return not (is_exempt or is_one_off or pod.runtime == KUBERNETES_RUNTIME)
 
 
 def _lacks_candidates(context: PassContext, unlisted: Sequence[Pod]) -> bool:
@@ -74,7 +73,7 @@ def _lacks_candidates(context: PassContext, unlisted: Sequence[Pod]) -> bool:
 
 
 def _can_stop(rules: Rules, pod: Pod) -> bool:
-    return is_evictable(rules, pod) or has_restart_level(pod) or is_stopped_as_cause(rules, pod)
+    return classify(rules, pod).is_stoppable or has_restart_level(pod)
 
 
 def _list_unmatched_protections(context: PassContext, state: EvictorState) -> Iterator[str]:

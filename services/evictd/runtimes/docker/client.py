@@ -73,7 +73,17 @@ CACHE_SECONDS = 20.0
 """Timeout for listing the build cache. Old engines scan all storage for this."""
 DISK_USAGE_SECONDS = 600.0
 """Timeout for measuring the engine's storage, for which it may walk every layer and volume."""
-SUMMARY_KEYS = ("Id", "Names", "Labels", "State", "Status", "Image", "ImageID", "HostConfig")
+SUMMARY_KEYS = (
+    "Id",
+    "Names",
+    "Labels",
+    "State",
+    "Status",
+    "Image",
+    "ImageID",
+    "HostConfig",
+    "NetworkSettings",
+)
 REFUSED_STATUSES = (401, 403, 405)
 REQUEST_ERRORS = (aiodocker.DockerError, aiohttp.ClientError, OSError)
 """Raised when the engine rejects a request or is unreachable."""

@@ -4,8 +4,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 
 from evictd.core import structs
+from evictd.core.workloads.classification import (
+    Lifetime,
+    find_lifetime,
+)
 from evictd.core.workloads.kinds import apply_kind
-from evictd.core.workloads.policy import EvictionAction, RestorePolicy, is_job
+from evictd.core.workloads.pods import is_one_off
+from evictd.core.workloads.policy import UNLESS_CAUSE, EvictionAction, RestorePolicy
 from evictd.runtimes.cgroup.mounts import normalize_limit
 from evictd.runtimes.docker import naming, protection
 from evictd.runtimes.docker.labels import COMMAND_ROLE, PROTECT, ROLE, LabelSettings, parse_labels
@@ -27,6 +32,7 @@ from evictd_schemas import Pod, PodReference, Resources
 
 DOCKER = "docker"
 PODMAN = "podman"
+DNS_PORT = "53"
 ENGINE_GRACE_SECONDS = 10
 """The engine's default grace period for containers without a stop timeout."""
 INDEFINITE_GRACE_SECONDS = 120
@@ -126,16 +132,19 @@ def build_pod(
     enable = (
         label_settings.enable if settings is None or settings.enable is None else settings.enable
     )
+    is_unless_cause = label_settings.protect == UNLESS_CAUSE and enable is not False
     inferred: tuple[str, ...] = ()
     if label_settings.depends_on is None:
         inferred = naming.parse_compose_dependencies(container.labels, name.namespace)
+    published_ports = container.published_ports
     result = structs.replace(
         named,
         runtime=product,
         image=container.config.image,
         priority=label_settings.priority,
-        protected=label_settings.protect or enable is False,
-        action=label_settings.action,
+        protected=bool(label_settings.protect) or enable is False,
+        restarts_as_cause=is_unless_cause,
+        action=EvictionAction.RESTART if is_unless_cause else label_settings.action,
         labelled=label_settings.labelled,
         ready=container.state.is_ready,
         has_health_check=container.state.has_health_check,
@@ -148,12 +157,12 @@ def build_pod(
         evict_processes=label_settings.evict_processes,
         depends_on=label_settings.depends_on or inferred,
         inferred_dependencies=naming.expand_replicas(inferred, replicas),
-        restore=RestorePolicy.NEVER
-        if naming.is_one_off(container.labels)
-        else label_settings.restore,
+        restore=RestorePolicy.NEVER if is_one_off(container.labels) else label_settings.restore,
         requests=_build_requests(container.host_config),
         addresses=container.dynamic_addresses,
         static_networks=container.static_networks,
+        publishes_port=bool(published_ports),
+        publishes_dns_port=DNS_PORT in published_ports,
         limits=_build_limits(container.host_config),
         eviction_responders=label_settings.responders,
         lacks_restart_policy=unit is None and container.host_config.lacks_restart_policy,
@@ -184,7 +193,8 @@ def build_pod(
     opted_in = label_settings.protect is False or (
         settings is not None and settings.protect is False
     )
-    is_owner_protected = result.protected and not (result.restart_above or result.evict_processes)
+    allows_stop = result.restart_above or result.evict_processes or result.restarts_as_cause
+    is_owner_protected = result.protected and not allows_stop
     if container.host_config.auto_remove and not (is_owner_protected or opted_in):
         return structs.replace(result, protected=True, protected_reason=AUTO_REMOVE_REASON)
     return result
@@ -193,7 +203,8 @@ def build_pod(
 def _is_foreground_run(container: ContainerDetails, pod: Pod) -> bool:
     """Whether it is an unlisted job whose caller sees it fail. Compose attaches to services too."""
     is_attached = bool(container.config.attach_stdout) and not naming.find_project(pod.labels)
-    return is_attached and is_job(pod) and not pod.labelled and pod.restore == RestorePolicy.AUTO
+    is_job = find_lifetime(pod) is not Lifetime.SERVICE
+    return is_attached and is_job and not pod.labelled and pod.restore == RestorePolicy.AUTO
 
 
 def is_own_command(
@@ -206,9 +217,9 @@ def is_own_command(
     """
     if container.labels.get(ROLE) == COMMAND_ROLE != image_labels.get(ROLE):
         return True
-    is_one_off = naming.is_one_off(container.labels) or container.host_config.auto_remove
+    is_single_run = is_one_off(container.labels) or container.host_config.auto_remove
     is_sibling = container.image == components.image and container.id != components.container_id
-    return bool(is_one_off) and is_sibling
+    return bool(is_single_run) and is_sibling
 
 
 def _check_webhook_action(pod: Pod, settings: WorkloadSettings | None) -> str | None:

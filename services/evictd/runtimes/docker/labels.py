@@ -16,7 +16,9 @@ from evictd.core.observations import PRIORITY_MAX
 from evictd.core.workloads.label_values import BOOLEANS, unquote
 from evictd.core.workloads.policy import (
     PRIORITIES,
+    UNLESS_CAUSE,
     EvictionAction,
+    Protect,
     RestorePolicy,
     parse_priority,
     qualify_names,
@@ -73,7 +75,7 @@ class LabelSettings(Struct, frozen=True, kw_only=True):
     labelled: bool = False
     priority: int | None = None
     enable: bool | None = None
-    protect: bool | None = None
+    protect: Protect | None = None
     restore: str = "auto"
     action: str = EvictionAction.STOP
     depends_on: tuple[str, ...] | None = None
@@ -102,7 +104,8 @@ def parse_labels(
         {name: value for name, value in own.items() if name not in KNOWN_LABELS}
     )
     priority = parser.parse_priority()
-    enable, protect = parser.parse_boolean(ENABLE), parser.parse_boolean(PROTECT)
+    enable = parser.parse_boolean(ENABLE)
+    protect = parser.parse_protect()
     evict_processes = parser.parse_boolean(EVICT_PROCESSES)
     if evict_processes is None and not parser.valid.isdisjoint((ACTION, RESTORE)):
         evict_processes = False
@@ -166,6 +169,11 @@ class _ValueParser:
         if clamped != number:
             self._reject(PRIORITY, f"does not fit 32 bits; using {clamped}")
         return clamped
+
+    def parse_protect(self) -> Protect | None:
+        if self._values.get(PROTECT, "").lower() == UNLESS_CAUSE:
+            return UNLESS_CAUSE
+        return self.parse_boolean(PROTECT)
 
     def parse_boolean(self, name: str) -> bool | None:
         """Parse a boolean label. An invalid value is read as whichever protects the workload."""

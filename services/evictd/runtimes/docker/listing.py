@@ -36,6 +36,7 @@ from evictd.runtimes.docker.swarm import (
     find_crash_successors,
 )
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits
+from evictd.runtimes.docker.traffic_carriers import add_restart_conditions
 from evictd.runtimes.interface import Listing, Workload, WorkloadPaths
 from evictd.runtimes.own_container import read_own_container_id
 from evictd.runtimes.settings import SettingsFor
@@ -353,9 +354,11 @@ class ContainerDiscovery:
         while True:  # A reload may happen meanwhile.
             generation = self._settings_generation
             listing = await self._run_blocking(read)
+            workloads = await add_restart_conditions(
+                listing.workloads, summaries, names, self._inspect
+            )
             if generation == self._settings_generation:
                 break
-        workloads = listing.workloads
         self._record_container_ids(workloads, names)
         self._forget_removed(summaries)
         self._record_instances(workloads, containers, errors)

@@ -263,6 +263,17 @@ class ContainerDetails(Struct, frozen=True, kw_only=True, rename="pascal"):
         return tuple(name for name, item in self.networks.items() if item.is_static)
 
     @property
+    def published_ports(self) -> set[str]:
+        """The numbers of the published ports, both in the container and on the host."""
+        ports = (self.network_settings and self.network_settings.ports) or {}
+        return {
+            number
+            for port, bindings in ports.items()
+            for binding in bindings or ()
+            for number in (port.partition("/")[0], binding.host_port)
+        }
+
+    @property
     def is_build_step(self) -> bool:
         """Whether Docker's legacy builder runs the container.
 
@@ -297,6 +308,12 @@ class SummaryHostConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     network_mode: str = ""
 
 
+class SummaryNetworking(Struct, frozen=True, kw_only=True, rename="pascal"):
+    """The networks of a container in the list, which a stopped one keeps."""
+
+    networks: dict[str, object] | None = None
+
+
 class ContainerSummary(Struct, frozen=True, kw_only=True, rename="pascal"):
     """An entry of `GET /containers/json`. Older engines report paused containers as running."""
 
@@ -308,6 +325,7 @@ class ContainerSummary(Struct, frozen=True, kw_only=True, rename="pascal"):
     image: str = ""
     image_id: str = field(default="", name="ImageID")
     host_config: SummaryHostConfig | None = None
+    network_settings: SummaryNetworking | None = None
 
     @property
     def may_be_running(self) -> bool:

@@ -13,14 +13,13 @@ from msgspec import Struct
 
 from evictd.core.workloads.identity import NO_PROJECT
 from evictd.core.workloads.kinds import BUILD_NAMESPACE, SWARM_SERVICE_LABEL, Kind
-from evictd.core.workloads.pods import COMPOSE_SERVICE_LABEL
+from evictd.core.workloads.pods import COMPOSE_ONE_OFF_LABEL, COMPOSE_SERVICE_LABEL, is_one_off
 from evictd.core.workloads.releases import Platform, find_application, is_release_name
 from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary
 
 PROJECT = "com.docker.compose.project"
 SERVICE = COMPOSE_SERVICE_LABEL
 NUMBER = "com.docker.compose.container-number"
-ONE_OFF = "com.docker.compose.oneoff"
 VERSION = "com.docker.compose.version"
 DEPENDS_ON = "com.docker.compose.depends_on"
 STACK = "com.docker.stack.namespace"
@@ -254,12 +253,7 @@ def _compose_service(labels: Mapping[str, str]) -> tuple[str, str] | None:
 
 def _has_only_image_labels(labels: Mapping[str, str]) -> bool:
     """Return whether Compose built the container's image, but did not create the container."""
-    return VERSION in labels and NUMBER not in labels and ONE_OFF not in labels
-
-
-def is_one_off(labels: Mapping[str, str]) -> bool:
-    """Return whether the container was created by `docker compose run`."""
-    return labels.get(ONE_OFF, "False").lower() == "true"
+    return VERSION in labels and NUMBER not in labels and COMPOSE_ONE_OFF_LABEL not in labels
 
 
 def parse_compose_dependencies(labels: Mapping[str, str], namespace: str) -> tuple[str, ...]:

@@ -18,6 +18,9 @@ from evictd.core import structs
 from evictd.core.backoff import BackOff
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError, PeerError
+from evictd.core.workloads.classification import (
+    is_restarted_as_cause,
+)
 from evictd.core.workloads.kinds import Kind
 from evictd.core.workloads.outages import ExitStatus
 from evictd.core.workloads.restart_level import is_stop_forbidden
@@ -424,17 +427,17 @@ class DockerRuntime:
         pod = PodReference(
             namespace=name.namespace, name=name.name, uid=container_to_pod.container_uid(container)
         )
-        return await self._check_direct_access(pod, container)
+        return await self._check_direct_access(pod, container, is_restart=False)
 
     async def _check_direct_access(
-        self, pod: PodReference, container: ContainerDetails
+        self, pod: PodReference, container: ContainerDetails, *, is_restart: bool = True
     ) -> str | None:
-        """Return the reason a container must not be stopped or removed via the engine, or None."""
+        """Return why a container must not be restarted or removed via the engine, or None."""
         if naming.find_kind(container) is Kind.SWARM_TASK:
             return "the container is managed by Swarm"
         unit = await self._discovery.find_unit(container)
         current = await self._build_current_pod(pod, container, unit)
-        if current.protected:
+        if current.protected and not (is_restart and is_restarted_as_cause(current)):
             return _describe_protection(current)
         return None if unit is None else f"the container is managed by {unit.manager}"
 

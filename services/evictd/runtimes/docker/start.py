@@ -3,6 +3,7 @@
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult
 from evictd.core.errors import PeerError
+from evictd.core.workloads.pods import is_one_off
 from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.models import (
@@ -102,4 +103,4 @@ def _is_unstarted_replacement(container: ContainerDetails) -> bool:
             CONFIG_HASH_LABEL,
         )
     )
-    return from_compose and not naming.is_one_off(labels) and container.state.has_never_run
+    return from_compose and not is_one_off(labels) and container.state.has_never_run

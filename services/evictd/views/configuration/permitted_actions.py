@@ -13,7 +13,9 @@ from evictd.core.protocol.orders import (
 )
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.formatting import sanitize_text
-from evictd.core.workloads.auto_coverage import AutoCoverage, find_auto_coverage
+from evictd.core.workloads.classification import (
+    classify,
+)
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS
 from evictd.core.workloads.restart_level import has_restart_level
@@ -102,11 +104,11 @@ def _describe_auto_coverage(snapshot: NodeSnapshot) -> Iterator[str]:
     rules = snapshot.rules
     if rules.candidates is Candidates.AUTO and rules.profile.attributes_growth:
         pods = snapshot.update.observation.pods or ()
-        covered = (pod for pod in pods if find_auto_coverage(rules, pod) is not AutoCoverage.NONE)
+        covered = (pod for pod in pods if classify(rules, pod).is_automatic)
         yield from sorted(map(qualified_name, covered))
         yield (
-            "later containers (candidates: auto). One with a restart policy is stopped if it "
-            "causes the pressure, unless it is a recognized data store or proxy"
+            "later containers (candidates: auto). A service is stopped if it causes the "
+            "pressure, unless it is a recognized data store, proxy, DNS server or VPN"
         )
 
 

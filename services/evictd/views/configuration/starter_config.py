@@ -61,6 +61,8 @@ WORKLOADS_COMMENT = """\
 # and overrides labels. Names may contain wildcards, as in "shop/worker-*".
 #   priority: low      low, normal, high or a number; lower is evicted first
 #   protect: true      never evict this workload
+#   protect: unless-cause
+#                      restart it only if it leaks; for a proxy, DNS server or VPN
 #   action: restart    start it again at once, without checking that it fits
 #   restore: manual    keep it stopped until `evictd restore`
 #   restartAbove: 80%  restart it before it reaches its own memory limit

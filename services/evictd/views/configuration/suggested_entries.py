@@ -17,6 +17,9 @@ from evictd.config.workload_entries import (
 )
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
+from evictd.core.workloads.classification import (
+    is_restarted_as_cause,
+)
 from evictd.core.workloads.identity import group_by_service, matches_name, name_entry, service_key
 from evictd.core.workloads.image_roles import (
     find_reload_command,
@@ -26,7 +29,13 @@ from evictd.core.workloads.image_roles import (
 )
 from evictd.core.workloads.kinds import is_build
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.pods import OWN_COMPONENTS, is_active, is_critical
+from evictd.core.workloads.pods import (
+    OWN_COMPONENTS,
+    has_built_in_protection,
+    is_active,
+    is_critical,
+)
+from evictd.core.workloads.policy import UNLESS_CAUSE
 from evictd.views.resources.workloads import memory_used
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration
@@ -91,6 +100,19 @@ def suggest_entries(
             yield SuggestedEntry(name=name, comment=comment, keys=keys, auxiliary_entry=entry)
 
 
+def list_outdated_carriers(configuration: Configuration, pods: Sequence[Pod]) -> list[str]:
+    """Name the proxies, DNS servers and VPNs whose entry lacks `protect: unless-cause`."""
+    names = set()
+    for pod in filter(is_active, pods):
+        entry = find_entry(configuration, pod)
+        guess = guess_role(pod)
+        is_listed = entry is not None and not is_auxiliary(configuration.workloads[entry])
+        is_settled = pod.restarts_as_cause or has_built_in_protection(pod)
+        if is_listed and guess is not None and guess.carries_traffic and not is_settled:
+            names.add(name_entry(pod))
+    return sorted(names)
+
+
 def list_partly_protected(configuration: Configuration, pods: Sequence[Pod]) -> Iterator[str]:
     """Yield the services whose replicas are all protected by entries that a further one misses."""
     for service, replicas in group_by_service(filter(is_active, pods)).items():
@@ -122,6 +144,8 @@ def _is_for_service(pattern: str, pod: Pod) -> bool:
 
 def _describe_own_settings(pod: Pod) -> str | None:
     """Say how labels or built-in protection already decide, which an entry would override."""
+    if is_restarted_as_cause(pod):
+        return "is restarted only if it causes the pressure, by its label"
     if pod.protected or is_critical(pod):
         reason = pod.protected_reason or ("protected" if pod.protected else "critical")
         return f"is never evicted: {reason}"
@@ -160,6 +184,8 @@ def _guess_keys(
     if (guess := guess_role(pods[0])) is not None:
         if not guess.needs_protection:
             return {"priority": "low"}, guess.reason
+        if guess.carries_traffic:
+            return {"protect": UNLESS_CAUSE}, guess.reason
         # The entry would override the label `evictd.evict-processes=false`.
         is_wanted = evicts_processes and all(pod.evict_processes is None for pod in pods)
         if is_wanted and is_postgresql(pods[0].image):
@@ -192,10 +218,11 @@ def format_keys(keys: Keys) -> str:
 
 def describe_effect(keys: Keys) -> str:
     """Say what a new entry allows."""
-    is_protected = keys.get("protect") or keys.get("enable") is False
-    effect = (
-        "protected"
-        if is_protected
-        else f"may be stopped, priority {keys.get('priority', 'normal')}"
-    )
+    protect = keys.get("enable") is False or keys.get("protect")
+    if protect == UNLESS_CAUSE:
+        effect = "protected, but restarted if it causes the pressure"
+    elif protect:
+        effect = "protected"
+    else:
+        effect = f"may be stopped, priority {keys.get('priority', 'normal')}"
     return effect + (", reloaded if an address changes" if "reloadCommand" in keys else "")

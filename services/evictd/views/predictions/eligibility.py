@@ -5,12 +5,14 @@ from collections.abc import Iterator
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.workloads.auto_coverage import describe_auto_coverage
+from evictd.core.workloads.classification import (
+    describe_auto_coverage,
+)
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS, is_active
 from evictd.core.workloads.processes import Scope, find_scope
 from evictd.core.workloads.restart_level import describe_ignored_level, has_restart_level
-from evictd.evictor.eligibility import Verdict, VerdictCode, is_evictable
+from evictd.evictor.eligibility import Verdict, VerdictCode
 from evictd.views.predictions.ranking import explain_only_as_cause
 from evictd_schemas import Decision, Observation, Pod, RankedPod
 
@@ -26,7 +28,7 @@ def describe_eligibility(rules: Rules, pod: Pod, row: RankedPod, signal: str) ->
         return YES, reason
     if row.code == VerdictCode.ONLY_AS_CAUSE:
         return AS_CAUSE, reason
-    if row.verdict == Verdict.PROTECTED and not (pod.protected or is_evictable(rules, pod)):
+    if row.code in (VerdictCode.AUTOMATIC, VerdictCode.NOT_OPTED_IN):
         why = explain_only_as_cause(rules, pod, row, signal)
         return (
             (AS_CAUSE, why) if why else (NO, describe_auto_coverage(rules, pod) or "not opted in")

@@ -12,25 +12,20 @@ from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, Resource
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.core.text.causes import describe_cause, format_amount
 from evictd.core.text.formatting import sanitize_text
-from evictd.core.workloads.auto_coverage import (
+from evictd.core.workloads.classification import (
     COVERED_AUTOMATICALLY,
-    AutoCoverage,
-    find_auto_coverage,
+    classify,
+    find_last_resort,
 )
 from evictd.core.workloads.identity import format_workload_key, name_entry
 from evictd.core.workloads.kinds import BUILD_ENTRY, is_build
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS
+from evictd.core.workloads.policy import UNLESS_CAUSE
 from evictd.core.workloads.processes import Scope, find_scope
 from evictd.core.workloads.restart_level import describe_ignored_level
 from evictd.evictor.commands.operator_commands import describe_hold
-from evictd.evictor.eligibility import (
-    ELIGIBLE_VERDICTS,
-    Verdict,
-    VerdictCode,
-    find_last_resort,
-    is_evictable,
-)
+from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode
 from evictd.evictor.mode import format_mode
 from evictd.evictor.selection.candidates import describe_rank
 from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, suggest_changes
@@ -231,12 +226,16 @@ def explain_only_as_cause(rules: Rules, pod: Pod | None, row: RankedPod, signal:
     """Say why a workload is evicted only if it causes the pressure; empty if that is not so."""
     if row.code == VerdictCode.ONLY_AS_CAUSE:
         return row.obstacle or row.why
-    if pod is None or row.verdict != Verdict.PROTECTED or resource_of(signal) in DISK_RESOURCES:
+    is_unlisted = row.code in (VerdictCode.AUTOMATIC, VerdictCode.NOT_OPTED_IN)
+    if pod is None or not is_unlisted or resource_of(signal) in DISK_RESOURCES:
         return ""
-    if find_auto_coverage(rules, pod) is AutoCoverage.AS_CAUSE:
+
+    classification = classify(rules, pod)
+    if not classification.is_only_cause:
+        return ""
+    if classification.is_automatic:
         return COVERED_AUTOMATICALLY
-    is_reached = not is_evictable(rules, pod) and find_last_resort(rules, pod) is LastResort.EVICT
-    return "not opted in, but lastResort is evict" if is_reached else ""
+    return "not opted in, but lastResort is evict"
 
 
 def _format_only_as_cause(explanation: Explanation, reasons: Mapping[str, str]) -> Iterator[str]:
@@ -378,7 +377,8 @@ def format_workloads_block(
         if not has_settings and (entry := guessed.get(name_entry(pod))):
             entries[pod.uid] = format_keys(entry.keys or {}), entry.comment
         else:
-            protection = {"protect": True} if pod.protected else {}
+            protect = UNLESS_CAUSE if pod.restarts_as_cause else pod.protected
+            protection = {"protect": protect} if protect else {}
             entries[pod.uid] = format_keys({"priority": row.priority} | protection), row.why
     names = _name_entries([pods[uid] for uid in entries], entries)
     keys = {uid: f"{format_workload_key(name)}:" for name, uid in names.items()}

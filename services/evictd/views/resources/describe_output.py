@@ -11,6 +11,9 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.plain_words import describe_reason
 from evictd.core.time import format_time
+from evictd.core.workloads.classification import (
+    is_restarted_as_cause,
+)
 from evictd.core.workloads.names import qualified_name
 from evictd.views.disk.usage import format_disk_usage, format_write_rates
 from evictd.views.resources.evictions import (
@@ -223,6 +226,8 @@ def format_protection(pod: Pod) -> str:
     """Describe whether and why a workload is protected from eviction."""
     if pod.protected and pod.protected_reason:
         return f"protected: {pod.protected_reason}"
+    if is_restarted_as_cause(pod):
+        return "protected, unless it causes the pressure"
     if pod.managed_by is not None and pod.protected:
         return f"protected, managed by {pod.managed_by}"
     words = ("critical",) * pod.critical + ("protected",) * pod.protected

@@ -1,6 +1,6 @@
 """What all selectors share: their results, and the ranking that they start from."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from itertools import takewhile
 from typing import Protocol
 
@@ -132,8 +132,12 @@ def build_ranking(
     *,
     detach: Callable[[Sequence[Pod]], Sequence[Pod]] = tuple,
     retry_failed: bool = False,
+    admitted: Collection[str] = (),
 ) -> Ranking:
-    """Rank pods and give each a verdict. `detach` removes dependencies that must not shield."""
+    """Rank pods and give each a verdict.
+
+    `detach` removes dependencies that must not shield. The `admitted` UIDs count as candidates.
+    """
     context, threshold = subject.context, subject.threshold
     rules = context.rules
     signal = threshold.rank_by or threshold.signal
@@ -146,6 +150,7 @@ def build_ranking(
         hard=is_hard_threshold(threshold),
         now=context.now,
         retry_failed=retry_failed,
+        admitted=admitted,
         described_max=subject.described_max,
     )
     ranked = [entry.pod for entry in entries]
@@ -165,6 +170,7 @@ def name_protected(subject: Subject, selection: VictimChoice) -> VictimChoice:
     pods = subject.context.active_pods
     protected = {pod.uid for pod in pods if pod.protected or is_critical(pod)}
     before = takewhile(lambda row: row.verdict != Verdict.VICTIM, selection.ranking)
+    protected -= {pod.uid for pod in selection.unit}
     names = [qualified_name(row.pod) for row in before if row.pod.uid in protected]
     if not names or not selection.unit:
         return selection

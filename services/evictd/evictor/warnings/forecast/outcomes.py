@@ -8,10 +8,12 @@ from evictd.core.compiled_config import Mode
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.restore_outlook import NOTABLE_WAIT_SECONDS
 from evictd.core.time import add_seconds
-from evictd.core.workloads.auto_coverage import AutoCoverage, find_auto_coverage
+from evictd.core.workloads.classification import (
+    classify,
+)
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.pods import MEMORY, is_critical, pod_reference
+from evictd.core.workloads.pods import MEMORY, pod_reference
 from evictd.core.workloads.policy import (
     EvictionAction,
     RestorePolicy,
@@ -20,13 +22,14 @@ from evictd.core.workloads.policy import (
 )
 from evictd.evictor.attribution.tracking import TRACKED_SIGNALS
 from evictd.evictor.disk import reclaim
-from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, is_evictable
+from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode
 from evictd.evictor.inputs import PassContext, is_hard_threshold
 from evictd.evictor.pressure import steering
 from evictd.evictor.pressure.eviction_pass import build_request
 from evictd.evictor.restarts.requests import preview_restart
 from evictd.evictor.restore.plans import plan_restores
 from evictd.evictor.selection import timing
+from evictd.evictor.selection.policies.cause.admission import is_held
 from evictd.evictor.selection.policies.common import VictimChoice
 from evictd.evictor.selection.victim import select_victim
 from evictd.evictor.state import EvictorState
@@ -162,7 +165,9 @@ class _Breach:
             expected_time=context.now.utc,
             outcome=outcome,
             victims=tuple(map(pod_reference, unit)),
-            exemption="" if pod.uid in victims else _find_obstacle(context, self.choice, pod),
+            exemption=""
+            if pod.uid in victims
+            else _find_obstacle(context, state, self.choice, pod),
             hard=is_hard_threshold(threshold),
             dry_run=is_dry_run,
             steered=is_steered,
@@ -188,18 +193,23 @@ def _returns_soon(context: PassContext, planned: EvictorState, pod: Pod) -> bool
     return plan.is_cause and not is_delayed and not planned.hold(pod, hard=False, now=context.now)
 
 
-def _find_obstacle(context: PassContext, choice: VictimChoice, pod: Pod) -> str:
+def _find_obstacle(
+    context: PassContext, state: EvictorState, choice: VictimChoice, pod: Pod
+) -> str:
     """Return why a consumer is not eligible; empty if it is, and another victim was preferred."""
-    verdict = next((row.verdict for row in choice.ranking if row.pod.uid == pod.uid), None)
+    row = next((row for row in choice.ranking if row.pod.uid == pod.uid), None)
+    verdict = row and row.verdict
     if verdict in ELIGIBLE_VERDICTS:
         return ""
     if is_host_process(pod):
         return Obstacle.HOST_PROCESS
-    is_spared = find_auto_coverage(context.rules, pod) is AutoCoverage.SPARED
-    if pod.protected or is_critical(pod) or is_spared:
+
+    classification = classify(context.rules, pod)
+    is_blocked = row is not None and row.code == VerdictCode.BLOCKED
+    if classification.is_protected or pod.protected:
         return Obstacle.PROTECTED
-    if not is_evictable(context.rules, pod):
+    if not (classification.is_candidate or is_blocked):
         return Obstacle.NOT_OPTED_IN
-    if verdict == Verdict.HELD:
+    if verdict == Verdict.HELD or (is_blocked and is_held(context, state, pod)):
         return Obstacle.HELD
     return Obstacle.FAILED if verdict == Verdict.FAILED else Obstacle.NEEDED

@@ -13,7 +13,7 @@ from evictd.core.signals.quantities import format_rounded, format_with_unit
 from evictd.core.text.causes import OUTSIDE_NAME, format_amount
 from evictd.core.text.formatting import format_period
 from evictd.core.text.plain_words import SHORTAGES
-from evictd.core.workloads.auto_coverage import COVERED_AUTOMATICALLY
+from evictd.core.workloads.classification import COVERED_AUTOMATICALLY
 from evictd.views.health import outages
 
 RUNNING_AGAIN = "It is running again."

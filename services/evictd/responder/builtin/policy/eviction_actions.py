@@ -58,14 +58,16 @@ def should_restart(state: StopState, outcome: StopOutcome) -> bool:
     """Whether the workload that was just stopped must be restarted immediately.
 
     A requested restart also follows a stop whose result a crash has lost, because no automatic
-    restore would make up for it.
+    restore would make up for it. So does that of a workload with `protect: unless-cause`, which
+    must not wait for one.
     """
     pod, eviction = state.pod, state.eviction
     if pod is None or eviction is None:
         return False
     if eviction.status.restart:
         return True
-    return outcome.result is StopResult.GONE and is_restarted(pod, eviction.status.reason)
+    is_confirmed = outcome.result is StopResult.GONE
+    return (is_confirmed or pod.restarts_as_cause) and is_restarted(pod, eviction.status.reason)
 
 
 def should_retry_start(state: StopState, outcome: StartOutcome) -> bool:

@@ -14,7 +14,7 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.workloads.identity import index_by_name
-from evictd.core.workloads.image_roles import RELOAD_COMMANDS, guess_reload_command
+from evictd.core.workloads.image_roles import RELOAD_COMMANDS, name_product
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
 from evictd_schemas import Pod, PodReference
@@ -38,15 +38,6 @@ class Suspect(Struct, frozen=True, kw_only=True, rename="camel"):
 
 Suspects: TypeAlias = dict[str, Suspect]
 """By the proxy's UID."""
-
-
-def keeps_addresses(pod: Pod) -> bool:
-    """Whether a container is probably a proxy that resolves its upstreams' names only once."""
-    product = _name_product(pod)
-    if product in ("nginx-proxy", "nginx-proxy-manager"):  # They follow the engine or its DNS.
-        return False
-    is_like_nginx = guess_reload_command(pod.image, pod.service or pod.name) is not None
-    return is_like_nginx or product in ("haproxy", "varnish")
 
 
 def suspect(
@@ -104,13 +95,9 @@ def list_stale(suspects: Iterable[Suspect]) -> tuple[StaleProxy, ...]:
     )
 
 
-def _name_product(pod: Pod) -> str:
-    return pod.image.partition("@")[0].rpartition("/")[2].partition(":")[0]
-
-
 def _format_command(proxy: Pod) -> str:
     engine = "podman" if proxy.runtime == "podman" else "docker"
     container = proxy.runtime_name or proxy.runtime_id or qualified_name(proxy)
-    if (program := _name_product(proxy).removesuffix("-unprivileged")) in RELOAD_COMMANDS:
+    if (program := name_product(proxy.image).removesuffix("-unprivileged")) in RELOAD_COMMANDS:
         return shlex.join((engine, "exec", container, program, "-s", "reload"))
     return shlex.join((engine, "restart", container))

@@ -22,15 +22,17 @@ from evictd.core.effects import (
     Tick,
     WakeAt,
 )
-from evictd.core.protocol.constants import PRESSURE_REQUESTERS, RESTART_ABOVE, RetryCause
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS, RetryCause
 from evictd.core.text.restore_outlook import explain_unrestartable
 from evictd.core.time import Now, truncate_to_second
+from evictd.core.workloads.classification import (
+    is_protected_from,
+)
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_critical, is_never_evicted
 from evictd.core.workloads.policy import has_restart_policy
 from evictd.core.workloads.processes import is_process, is_workload_process
-from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd.responder.builtin.policy import (
     disruption_budgets,
     eviction_actions,
@@ -538,8 +540,8 @@ def _protection_reason(eviction: Eviction, pod: Pod) -> str | None:
     is_explicit = any(item.name not in PRESSURE_REQUESTERS for item in eviction.status.requesters)
     if is_never_evicted(pod) if is_explicit else is_critical(pod):
         return "the workload is critical"
-    is_restart = any(item.name == RESTART_ABOVE for item in eviction.status.requesters)
-    if is_stop_forbidden(pod) if is_restart else pod.protected:
+    requesters = [item.name for item in eviction.status.requesters]
+    if is_protected_from(pod, requesters, eviction.status.reason):
         return "the workload is protected" + (
             f", managed by {pod.managed_by}" if pod.managed_by else ""
         )

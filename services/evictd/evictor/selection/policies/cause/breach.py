@@ -8,7 +8,8 @@ from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.core.workloads.names import qualified_name
-from evictd.evictor.attribution.causes import GrowingConsumer, reserve_of
+from evictd.evictor.attribution.causes import Exemption, GrowingConsumer, reserve_of
+from evictd.evictor.attribution.growth import Growth
 from evictd.evictor.attribution.samples import UsageSample, expected_relief, gauge_of, take_sample
 from evictd.evictor.inputs import PassContext, is_hard_threshold
 from evictd.evictor.selection.policies.cause.starvation import find_sufferer, list_starved
@@ -16,7 +17,7 @@ from evictd.evictor.selection.policies.common import MARGIN_FRACTION
 from evictd.evictor.state import EvictorState
 from evictd.evictor.state.records import beneficiary_key
 from evictd.evictor.usage import verification
-from evictd.evictor.usage.lookup import attribute, find_regained_level
+from evictd.evictor.usage.lookup import attribute, find_outside_step, find_regained_level
 from evictd_schemas import Pod, Relief, Shortfall, ThresholdStatus
 
 LARGE_FRACTION = 0.1
@@ -98,11 +99,27 @@ class Breach:
 
     @cached_property
     def cause_uids(self) -> frozenset[str]:
-        """The workloads and host processes among the causes."""
+        """The workloads and host processes among the causes.
+
+        A traffic carrier counts only if its unsettled growth is the largest on the host.
+        """
         if self.published is not None:
             is_causal = self.published.rule == Rule.CAUSE
             return frozenset(self.published.growing if is_causal else ())
-        return frozenset(item.uid for item in self.named_causes)
+
+        step = self.outside_step
+        largest = max((item.unsettled for item in self.causes), default=0)
+        largest = max(largest, step.unsettled if step else 0)
+        return frozenset(
+            item.uid
+            for item in self.named_causes
+            if item.exemption is not Exemption.TRAFFIC_CARRIER or item.unsettled >= largest
+        )
+
+    @cached_property
+    def outside_step(self) -> Growth | None:
+        """A large single step outside all workloads, which is reported but is not a cause."""
+        return find_outside_step(self.state, gauge_of(self.signal), self.reserve)
 
     @cached_property
     def named_causes(self) -> list[GrowingConsumer]:

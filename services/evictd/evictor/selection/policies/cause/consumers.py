@@ -6,14 +6,17 @@ from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.text.causes import format_amount
 from evictd.core.text.formatting import sanitize_text
+from evictd.core.workloads.classification import (
+    classify,
+)
 from evictd.core.workloads.host_processes import is_host_process
-from evictd.core.workloads.image_roles import needs_protection
+from evictd.core.workloads.image_roles import guess_role, needs_protection
 from evictd.core.workloads.kinds import BUILD_ENTRY, is_build
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_critical
 from evictd.evictor.attribution.samples import UsageSample
-from evictd.evictor.eligibility import is_stopped_as_cause
-from evictd_schemas import HostProcess, Pod
+from evictd.evictor.eligibility import VerdictCode
+from evictd_schemas import HostProcess, Pod, RankedPod
 
 PROCESS_NAMES_MAX = 3
 NAME_LENGTH_MAX = 64
@@ -27,18 +30,20 @@ def find_largest(sample: UsageSample, pods: Sequence[Pod], eligible: Collection[
     return largest if is_larger else None
 
 
-def describe_consumer(
-    rules: Rules,
-    signal: str,
-    latest: UsageSample,
-    pod: Pod | None,
-    processes: Sequence[HostProcess],
+def describe_workload(
+    rules: Rules, signal: str, latest: UsageSample, pod: Pod, row: RankedPod | None
 ) -> str:
-    """Name the unevictable workload or host processes behind the pressure, and suggest a fix."""
-    if pod is None:
-        return _describe_host(signal, max(0, latest.outside), processes)
+    """Say why the workload or host process behind the pressure is not evicted, and what to do."""
     usage = format_amount(signal, latest.usage_by(pod.uid))
-    if is_stopped_as_cause(rules, pod) and not pod.labelled:
+    classification = classify(rules, pod)
+    if row is not None and classification.is_stoppable:
+        is_blocked = classification.is_candidate or row.code == VerdictCode.BLOCKED
+        if is_blocked and row.obstacle:
+            return (
+                f"{qualified_name(pod)} uses {usage} and cannot be evicted, because "
+                f"{row.obstacle}: limit or restart it"
+            )
+    if classification.is_only_cause:
         return (
             f"{qualified_name(pod)} uses {usage}, and is evicted only as the cause at a hard "
             "threshold, unless it is held"
@@ -59,6 +64,9 @@ def _suggest_setting(pod: Pod) -> str:
         return ""
     if is_host_process(pod):
         return ", or set `lastResort: evict`"
+    guess = guess_role(pod)
+    if guess is not None and guess.carries_traffic and not pod.restarts_as_cause:
+        return ", or let evictd restart it with `protect: unless-cause`"
     if pod.protected:
         return ", or remove its protection"
     if not pod.labelled and needs_protection(pod):
@@ -68,7 +76,9 @@ def _suggest_setting(pod: Pod) -> str:
     return ", or see `evictd explain` for what blocks its eviction"
 
 
-def _describe_host(signal: str, outside: int, processes: Sequence[HostProcess]) -> str:
+def describe_host(signal: str, outside: int, processes: Sequence[HostProcess]) -> str:
+    """Name the host processes behind the usage outside all workloads, and suggest a fix."""
+
     def usage(process: HostProcess) -> int:
         return process.threads if signal == PID_AVAILABLE else process.memory_bytes
 

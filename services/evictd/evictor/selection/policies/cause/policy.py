@@ -3,7 +3,7 @@
 This module ranks the workloads, applies the `rules` to them, and builds the VictimChoice.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from functools import partial
 
 from evictd.core import structs
@@ -11,25 +11,27 @@ from evictd.core.protocol.annotations import (
     RequestAnnotations,
 )
 from evictd.core.protocol.cause_growth import summarize_cause
+from evictd.core.protocol.drains import format_names
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.text.causes import (
     describe_cause,
 )
 from evictd.core.time import elapsed_seconds
-from evictd.core.workloads.auto_coverage import (
+from evictd.core.workloads.classification import (
     COVERED_AUTOMATICALLY,
-    AutoCoverage,
-    find_auto_coverage,
+    classify,
 )
+from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import RestorePolicy
 from evictd.evictor.attribution.samples import expected_relief
+from evictd.evictor.eligibility import is_evictable
 from evictd.evictor.inputs import is_hard_threshold
 from evictd.evictor.selection.candidates import mark_victim
 from evictd.evictor.selection.inferred_dependencies import detach_causes
+from evictd.evictor.selection.policies.cause.admission import Admission
 from evictd.evictor.selection.policies.cause.breach import Breach, find_breach
-from evictd.evictor.selection.policies.cause.last_resort import admit_causes
 from evictd.evictor.selection.policies.cause.processes import select_process
 from evictd.evictor.selection.policies.cause.restraints import CauseIsStopping, ListIsLate
 from evictd.evictor.selection.policies.cause.rules import (
@@ -84,12 +86,15 @@ def select(subject: Subject) -> VictimChoice:
 
 def select_workload(subject: Subject, uid: str, cause: Cause) -> VictimChoice:
     """Select a known cause whether or not the threshold is still met, if it may be evicted."""
-    detach = partial(detach_causes, cause_uids=(uid,))
-    ranking = build_ranking(
-        subject, admit_causes(subject, (uid,)), detach=detach, retry_failed=True
-    )
+    pods = subject.context.active_pods
+    # Whether a traffic carrier has grown most is known only during a breach.
+    uids = [pod.uid for pod in pods if pod.uid == uid and not pod.restarts_as_cause]
+    ranking = _rank(subject, uids, retry_failed=True)
     units = ranking.list_units()
     unit = units.get(uid, ())
+    if _awaits_hard_threshold(subject, unit):
+        unit = ()
+
     shortfall = Shortfall(deficit=0, evictable=0, rule=Rule.CAUSE, cause=cause, growing=(uid,))
     rows = _annotate(subject, ranking, units, unit, {})
     selection = VictimChoice(ranking=rows, unit=unit, shortfall=shortfall)
@@ -148,50 +153,80 @@ def _prefer_new_growth(subject: Subject, breach: Breach) -> Breach:
     """
     if (other := breach.without_regained_levels()) is None:
         return breach
-    match _assess(other, _rank(subject, other, retry_failed=False)):
+    match _assess(other, _rank(subject, other.cause_uids, retry_failed=False)):
         case StopCause() | StopNothing(CauseIsStopping() | ListIsLate()), _:
             return other
         case _:
             return breach
 
 
-def _rank(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> Ranking:
-    return build_ranking(
+def _rank(subject: Subject, cause_uids: Collection[str], *, retry_failed: bool) -> Ranking:
+    """Rank the active pods, and let the causes among them count as candidates if they may."""
+    admission = Admission(subject)
+    admitted = admission.admit(cause_uids)
+    processes = filter(is_host_process, admitted.values())
+    ranking = build_ranking(
         subject,
-        subject.context.active_pods if breach is None else admit_causes(subject, breach.cause_uids),
-        detach=partial(detach_causes, cause_uids=breach.cause_uids if breach else ()),
+        (*subject.context.active_pods, *processes),
+        detach=partial(detach_causes, cause_uids=cause_uids),
         retry_failed=retry_failed,
+        admitted=admitted,
     )
+    rows = admission.annotate(ranking.rows, ranking.pods)
+    return structs.replace(ranking, rows=tuple(rows))
 
 
 def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> VictimChoice:
-    ranking = _rank(subject, breach, retry_failed=retry_failed)
+    cause_uids = breach.cause_uids if breach else frozenset()
+    ranking = _rank(subject, cause_uids, retry_failed=retry_failed)
     units = ranking.list_units()
     if breach is None:
         exited = {uid: NOT_RUNNING for uid in units if ranking.pods[uid].restarting}
         unit = next((members for uid, members in units.items() if uid not in exited), ())
         return VictimChoice(ranking=_annotate(subject, ranking, units, unit, exited), unit=unit)
+
     case, shortfall = _assess(breach, ranking)
     if (selection := select_process(breach, shortfall, ranking.rows)) is not None:
         return selection
-    choice = case.choose(breach, units)
-    uid = choice.victim
-    unit = () if uid is None else units[uid]
-    if shortfall.cause is None and uid is not None and uid in shortfall.growing:
-        shortfall = structs.replace(shortfall, cause=measure_excess(breach, ranking.pods[uid]))
-    skipped = {
+
+    # What is stopped only with the cause must not yield, alone or with another workload.
+    own_units = {uid: unit for uid, unit in units.items() if _may_lead(subject, unit, cause_uids)}
+    choice = case.choose(breach, own_units)
+    skipped = dict.fromkeys(units.keys() - own_units.keys(), "it stops only with the cause") | {
         key: describe_skip(breach, skip, shortfall.restriction)
         for key, skip in choice.skipped.items()
     }
+    uid = choice.victim
+    unit = () if uid is None else units[uid]
+    if _awaits_hard_threshold(subject, unit):
+        skipped = dict.fromkeys(units, "the cause waits for a hard threshold")
+        names = format_names([qualified_name(pod) for pod in unit if pod.uid in cause_uids])
+        consumer = f"{names} is evicted only as the cause at a hard threshold"
+        shortfall = structs.replace(shortfall, consumer=consumer)
+        unit = ()
+
+    if shortfall.cause is None and uid is not None and uid in shortfall.growing:
+        shortfall = structs.replace(shortfall, cause=measure_excess(breach, ranking.pods[uid]))
     rows = _annotate(subject, ranking, units, unit, skipped)
     return VictimChoice(ranking=rows, unit=unit, shortfall=shortfall)
+
+
+def _may_lead(subject: Subject, unit: EvictionUnit, cause_uids: Collection[str]) -> bool:
+    """Return whether a unit has a cause, or else consists of full candidates."""
+    has_cause = any(pod.uid in cause_uids for pod in unit)
+    return has_cause or all(is_evictable(subject.context.rules, pod) for pod in unit)
+
+
+def _awaits_hard_threshold(subject: Subject, unit: EvictionUnit) -> bool:
+    """Return whether the threshold is soft, and the unit has a member that is no candidate."""
+    return not is_hard_threshold(subject.threshold) and not _may_lead(subject, unit, ())
 
 
 def _assess(breach: Breach, ranking: Ranking) -> tuple[Case, Shortfall]:
     """Return the case that applies, with its published form."""
     if breach.published is not None:
         return read_case(breach.published), breach.published
-    situation = Situation(breach, {row.pod.uid: row.verdict for row in ranking.rows})
+    situation = Situation(breach, {row.pod.uid: row for row in ranking.rows})
     case = assess_starvation(situation) if breach.signal == PSI_STARVED else assess(situation)
     return case, publish_case(situation, case)
 
@@ -220,7 +255,7 @@ def _name_cause(subject: Subject, selection: VictimChoice) -> VictimChoice:
     if (shortfall := selection.shortfall) is None or (cause := shortfall.cause) is None:
         return selection
     is_automatic = shortfall.rule == Rule.CAUSE and any(
-        find_auto_coverage(subject.context.rules, pod) is AutoCoverage.AS_CAUSE
+        classify(subject.context.rules, pod).is_automatic
         for pod in subject.context.active_pods
         if cause.pod and pod.uid == cause.pod.uid
     )
@@ -229,6 +264,9 @@ def _name_cause(subject: Subject, selection: VictimChoice) -> VictimChoice:
         growth += f" ({COVERED_AUTOMATICALLY})"
     growth = "; ".join(filter(None, (growth, shortfall.starved)))
     relation = _describe_relation(shortfall, cause, selection.unit)
+    if shortfall.larger_cause is not None:
+        larger = describe_cause(subject.threshold.signal, shortfall.larger_cause)
+        relation = "; ".join(filter(None, (relation, f"{larger}, but cannot be evicted")))
     text = "; ".join(filter(None, (growth, relation)))
     annotations = RequestAnnotations(
         cause="" if cause.pod is None else qualified_name(cause.pod),
@@ -237,7 +275,8 @@ def _name_cause(subject: Subject, selection: VictimChoice) -> VictimChoice:
         growth_seconds=cause.seconds,
         note=relation,
     )
-    message = f"Cause: {text}. "
+    # On a full host, the growth is only worth knowing. It is not why the victim was chosen.
+    message = f"{'Note' if shortfall.rule == Rule.FULL else 'Cause'}: {text}. "
     return structs.replace(selection, cause=text, message=message, annotations=annotations)
 
 

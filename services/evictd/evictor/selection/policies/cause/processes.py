@@ -10,10 +10,9 @@ from evictd.core.protocol.cause_growth import summarize_cause
 from evictd.core.protocol.responders import handles_pod
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import Resource, resource_of
-from evictd.core.workloads.auto_coverage import (
+from evictd.core.workloads.classification import (
     COVERED_AUTOMATICALLY,
-    AutoCoverage,
-    find_auto_coverage,
+    classify,
 )
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
@@ -87,7 +86,8 @@ def _is_allowed(breach: Breach, pod: Pod, rows: Sequence[RankedPod]) -> bool:
         return False
     if (scope := find_scope(context.rules, pod)) is Scope.SERVERS:
         has_responder = any(handles_pod(item, pod) for item in state.responders.values())
-        return verdict == Verdict.CANDIDATE and not has_responder
+        is_due = is_hard_threshold(breach.threshold) or classify(context.rules, pod).is_candidate
+        return verdict == Verdict.CANDIDATE and is_due and not has_responder
     return scope is not Scope.NONE
 
 
@@ -133,7 +133,7 @@ def _build_selection(
     )
     name = qualified_name(workload)
     growth = "; ".join(filter(None, (describe_process_growth(name, process), shortfall.starved)))
-    is_automatic = find_auto_coverage(breach.context.rules, workload) is not AutoCoverage.NONE
+    is_automatic = classify(breach.context.rules, workload).is_automatic
     if is_automatic:
         growth += f" ({COVERED_AUTOMATICALLY})"
     note = f"the eviction targets only that process, not all of {name}"

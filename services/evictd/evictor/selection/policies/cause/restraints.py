@@ -42,6 +42,12 @@ class EnoughHaveYielded(Struct, frozen=True):
     count: int
 
 
+class CauseCarriesTraffic(Struct, frozen=True):
+    """Nothing yields to a proxy, DNS server or VPN, and this one cannot be restarted."""
+
+    cause: Cause
+
+
 class StarvationPersisted(Struct, frozen=True):
     """An earlier stop did not help the starved workload, so none follows `until` then."""
 
@@ -67,6 +73,7 @@ Restraint: TypeAlias = (
     | ListIsLate
     | YieldingDidNotHelp
     | EnoughHaveYielded
+    | CauseCarriesTraffic
     | StarvationPersisted
     | StarvedIsRefilling
     | NoCandidateStarves

@@ -11,7 +11,9 @@ them: the victim is the first candidate that the rule does not skip. Candidates 
 priority, lowest first, and among equals by usage above their request, largest first.
 
 A *candidate* is a workload that may be stopped. Anything else is *exempt*, and a *held* candidate
-is exempt until its hold ends. The *cause* is whatever has grown most above its usual peak, however
+is exempt until its hold ends. A cause that `admission` has admitted counts as a candidate.
+
+The *cause* is whatever has grown most above its usual peak, however
 long that took, together with anything that has grown at least half as much (see `attribution`). A
 candidate *yields* if it is stopped in place of the cause, and its *relief* is what that frees. A
 breach's *deficit* is the distance to the threshold, and its *reserve* is the threshold's own
@@ -45,6 +47,7 @@ from evictd.evictor.inputs import is_hard_threshold
 from evictd.evictor.selection.policies.cause.breach import LARGE_FRACTION, Breach
 from evictd.evictor.selection.policies.cause.delays import is_cause_stopping, may_cause_be_unlisted
 from evictd.evictor.selection.policies.cause.restraints import (
+    CauseCarriesTraffic,
     CauseIsHeld,
     CauseIsStopping,
     EnoughHaveYielded,
@@ -112,7 +115,8 @@ class StopCause(Struct, frozen=True, kw_only=True):
     """Rule 1: stop the cause, unless a workload of lower priority can take its place.
 
     Of several causes, it is the one with the lowest priority, and among equals the one that grew
-    most. `cause_uids` has them all in that order.
+    most. `cause_uids` has them all in that order. A traffic carrier is eligible only if it grew
+    most, and then comes first, since nothing is stopped in its place.
     """
 
     cause: Cause
@@ -124,14 +128,18 @@ class StopCause(Struct, frozen=True, kw_only=True):
 
     @classmethod
     def of(cls, situation: Situation) -> Self:
-        causes = sorted(situation.candidate_causes, key=find_priority)
+        causes = sorted(
+            situation.candidate_causes,
+            key=lambda cause: (not _carries_traffic(cause), find_priority(cause)),
+        )
         first = causes[0]
+        may_yield = not (_carries_traffic(first) or situation.breach.find_futility_end(first.pod))
         relief = int(situation.measure_gain(first) + first.per_second * HORIZON_SECONDS)
         uids = (*(cause.uid for cause in causes), *situation.list_growing_replicas())
         return cls(
             cause=publish_cause(first),
             cause_uids=tuple(dict.fromkeys(uids)),
-            relief_to_yield=None if situation.breach.find_futility_end(first.pod) else relief,
+            relief_to_yield=relief if may_yield else None,
         )
 
     def choose(self, breach: Breach, units: Units) -> Choice:
@@ -164,9 +172,11 @@ class MakeRoom(Struct, frozen=True, kw_only=True):
     @classmethod
     def of(cls, situation: Situation) -> "Self | StopNothing":
         breach = situation.breach
-        heaviest = situation.exempt_causes[0]
-        cause = publish_cause(heaviest)
         above_median = situation.list_above_median()
+        heaviest = choose_exempt_cause(situation)
+        cause = publish_cause(heaviest)
+        if _carries_traffic(heaviest):
+            return StopNothing(CauseCarriesTraffic(cause), above_median)
         if (until := breach.find_futility_end(heaviest.pod)) is not None:
             return StopNothing(YieldingDidNotHelp(cause, until), above_median)
         stops_left = YIELDING_MAX - _count_yielding(breach)
@@ -268,6 +278,15 @@ class StopNothing(Struct, frozen=True):
 def find_priority(cause: GrowingConsumer) -> int:
     """Return the priority of a cause. Anything outside the workloads has the default of 0."""
     return 0 if cause.pod is None or is_host_process(cause.pod) else priority(cause.pod)
+
+
+def choose_exempt_cause(situation: Situation) -> GrowingConsumer:
+    """Return the heaviest exempt cause to which something may yield, or else the heaviest."""
+    return min(situation.exempt_causes, key=_carries_traffic)
+
+
+def _carries_traffic(cause: GrowingConsumer) -> bool:
+    return cause.exemption is Exemption.TRAFFIC_CARRIER
 
 
 def _count_yielding(breach: Breach) -> int:

@@ -10,6 +10,7 @@ from evictd.core import structs
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.workloads.pods import pod_reference
+from evictd.evictor.attribution.causes import publish_cause
 from evictd.evictor.selection.policies.cause import consumers, restraints, wording
 from evictd.evictor.selection.policies.cause.rules import (
     Case,
@@ -17,11 +18,12 @@ from evictd.evictor.selection.policies.cause.rules import (
     MakeRoom,
     StopCause,
     StopNothing,
+    choose_exempt_cause,
 )
 from evictd.evictor.selection.policies.cause.situation import Situation, sum_rates
 from evictd.evictor.selection.policies.cause.starvation import describe_starved
 from evictd.evictor.selection.policies.cause.starved_rule import find_starved
-from evictd_schemas import Shortfall
+from evictd_schemas import Cause, Shortfall
 
 NO_PRIORITY_YIELDS = -(2**31)
 ANY_PRIORITY_YIELDS = 2**31 - 1
@@ -39,6 +41,7 @@ def publish_case(situation: Situation, case: Case) -> Shortfall:
                 shortfall,
                 rule=Rule.CAUSE,
                 cause=case.cause,
+                larger_cause=_find_larger_cause(situation),
                 growing=case.cause_uids,
                 minimum_relief=breach.sample.capacity if relief is None else relief,
             )
@@ -115,11 +118,22 @@ def _describe_exempt_consumer(situation: Situation) -> str:
     context = breach.context
     pod = None
     if situation.exempt_causes:
-        pod = situation.exempt_causes[0].pod
+        pod = choose_exempt_cause(situation).pod
     elif situation.outside_step is None:
         pod = consumers.find_largest(breach.sample, context.active_pods, situation.eligible)
     processes = context.update.observation.processes
-    return consumers.describe_consumer(context.rules, breach.signal, breach.sample, pod, processes)
+    if pod is None:
+        return consumers.describe_host(breach.signal, max(0, breach.sample.outside), processes)
+    row = situation.rows.get(pod.uid)
+    return consumers.describe_workload(context.rules, breach.signal, breach.sample, pod, row)
+
+
+def _find_larger_cause(situation: Situation) -> Cause | None:
+    """Return the heaviest cause if it is exempt, so that the reason does not hide it."""
+    exempt = next(iter(situation.exempt_causes), None)
+    if exempt is None or exempt.weight <= situation.candidate_causes[0].weight:
+        return None
+    return publish_cause(exempt)
 
 
 def _add_restraint(shortfall: Shortfall, reason: restraints.Restraint) -> Shortfall:
@@ -133,7 +147,7 @@ def _add_restraint(shortfall: Shortfall, reason: restraints.Restraint) -> Shortf
         case restraints.YieldingDidNotHelp(cause, until):
             consumer = f"{shortfall.consumer}; {wording.describe_futility(until)}"
             return structs.replace(shortfall, rule=Rule.EXEMPT, cause=cause, consumer=consumer)
-        case restraints.EnoughHaveYielded(cause):
+        case restraints.EnoughHaveYielded(cause) | restraints.CauseCarriesTraffic(cause):
             return structs.replace(shortfall, rule=Rule.EXEMPT, cause=cause)
         case restraints.StarvationPersisted():  # `EvictionDidNotHelp` has reported this.
             return structs.replace(shortfall, rule=Rule.STARVED, is_delayed=True)

@@ -11,8 +11,8 @@ from evictd.evictor.attribution.growth import Timeline
 from evictd.evictor.attribution.samples import gauge_of
 from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict
 from evictd.evictor.selection.policies.cause.breach import Breach
-from evictd.evictor.usage.lookup import find_measurement, find_outside_step
-from evictd_schemas import Cause, Pod
+from evictd.evictor.usage.lookup import find_measurement
+from evictd_schemas import Cause, Pod, RankedPod
 
 NOISE_FRACTION = 0.025
 """Usage that is less than this fraction of the reserve above its median counts as usual."""
@@ -23,23 +23,24 @@ UIDS_MAX = 20
 class Situation:
     """A breach, with its causes divided by whether they may be evicted, heaviest first.
 
-    `verdicts` has each workload's verdict in the ranking, by UID.
+    `rows` has each workload's row in the ranking, by UID.
     """
 
-    def __init__(self, breach: Breach, verdicts: Mapping[str, str]) -> None:
+    def __init__(self, breach: Breach, rows: Mapping[str, RankedPod]) -> None:
         self.breach = breach
-        self.eligible = {uid for uid, verdict in verdicts.items() if verdict in ELIGIBLE_VERDICTS}
+        self.rows = rows
+        self.eligible = {uid for uid, row in rows.items() if row.verdict in ELIGIBLE_VERDICTS}
         self.candidates = [pod for pod in breach.context.active_pods if pod.uid in self.eligible]
         causes = [self._choose_replica(cause) for cause in breach.causes]
         self.candidate_causes = [cause for cause in causes if cause.uid in self.eligible]
         self.exempt_causes = [cause for cause in causes if cause.uid not in self.eligible]
-        self.held_causes = [cause for cause in causes if verdicts.get(cause.uid) == Verdict.HELD]
+        held = {uid for uid, row in rows.items() if row.verdict == Verdict.HELD}
+        self.held_causes = [cause for cause in causes if cause.uid in held]
 
     @cached_property
     def outside_step(self) -> Cause | None:
-        """A large single step outside all workloads, which is reported but is not a cause."""
-        breach = self.breach
-        growth = find_outside_step(breach.state, gauge_of(breach.signal), breach.reserve)
+        """The breach's `outside_step` in its published form."""
+        growth = self.breach.outside_step
         return build_cause(None, growth) if growth else None
 
     @cached_property

@@ -59,7 +59,9 @@ def describe_futility(until: datetime) -> str:
     )
 
 
-def _describe_restraint(signal: str, reason: restraints.Restraint, starved: str) -> str:
+def _describe_restraint(  # noqa: C901 - one sentence for each reason
+    signal: str, reason: restraints.Restraint, starved: str
+) -> str:
     match reason:
         case restraints.GrowthEnded(victim):
             return f"usage has stopped growing since {qualified_name(victim)} was evicted"
@@ -74,6 +76,10 @@ def _describe_restraint(signal: str, reason: restraints.Restraint, starved: str)
         case restraints.EnoughHaveYielded(cause, count):
             growth = describe_cause(signal, cause)
             return f"{growth}, and {count} workloads have already been evicted for it"
+        case restraints.CauseCarriesTraffic(cause):
+            return (
+                f"{describe_cause(signal, cause)}, and nothing yields to a proxy, DNS server or VPN"
+            )
         case restraints.StarvationPersisted(until):
             return f"{starved}; {describe_futility(until)}"
         case restraints.StarvedIsRefilling(victim):
