@@ -115,14 +115,12 @@ def load_kubelet_thresholds(text: str, source: str) -> Loaded:
     Kubelets accept a negative maximum pod grace period, which evictd rejects. It does not affect
     the prediction, so it is replaced with a value that causes no warning.
     """
-    files = ReferencedFiles()
-    normalized = normalize_text(text, source, kubelet=True, files=files)
-
-    root = normalized.root
+    root = normalize_text(text, source, kubelet=True).root
     maximum = root.get("evictionMaxPodGracePeriod") if isinstance(root, Mapping) else None
     is_negative = isinstance(maximum, Scalar) and maximum.text.startswith("-")
+
     variables = {"EVICTD_EVICTIONMAXPODGRACEPERIOD": "30"} if is_negative else NO_OVERRIDES
-    return _load_normalized(normalized, variables, NO_OVERRIDES, files)
+    return load_text(text, source, variables=variables, kubelet=True)
 
 
 def load_tree(

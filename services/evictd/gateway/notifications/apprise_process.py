@@ -86,8 +86,9 @@ def _main() -> int | str:
     if not _has_parameter(url, "overflow"):  # By default, Apprise ignores a service's size limit.
         for target in targets:
             is_short = target.body_maxlen < PART_LENGTH_MIN
-            modes = apprise.OverflowMode
-            target.overflow_mode = modes.TRUNCATE if is_short else modes.SPLIT
+            target.overflow_mode = (
+                apprise.OverflowMode.TRUNCATE if is_short else apprise.OverflowMode.SPLIT
+            )
     # Logging starts only now, because Apprise's parse errors quote the URL.
     logging.basicConfig(format="%(message)s", level=logging.WARNING)
     is_sent = targets.notify(
