@@ -21,6 +21,7 @@ from evictd.core.events.kernel import SystemOOM
 from evictd.core.events.warnings import DiskFull
 from evictd.gateway.notifications.alarm_rules import RULES
 from evictd.gateway.notifications.alarms import CAUSES_MAX, NodeAlarms
+from evictd.gateway.notifications.messages import compose, group_notices
 from evictd.problems import Code, Problem, Severity
 from evictd.simulation.clock import START
 from evictd_schemas.integrations import Notifications
@@ -67,6 +68,15 @@ async def test_another_cause_is_news_but_a_known_or_unknown_one_is_not():
     causes = {0: "a", 100: "b", 200: "a", 300: "", 2 * HOUR: ""}
     messages = await follow({at: [shortage(cause)] for at, cause in causes.items()})
     assert summarize(messages) == [(2, "Short of memory a"), (102, "Short of memory b")]
+
+
+async def test_waiting_message_names_the_cause_that_has_returned():
+    situation = FixedSituation()
+    alarms = NodeAlarms(NODE, situation)
+    situation.find_alarm = lambda _node, topic: alarms.find(topic)
+
+    waiting = [n for cause in "aba" for n in alarms.review([shortage(cause)], Notifications())]
+    assert compose(group_notices(waiting), situation).title == "Short of memory a (vps)"
 
 
 async def test_cause_beyond_the_limit_is_sent_at_the_end_of_the_interval():

@@ -39,7 +39,7 @@ class Alarm(Struct, kw_only=True, rename="camel"):
     """What has been sent about one topic. It is stored, so keep its field names."""
 
     problem: Problem
-    """The one that was sent last."""
+    """The one that was sent last, or an earlier one that has since returned in its place."""
     time: datetime
     """When that was sent, or the all-clear."""
     sent: dict[str, datetime] = {}
@@ -93,6 +93,7 @@ class NodeAlarms:
             if not self._has_returned(notice.wording.stopped)
         }
         notices = [*self._raise_alarms(urgent, interval)]
+        self._follow_returns(urgent)
         if self._has_passed(self._last_unknown, WARM_UP_SECONDS):
             notices += self._clear_alarms(settings, interval)
             self._forget_ended(interval)
@@ -148,6 +149,14 @@ class NodeAlarms:
             alarm.sent[cause] = now
             if self._announced.pop((topic, problem.code), None) is None:
                 yield self._build_notice(rule.kind, topic, wording.describe_alarm(problem))
+
+    def _follow_returns(self, urgent: Iterable[Problem]) -> None:
+        """A known cause is not sent again, but a message that still waits must name it."""
+        for problem in urgent:
+            topic, cause = _identify(problem)
+            alarm = self.record.alarms.get(topic)
+            if alarm and cause in alarm.sent and _identify(alarm.problem) not in self._opened:
+                alarm.problem = problem
 
     def _is_news(self, problem: Problem) -> bool:
         """Another code or cause is news, but a cause that is no longer known is not."""

@@ -222,16 +222,16 @@ def _describe(incident: Incident, situation: Situation) -> _Entry:
     title = leader.title
     state = status.state
     has_ended = incident.has_ended(situation)
+    problem = situation.find_alarm(incident.leader.node, incident.leader.topic)
+
     if status.role is Role.STOP and (
         wait := situation.explain_wait(incident.leader.node, status.stopped)
     ):
         title = f"{incident.leader.topic} stopped"
         state = f"It stays stopped, because {wait}."
         has_ended = False
-    elif has_ended and (
-        problem := situation.find_alarm(incident.leader.node, incident.leader.topic)
-    ):
-        alarm = describe_alarm(problem)  # The good news is no longer the whole truth.
+    elif problem and (has_ended or (status.is_alarm and problem.message != status.title)):
+        alarm = describe_alarm(problem)  # The good news, or an older alarm, is outdated.
         title = alarm.title
         state = alarm.state
         has_ended = False
