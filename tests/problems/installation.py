@@ -29,7 +29,12 @@ from evictd_schemas import GatewayStatus, WorkerStatus, topics
 from evictd_schemas.topics import Role
 from lab.incidents.notifications import Delivery
 
-SETTINGS = "{mode: act, lastResort: none, notifications: {urls: ['json://localhost']}}"
+SETTINGS = """
+mode: act
+candidates: auto
+lastResort: none
+notifications: {urls: ['json://localhost']}
+"""
 
 
 def keep_files_in_memory(monkeypatch):
@@ -54,9 +59,11 @@ class Installation:
 
     def __init__(self, monkeypatch):
         self.clock, self._router = LoopClock(), Router()
-        self.host, self.messages, self.is_refusing = ModeledHost(self.clock), [], False
+        self.messages = []
+        self.is_refusing = False
         self.refused_since = None
         self._live = LiveConfiguration(load_text(SETTINGS, "test").configuration, NODE)
+        self.host = ModeledHost(self.clock, self._live.rules_for(NODE))
         self._collector = SimulatedCollector(self.host, self._router, self.clock)
         self._node = SimulatedNode(
             machine=self.host, rules=self._live.rules_for, clock=self.clock, bus=self._router

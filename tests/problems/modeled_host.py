@@ -9,16 +9,28 @@ from uuid import NAMESPACE_OID, uuid5
 import anyio
 
 from evictd.collector.oom_kills.reports import KillReporter
-from evictd.config import load_text, rules_of
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.workloads.outages import ExitKind, ExitStatus
-from evictd.core.workloads.pods import pod_reference
+from evictd.core.workloads.pods import COMPOSE_SERVICE_LABEL, pod_reference
 from evictd.core.workloads.restore_waits import Surroundings
 from evictd.runtimes import Listing, Workload
 from evictd_schemas import MemoryStatistics, Observation, OomKill, Pod, PodStatistics, SignalReading
 
 NODE, MIB, CAPACITY = "vps", 1 << 20, 8_192
-APPS, STORES = ("api", "worker"), ("db", "cache")
+AUTOMATIC = ("search", "indexer", "ledger")
+"""These have no entry, so only `candidates: auto` covers them."""
+APPS = ("api", "worker", "search", "indexer")
+STORES = ("db", "cache", "ledger")
+DETAILS = {
+    "db": {"runtime_name": "postgres_db", "lacks_restart_policy": True},
+    "indexer": {
+        "runtime_name": "photo_indexer",
+        "lacks_restart_policy": True,
+        "publishes_port": True,
+    },
+    "ledger": {"image": "postgres:16", "lacks_restart_policy": True},
+}
+"""What makes some of the services look like jobs."""
 SITE, IMPORTER = MEDIA = ("site", "importer")
 """The site is large enough to yield, and its project has only the protected importer besides."""
 SHOP = (*APPS, *STORES)
@@ -82,8 +94,7 @@ class ModeledHost:
 
     name, node, interval_seconds = "docker", NODE, None
 
-    def __init__(self, clock):
-        rules = rules_of(load_text("{}", "test").configuration, NODE)
+    def __init__(self, clock, rules):
         self._clock, self._ids = clock, itertools.count()
         self._kills = KillReporter(NODE, lambda: rules)
         self.containers = {}
@@ -197,16 +208,19 @@ class ModeledHost:
     def _build_pod(self, container):
         now = self._clock.now().utc
         size = self._measure(container)
+        is_listed = container.name not in AUTOMATIC
         return Pod(
             namespace=container.project,
             name=container.name,
             uid=container.uid,
             runtime=self.name,
             runtime_id=container.id,
-            protected=container.name in (*STORES, IMPORTER),
-            labelled=True,
+            labels={COMPOSE_SERVICE_LABEL: container.name},
+            protected=is_listed and container.name in (*STORES, IMPORTER),
+            labelled=is_listed,
             start_time=self._find_time(container.changed),
             stats=PodStatistics(
                 memory=MemoryStatistics(time=now, working_set_bytes=int(size * MIB))
             ),
+            **DETAILS.get(container.name, {}),
         )

@@ -12,9 +12,11 @@ import anyio
 import looptime
 import pytest
 from tests.problems.installation import Installation
-from tests.problems.modeled_host import APPS, IMPORTER, NODE, SHOP, SITE, STORES, State
+from tests.problems.modeled_host import APPS, AUTOMATIC, IMPORTER, NODE, SHOP, SITE, STORES, State
 
-from evictd.core.workloads import restore_waits
+from evictd.collector.oom_kills import reports
+from evictd.core.workloads import classification, restore_waits
+from evictd.core.workloads.identity import GENERATED_NAME
 from evictd.evictor.warnings import concerns
 from evictd.gateway.notifications import alarms
 from evictd.responder.builtin.policy import outages
@@ -107,13 +109,15 @@ class Machine:
         return store
 
     async def kill(self):
-        """The kernel kills a child of a store, and then the store."""
-        store = self.pick(STORES, State.RUNNING)
-        for ended in (False, True) if store else ():
-            for effect in self.host.kill(store, ended=ended):
+        """The kernel kills a child of a service, and then the service."""
+        running = self.host.select(dict.fromkeys((*STORES, *AUTOMATIC)), State.RUNNING)
+        # For a workload that evictd has started, the problem would be a failed start.
+        victim = self.pick([item.name for item in running if not item.is_restored], State.RUNNING)
+        for ended in (False, True) if victim else ():
+            for effect in self.host.kill(victim, ended=ended):
                 self.evictd.publish(effect.topic, effect.event, retain=False)
             await self.evictd.run(20)
-        return store
+        return victim
 
     async def prune(self):
         exited = (State.EVICTED, State.CRASHED, State.KILLED, State.STOPPED)
@@ -329,6 +333,18 @@ FAULTS = {
     "only an hour's wait counts": (concerns, "LONG_WAIT_SECONDS", 3_600, "missing.*MostlyDown"),
     "a restore is not followed": (outages, "follow_start", ignore, "missing.*StartFailed"),
     "a pruned victim is dropped": (outages, "follow_stops", ignore, "missing.*VictimRemoved"),
+    "a name like postgres_db marks a job": (
+        classification,
+        "is_unnamed_job",
+        lambda pod: pod.lacks_restart_policy and bool(GENERATED_NAME.fullmatch(pod.runtime_name)),
+        "missing.*'KilledByKernel', 'shop/db'",
+    ),
+    "only a listed service is followed after its kill": (
+        reports,
+        "_is_expected_back",
+        lambda _rules, pod: pod.labelled,
+        f"missing.*'KilledByKernel', 'shop/({'|'.join(AUTOMATIC)})'",
+    ),
     "a stop of the cause counts as one of the project": (
         restore_waits,
         "_was_room_made",
