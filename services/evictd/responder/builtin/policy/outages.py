@@ -12,7 +12,8 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.time import Now
-from evictd.core.workloads.identity import NO_PROJECT, identify_stopped, is_unnamed_job, service_key
+from evictd.core.workloads.classification import Lifetime, find_lifetime
+from evictd.core.workloads.identity import NO_PROJECT, identify_stopped, service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import ExitStatus, OutageCause
 from evictd.core.workloads.pods import pod_reference
@@ -254,7 +255,9 @@ def _watch_stop(pod: Pod, record: Stopped, known: Sequence[Pod]) -> Watch:
 
 def _list_peers(pod: Pod, pods: Iterable[Pod]) -> frozenset[str]:
     project = (other for other in pods if other.namespace == pod.namespace != NO_PROJECT)
-    names = {qualified_name(other) for other in project if not is_unnamed_job(other)}
+    names = {
+        qualified_name(item) for item in project if find_lifetime(item) is not Lifetime.ONE_OFF_JOB
+    }
     return frozenset(sorted(names - {qualified_name(pod)})[:PEERS_MAX])
 
 
