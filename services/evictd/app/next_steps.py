@@ -1,6 +1,7 @@
 """Tell the user of `evictd up` where its state is, and how to publish a first message."""
 
 import os
+import re
 import shlex
 import sys
 from collections.abc import Iterator, Sequence
@@ -70,7 +71,7 @@ def list_steps(
 
 
 def _format_connect_command(file: Path | None, broker: str | None) -> str:
-    """Return the `client-config` command. The log hides a password in the broker's URL."""
+    """Return the `client-config` command, with placeholders for a login in the broker's URL."""
     if is_single_container():
         return "docker exec evictd evictd client-config -o script | sh"
     if "NOTIFY_SOCKET" in os.environ:  # a systemd service, whose state only root can read
@@ -82,5 +83,5 @@ def _format_connect_command(file: Path | None, broker: str | None) -> str:
     if file is not None:
         words += ["--config", str(file)]
     if broker is not None:
-        words += ["--broker", broker]
+        words += ["--broker", re.sub(r"(?s)^(\w+://)?.*@", r"\1USER:PASSWORD@", broker)]
     return shlex.join(words)
