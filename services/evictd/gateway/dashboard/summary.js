@@ -145,7 +145,7 @@ function forecastNotes(forecast, mode) {
 }
 
 function explainNoVictim(rows) {
-  if (rows.length === 0) return "This node reports no workloads.";
+  if (rows.every((row) => row.partOfEvictd)) return "This node reports no workloads.";
   if (rows.some((row) => row.unhelpful)) return "No further eviction is expected to relieve the pressure.";
   return "No workload is eligible now. The table of workloads gives the reason for each.";
 }
