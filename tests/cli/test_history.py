@@ -10,7 +10,7 @@ from click.testing import Result
 from tests.cli.journals import evictions, journal_with
 from tests.views.bus import DRAIN, EVICTED, NODE
 
-from evictd.controller import demo_responder
+from evictd.controller import demo as demo_responder
 from evictd.core.errors import HostError, NotFoundError
 from evictd.views.reports import history
 from evictd_schemas import Eviction

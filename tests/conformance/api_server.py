@@ -30,6 +30,11 @@ from evictd.core.protocol.responders import (
     responder_status,
 )
 from evictd.core.validation import fields
+from evictd.core.validation.declared_responders import (
+    PRIORITY_MIN,
+    duplicate_problems,
+    priority_problems,
+)
 from evictd.core.validation.fields import (
     forbidden,
     immutable,
@@ -41,12 +46,7 @@ from evictd.core.validation.fields import (
     too_long,
     too_many,
 )
-from evictd.core.validation.messages import (
-    PRIORITY_MIN,
-    duplicate_problems,
-    enum_problems,
-    priority_problems,
-)
+from evictd.core.validation.messages import enum_problems
 from evictd.core.validation.problem import Problem
 from evictd_schemas import Condition, EvictionStatus, ResponderStatus, TargetResponder
 

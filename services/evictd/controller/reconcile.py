@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from evictd.controller.clock_jumps import adjust_report_times, compensate_clock_jumps
-from evictd.controller.demo_responder import simulate_restart, simulate_stop
+from evictd.controller.demo import simulate_restart, simulate_stop
 from evictd.controller.events import effects_of_change
 from evictd.controller.eviction_sync import mark_stale_responder, sync_eviction, sync_metadata
 from evictd.controller.garbage_collection import collect_garbage

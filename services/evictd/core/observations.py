@@ -17,9 +17,9 @@ from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.data_disks import DISKS_MAX, mount_point_of
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.core.validation import fields
+from evictd.core.validation.declared_responders import declared_responder_problems
 from evictd.core.validation.decoding import PODS_MAX, PROBLEMS_MAX
 from evictd.core.validation.fields import too_many
-from evictd.core.validation.messages import declared_responder_problems
 from evictd.core.validation.problem import Problem
 from evictd.core.workloads.names import qualified_name
 from evictd_schemas import Layout, Observation, Pod, Pressure, SignalReading

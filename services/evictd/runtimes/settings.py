@@ -25,7 +25,7 @@ from evictd.core import structs
 from evictd.core.disk.keep_entries import keeps_container
 from evictd.core.protocol.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
 from evictd.core.protocol.responders import REGISTERED_PRIORITY
-from evictd.core.validation.messages import declared_responder_problems
+from evictd.core.validation.declared_responders import declared_responder_problems
 from evictd.core.workloads.identity import (
     find_shortened_name,
     is_deployment_name,

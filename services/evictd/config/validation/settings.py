@@ -58,7 +58,7 @@ from evictd.core.signals.quantities import (
     fractional_bytes_problem,
 )
 from evictd.core.text.redaction import ambiguous_login_problem, redact_url
-from evictd.core.validation.messages import DEADLINE_SECONDS_MAX
+from evictd.core.validation.declared_responders import DEADLINE_SECONDS_MAX
 from evictd.infra.bus.address import PORT_MAX
 from evictd.infra.files import try_parse_number
 from evictd_schemas.configuration import Configuration, NodeSettings

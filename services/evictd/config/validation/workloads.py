@@ -10,7 +10,7 @@ from evictd.config.profiles import bytes_of
 from evictd.config.validation.commands import command_problems
 from evictd.config.validation.reclaim import size_problem
 from evictd.core.signals.quantities import MEBIBYTE
-from evictd.core.validation.messages import declared_responder_problems
+from evictd.core.validation.declared_responders import declared_responder_problems
 from evictd.core.workloads.policy import (
     PRIORITIES,
     UNLESS_CAUSE,

@@ -2,7 +2,7 @@
 
 - `decoding`: JSON structure and types.
 - `fields`: error kinds, and the formats of names and UIDs.
-- `messages`: requests, Evictions, reports, registrations and declared responders.
+- `declared_responders`: the responders that a pod declares.
 - `misspelled_safety_fields`: misspelled or misplaced fields such as `dryRun`.
 - `pod_manifests`: pods that are written as in Kubernetes.
 - `hand_published_samples`: observations that do not come from a collector.
