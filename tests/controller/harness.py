@@ -5,6 +5,7 @@ from typing import Any
 
 from msgspec import structs
 
+from evictd.controller.demo import select_responder
 from evictd.controller.reconcile import reconcile
 from evictd.controller.state import (
     ControllerInput,
@@ -77,7 +78,9 @@ class TargetHarness:
 
     def feed(self, update: ControllerInput) -> tuple[ControllerEffect, ...]:
         now = Now(boot_seconds=self.boot_seconds, utc=self.time())
-        self.state, effects = reconcile(self.rules, self.state, update, now)
+        self.state, effects = reconcile(
+            self.rules, self.state, update, now, select_responder(self.rules)
+        )
         self._wake_at = None
         for effect in effects:
             if isinstance(effect, WakeAt):

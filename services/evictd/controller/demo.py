@@ -1,5 +1,7 @@
 """Simulate the built-in responder on demo nodes, which have no runtime and no workers."""
 
+from collections.abc import Iterable
+
 from evictd.controller import progress_report_merging
 from evictd.controller.state import (
     ControllerInput,
@@ -13,69 +15,95 @@ from evictd.controller.state import (
 )
 from evictd.controller.state_updates import target_of
 from evictd.core import structs
-from evictd.core.compiled_config import ControllerRules
+from evictd.core.compiled_config import ControllerRules, Rules
+from evictd.core.events.evictions import Evicted
 from evictd.core.protocol import targets
 from evictd.core.protocol.conditions import Conditions, is_condition_true
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, RequestConditionType
 from evictd.core.protocol.responders import active_responder_status
 from evictd.core.time import Now
-from evictd_schemas import Report
+from evictd_schemas import Eviction, Report
 
 STOPPED = "simulated stop on a demo node; no process was signalled"
 DRY_RUN = "dry run on a demo node; the workload would be stopped"
 
 
-def simulate_stop(rules: ControllerRules, state: TargetState, now: Now) -> TargetState:
-    """Pretend to stop a workload on a demo node by faking the built-in responder's final report."""
-    for eviction in state.evictions:
-        entry = active_responder_status(eviction.status)
-        if entry is None or entry.name != DEFAULT_RESPONDER:
-            continue
-        metadata, dry_run = eviction.metadata, eviction.status.dry_run
-        entry = structs.replace(entry, simulated=not dry_run)
-        state = with_eviction(state, progress_report_merging.with_responder_status(eviction, entry))
-        report = Report(
-            eviction_uid=metadata.uid,
-            completion_time=protocol_time(now),
-            message=DRY_RUN if dry_run else STOPPED,
-            target_gone=not dry_run,
-            restarting=eviction.status.restart,
-        )
-        reported = ReportUpdate(
-            namespace=metadata.namespace, name=metadata.name, responder=entry.name, report=report
-        )
-        state = progress_report_merging.apply_report(rules.policy, state, reported, now)
-    return state
+class DemoResponder:
+    """The `SimulatedResponder` of demo nodes."""
 
-
-def simulate_restart(state: TargetState, update: ControllerInput) -> TargetState:
-    """Make an evicted workload evictable again once a new observation lists its UID.
-
-    Its Evictions are deleted. A fulfilled or refused request keeps its status until it is published
-    again, when it counts as a new request.
-    """
-    evicted = any(_is_evicted(item.status.conditions) for item in state.evictions)
-    match update:
-        case PodObserved(live=True, pod=pod) if evicted or state.reported_gone:
-            if not targets.is_gone(target_of(state), pod) and not targets.is_terminal(pod):
-                return TargetState(requests=state.requests, clock=state.clock)
-        case RequestUpdate(sighted=None) if evicted and not state.requests:
-            return TargetState(
-                clock=state.clock
-            )  # the node was deleted; await its next observation
-        case RequestUpdate():
-            levels = (update.requester, update.namespace, update.name)
-            runs_again = not evicted and not state.over
-            requests = tuple(
-                tracked
-                for tracked in state.requests
-                if tracked.topic_levels != levels
-                or not (
-                    is_refused(tracked) or (runs_again and _is_evicted(tracked.status.conditions))
-                )
+    def stop(self, rules: ControllerRules, state: TargetState, now: Now) -> TargetState:
+        """Pretend to stop a workload, by applying the built-in responder's final report."""
+        for eviction in state.evictions:
+            entry = active_responder_status(eviction.status)
+            if entry is None or entry.name != DEFAULT_RESPONDER:
+                continue
+            metadata, dry_run = eviction.metadata, eviction.status.dry_run
+            entry = structs.replace(entry, simulated=not dry_run)
+            state = with_eviction(
+                state, progress_report_merging.with_responder_status(eviction, entry)
             )
-            return structs.replace(state, requests=requests)
-    return state
+            report = Report(
+                eviction_uid=metadata.uid,
+                completion_time=protocol_time(now),
+                message=DRY_RUN if dry_run else STOPPED,
+                target_gone=not dry_run,
+                restarting=eviction.status.restart,
+            )
+            reported = ReportUpdate(
+                namespace=metadata.namespace,
+                name=metadata.name,
+                responder=entry.name,
+                report=report,
+            )
+            state = progress_report_merging.apply_report(rules.policy, state, reported, now)
+        return state
+
+    def restart(self, state: TargetState, update: ControllerInput) -> TargetState:
+        """Make an evicted workload evictable again once a new observation lists its UID.
+
+        Its Evictions are deleted. A fulfilled or refused request keeps its status until it is
+        published again, when it counts as a new request.
+        """
+        evicted = any(_is_evicted(item.status.conditions) for item in state.evictions)
+        match update:
+            case PodObserved(live=True, pod=pod) if evicted or state.reported_gone:
+                if not targets.is_gone(target_of(state), pod) and not targets.is_terminal(pod):
+                    return TargetState(requests=state.requests, clock=state.clock)
+            case RequestUpdate(sighted=None) if evicted and not state.requests:
+                # The node was deleted. Wait for its next observation.
+                return TargetState(clock=state.clock)
+            case RequestUpdate():
+                levels = (update.requester, update.namespace, update.name)
+                runs_again = not evicted and not state.over
+                requests = tuple(
+                    tracked
+                    for tracked in state.requests
+                    if tracked.topic_levels != levels
+                    or not (
+                        is_refused(tracked)
+                        or (runs_again and _is_evicted(tracked.status.conditions))
+                    )
+                )
+                return structs.replace(state, requests=requests)
+        return state
+
+    def add_outlook(self, event: Evicted, eviction: Eviction, state: TargetState) -> Evicted:
+        """Mark the event as simulated. Nothing was stopped, so nothing will be restored."""
+        message = f"{event.message} (simulated stop on a demo node)"
+        return structs.replace(event, message=message, simulated=True)
+
+
+def select_responder(rules: ControllerRules) -> DemoResponder | None:
+    """Return the simulated responder of a demo node, or None for a real node."""
+    return DemoResponder() if rules.simulated else None
+
+
+def list_reset_targets(rules: Rules | None, keys: Iterable[str]) -> Iterable[str]:
+    """Return which of a node's targets count as changed in its next pod list.
+
+    All do on a demo node, which simulates a restart by listing a pod again with the same data.
+    """
+    return keys if rules is not None and rules.simulated else ()
 
 
 def _is_evicted(conditions: Conditions) -> bool:

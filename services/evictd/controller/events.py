@@ -4,7 +4,8 @@ Request statuses and Evictions are published as retained messages, and each tran
 Event IDs are deterministic, so an event that is repeated after a crash keeps its ID.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from typing import TypeAlias
 
 from evictd.controller.state import ReceivedRequest, TargetState
 from evictd.core import structs
@@ -108,9 +109,12 @@ PRESSURE_CAUSES = {
 EXPLANATION_LENGTH_MAX = 1_000
 """Characters of requester or responder text quoted in an event. The Eviction has the full text."""
 
+OutlookFunction: TypeAlias = Callable[[Evicted, Eviction, TargetState], Evicted]
+"""Adds what becomes of the target to its `Evicted` event, as `add_outlook` does."""
+
 
 def effects_of_change(
-    rules: ControllerRules, old: TargetState, new: TargetState, now: Now
+    rules: ControllerRules, old: TargetState, new: TargetState, now: Now, outlook: OutlookFunction
 ) -> Iterator[ControllerEffect]:
     """Yield the MQTT messages that announce changes to a workload's requests and Evictions.
 
@@ -124,7 +128,7 @@ def effects_of_change(
     for tracked in new.requests:
         if _has_eviction_intent(tracked) and tracked.status.uid not in already_requested:
             yield _requested_event(rules, tracked, now)
-    yield from _eviction_effects(rules, old, new, now)
+    yield from _eviction_effects(rules, old, new, now, outlook)
     yield from _request_effects(rules, old, new, now)
     if new.run.stale is not None and new.run.stale != old.run.stale:
         yield from _stale_events(rules, new, now)
@@ -164,7 +168,7 @@ def _request_effects(
 
 
 def _eviction_effects(
-    rules: ControllerRules, old: TargetState, new: TargetState, now: Now
+    rules: ControllerRules, old: TargetState, new: TargetState, now: Now, outlook: OutlookFunction
 ) -> Iterator[ControllerEffect]:
     previous = {item.metadata.uid: item for item in old.evictions}
     for eviction in new.evictions:
@@ -172,7 +176,7 @@ def _eviction_effects(
         if before == eviction:
             continue
         yield Publish(topic=eviction_topic(rules.node, eviction), message=eviction)
-        yield from _transition_events(rules, before, eviction, new, now)
+        yield from _transition_events(rules, before, eviction, new, now, outlook)
         if _is_finished(eviction) and (before is None or not _is_finished(before)):
             yield SaveToHistory(eviction=eviction)
     for eviction in previous.values():
@@ -187,6 +191,7 @@ def _transition_events(
     eviction: Eviction,
     target: TargetState,
     now: Now,
+    outlook: OutlookFunction,
 ) -> Iterator[Emit]:
     if before is not None and not _is_finished(eviction):
         yield from _withdrawal_events(rules, before, eviction, now)
@@ -202,7 +207,8 @@ def _transition_events(
         if workload := find_process_workload(eviction):
             yield _process_evicted_event(rules, eviction, workload, now)
         else:
-            yield _evicted_event(rules, eviction, target, now)
+            data = outlook(_build_evicted(eviction, target), eviction, target)
+            yield _eviction_event(rules, eviction, data, now, transition=Evicted.reason)
     cause = failure_reason(conditions)
     if cause is not None and failure_reason(previous) is None:
         yield _failed_event(rules, eviction, cause, now)
@@ -340,9 +346,7 @@ def _responder_event(
     return _eviction_event(rules, eviction, data, now, transition=name)
 
 
-def _evicted_event(
-    rules: ControllerRules, eviction: Eviction, target: TargetState, now: Now
-) -> Emit:
+def _build_evicted(eviction: Eviction, target: TargetState) -> Evicted:
     """Build the `Evicted` event, emitted once per Eviction when its target has terminated."""
     status, pod = eviction.status, eviction.spec.target.pod
     assert pod is not None  # noqa: S101 - only a pod target can be evicted
@@ -357,24 +361,13 @@ def _evicted_event(
     message = _describe_eviction(eviction, requesters, is_restart=restarting)
     listed = [item for item in warnings if item.kind is not WarningKind.OOM_KILLED]
     details = f" ({'; '.join(map(str, listed))})" if listed else ""
-    if rules.simulated:
-        details += " (simulated stop on a demo node)"
-    outlook, text = Outlook.AUTOMATIC if restarting else None, ""
-    if workload is not None and not (restarting or rules.simulated):
-        is_own = _was_stopped_by_evictd(eviction, workload)
-        reason = status.reason or Reason()
-        own_exit = _describe_own_exit(eviction, workload, target.pod)
-        outlook, text = describe_outlook(
-            workload, reason, is_stopped_by_evictd=is_own, own_exit=own_exit
-        )
-        details += f"; {text[:EXPLANATION_LENGTH_MAX]}" if text else ""
 
     service = "" if workload is None else service_key(workload)
 
     def list_responders(kind: WarningKind) -> tuple[str, ...]:
         return tuple(item.responder for item in warnings if item.kind is kind and item.responder)
 
-    data = Evicted(
+    return Evicted(
         message=message + details,
         pod=PodReference(namespace=eviction.metadata.namespace, name=pod.name, uid=pod.uid),
         signal=status.reason.signal if status.reason is not None else None,
@@ -394,16 +387,30 @@ def _evicted_event(
         force_killed=any(item.kind is WarningKind.KILLED for item in warnings),
         warnings=tuple(item.summary for item in warnings),
         restarting=restarting,
-        restore=outlook,
-        outlook=text[:EXPLANATION_LENGTH_MAX],
+        restore=Outlook.AUTOMATIC if restarting else None,
         back_off=annotations.back_off,
         frees_space=annotations.frees_space,
         oom_killed=was_oom_killed(eviction),
         forced=status.forced,
         took_seconds=max(0.0, duration.total_seconds()),
-        simulated=rules.simulated,
     )
-    return _eviction_event(rules, eviction, data, now, transition=Evicted.reason)
+
+
+def add_outlook(event: Evicted, eviction: Eviction, target: TargetState) -> Evicted:
+    """Say in the event whether and when the workload is started again."""
+    workload = target.departed or target.pod
+    if workload is None or event.restarting:
+        return event
+
+    restore, text = describe_outlook(
+        workload,
+        eviction.status.reason or Reason(),
+        is_stopped_by_evictd=_was_stopped_by_evictd(eviction, workload),
+        own_exit=_describe_own_exit(eviction, workload, target.pod),
+    )
+    text = text[:EXPLANATION_LENGTH_MAX]
+    message = f"{event.message}; {text}" if text else event.message
+    return structs.replace(event, message=message, restore=restore, outlook=text)
 
 
 def _was_stopped_by_evictd(eviction: Eviction, workload: Pod) -> bool:

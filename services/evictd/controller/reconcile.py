@@ -1,10 +1,10 @@
 """Reconcile one workload's EvictionRequests and Evictions after a message or timer, without I/O."""
 
 from collections.abc import Iterator
+from typing import Protocol
 
 from evictd.controller.clock_jumps import adjust_report_times, compensate_clock_jumps
-from evictd.controller.demo import simulate_restart, simulate_stop
-from evictd.controller.events import effects_of_change
+from evictd.controller.events import add_outlook, effects_of_change
 from evictd.controller.eviction_sync import mark_stale_responder, sync_eviction, sync_metadata
 from evictd.controller.garbage_collection import collect_garbage
 from evictd.controller.heartbeat_deadlines import next_reconcile_time
@@ -16,14 +16,33 @@ from evictd.controller.unlisted_targets import confirm_absence, next_absence_tim
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import ControllerEffect, WakeAt
 from evictd.core.errors import Bug
+from evictd.core.events.evictions import Evicted
 from evictd.core.time import Now
+from evictd_schemas import Eviction
 
 SYNCS_MAX = 64
 """The most sync passes per input: enough to run through two full responder chains, with margin."""
 
 
+class SimulatedResponder(Protocol):
+    """Stands in for the built-in responder on a node that has none."""
+
+    def restart(self, state: TargetState, update: ControllerInput) -> TargetState:
+        """Forget a finished eviction if the input shows that its target runs again."""
+
+    def stop(self, rules: ControllerRules, state: TargetState, now: Now) -> TargetState:
+        """Send the built-in responder's final report, if that responder is Active."""
+
+    def add_outlook(self, event: Evicted, eviction: Eviction, state: TargetState) -> Evicted:
+        """Say in the event what becomes of the target."""
+
+
 def reconcile(
-    rules: ControllerRules, state: TargetState, update: ControllerInput, now: Now
+    rules: ControllerRules,
+    state: TargetState,
+    update: ControllerInput,
+    now: Now,
+    simulated: SimulatedResponder | None = None,
 ) -> tuple[TargetState, tuple[ControllerEffect, ...]]:
     """Update one workload's EvictionRequests and Evictions after a message or a timer.
 
@@ -36,8 +55,8 @@ def reconcile(
 
     # 2. Record the input.
     published = state
-    if rules.simulated:
-        state = simulate_restart(state, update)
+    if simulated is not None:
+        state = simulated.restart(state, update)
     state = apply_input(rules, state, update, now)
     if isinstance(update, EvictionsRecovered):
         published = state  # Recovered objects are already on the broker.
@@ -45,19 +64,20 @@ def reconcile(
     # 3. Sync until nothing changes. Each pass is published separately, so that subscribers see
     # only status transitions that the Kubernetes API allows.
     effects: list[ControllerEffect] = []
+    outlook = add_outlook if simulated is None else simulated.add_outlook
     for _ in range(SYNCS_MAX):
         before = state
         state = expire_requests(rules, collect_garbage(rules, state, now), now)
         state = confirm_absence(rules, state, now)
-        if rules.simulated:
-            state = simulate_stop(rules, state, now)
+        if simulated is not None:
+            state = simulated.stop(rules, state, now)
         for request in state.requests:
             state = sync_request(rules, state, request, now)
         for uid in [eviction.metadata.uid for eviction in state.evictions]:
             state = sync_eviction(rules, state, get_eviction(state, uid), now)
             state = sync_metadata(rules, state, get_eviction(state, uid))
             state = mark_stale_responder(rules, state, get_eviction(state, uid), now)
-        effects += effects_of_change(rules, published, state, now)
+        effects += effects_of_change(rules, published, state, now, outlook)
         published = state
         if state == before:
             break

@@ -14,6 +14,7 @@ from typing import Any
 
 import anyio
 
+from evictd.controller import demo
 from evictd.controller.clock_jumps import has_plausible_times
 from evictd.controller.events import request_topic, status_topic
 from evictd.controller.heartbeat_deadlines import SNAPSHOT_GRACE_SECONDS
@@ -290,7 +291,9 @@ class Controller:
             self._queue.add(self._router.route_registration(decoded, now))
         elif parsed.kind is topics.OBSERVATION:
             self._nodes[parsed.node] = self._context.clock.now().boot_seconds
-            self._reset_demo_views(parsed.node)
+            keys = self._router.index.keys_of(parsed.node)
+            for key in demo.list_reset_targets(self._context.rules(parsed.node), keys):
+                self._router.observations.drop(key)
             self._queue.add(self._router.route_observation(decoded))
             if decoded.message is None:
                 self._release_node(parsed.node)
@@ -470,16 +473,6 @@ class Controller:
         self._nodes.setdefault(node, self._context.clock.now().boot_seconds)
         return True
 
-    def _reset_demo_views(self, node: str) -> None:
-        """On a simulated demo node, treat every pod in the next pod list as changed.
-
-        The demo simulates the restart of an evicted pod by listing it again with the same data.
-        """
-        rules = self._context.rules(node)
-        if rules is not None and rules.simulated:
-            for key in self._router.index.keys_of(node):
-                self._router.observations.drop(key)
-
     def _release_node(self, node: str) -> None:
         """Stop tracking a remote node after its retained Observation message was deleted.
 
@@ -535,7 +528,7 @@ class Controller:
         if rules is None:
             return state, ()
         rules = structs.replace(rules, next_number=self._router.index.next_number(target))
-        after, effects = reconcile(rules, state, update, now)
+        after, effects = reconcile(rules, state, update, now, demo.select_responder(rules))
         self._router.index.update(key, state, after)
         self._queue.update_priority(key, after)
         if after == TargetState():
