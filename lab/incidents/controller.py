@@ -1,7 +1,5 @@
 """Let the real controller report the stops that the simulator carries out."""
 
-from evictd.controller.events import effects_of_change
-from evictd.controller.state import TargetState
 from evictd.core.compiled_config import ControllerRules, Rules
 from evictd.core.effects import Emit
 from evictd.core.protocol.constants import (
@@ -11,6 +9,8 @@ from evictd.core.protocol.constants import (
     RequestConditionType,
 )
 from evictd.core.time import Now
+from evictd.eviction_requests.events import effects_of_change
+from evictd.eviction_requests.state import TargetState
 from evictd_schemas import (
     Condition,
     Event,

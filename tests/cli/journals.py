@@ -6,8 +6,8 @@ from typing import Any
 
 from tests.views.bus import FakeBus
 
-from evictd.controller.state import TargetState
 from evictd.core.effects import ControllerEffect, SaveToHistory
+from evictd.eviction_requests.state import TargetState
 from evictd.infra.journal.interface import Row
 from evictd.infra.journal.sqlite import SqliteJournal
 from evictd_schemas import Eviction, topics

@@ -5,8 +5,8 @@ from typing import Any, get_args
 
 from evictd.app.event_log import LoggedEvent
 from evictd.app.pressure_log import Activity, ConditionChange
-from evictd.controller.state import TargetState
 from evictd.core.effects import ControllerEffect, Publish
+from evictd.eviction_requests.state import TargetState
 from evictd.fleet.directory import Registry
 from evictd.gateway.notifications.outbox import Backlog
 from evictd.responder.builtin.policy.outages import SavedState

@@ -7,8 +7,9 @@ from tests.conformance import api_server
 from tests.conformance.protocol_objects import decode, parse_pod, to_time, with_normalized_input
 
 from evictd.core.protocol.constants import UPSTREAM
-from evictd.core.validation import fields, messages
+from evictd.core.validation import fields
 from evictd.core.validation.problem import Problem
+from evictd.eviction_requests import validation as messages
 from evictd_schemas import Eviction, EvictionRequest, EvictionStatus
 
 Given = Mapping[str, Any]

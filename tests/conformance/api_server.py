@@ -11,7 +11,6 @@ from datetime import datetime, timedelta
 
 from msgspec import Struct, structs
 
-from evictd.core.protocol.conditions import REQUESTERS_MAX, find_condition, is_eviction_finished
 from evictd.core.protocol.constants import (
     DEFAULT_PRIORITY,
     DEFAULT_RESPONDER,
@@ -23,12 +22,6 @@ from evictd.core.protocol.constants import (
     ResponderState,
 )
 from evictd.core.protocol.constants import MESSAGE_LENGTH_MAX as RESPONDER_MESSAGE_LENGTH_MAX
-from evictd.core.protocol.responders import (
-    DEFAULT_DEADLINE_SECONDS,
-    RESPONDERS_MAX,
-    responder_sort_key,
-    responder_status,
-)
 from evictd.core.validation import fields
 from evictd.core.validation.declared_responders import (
     PRIORITY_MIN,
@@ -46,8 +39,15 @@ from evictd.core.validation.fields import (
     too_long,
     too_many,
 )
-from evictd.core.validation.messages import enum_problems
 from evictd.core.validation.problem import Problem
+from evictd.eviction_requests.conditions import REQUESTERS_MAX, find_condition, is_eviction_finished
+from evictd.eviction_requests.responders import (
+    DEFAULT_DEADLINE_SECONDS,
+    RESPONDERS_MAX,
+    responder_sort_key,
+    responder_status,
+)
+from evictd.eviction_requests.validation import enum_problems
 from evictd_schemas import Condition, EvictionStatus, ResponderStatus, TargetResponder
 
 CONDITIONS_MAX = 100

@@ -15,9 +15,8 @@ from tests.conformance.protocol_objects import (
 )
 from tests.conformance.protocol_scenarios import assert_same_steps, run_scenario
 
-from evictd.controller import request_sync
-from evictd.core.protocol import conditions, metadata, responders, targets
 from evictd.core.protocol.constants import UPSTREAM, RequestConditionType
+from evictd.eviction_requests import conditions, metadata, request_sync, responders, targets
 from evictd_schemas import (
     Condition,
     Eviction,

@@ -18,9 +18,16 @@ from tests.conformance.protocol_objects import (
     to_time,
 )
 
-from evictd.controller.progress_report_merging import ReportDisposition, classify_report
-from evictd.controller.reconcile import reconcile
-from evictd.controller.state import (
+from evictd.core.compiled_config import ControllerRules, Mode
+from evictd.core.effects import Publish, Tick, WakeAt
+from evictd.core.protocol.constants import UPSTREAM
+from evictd.core.time import Now
+from evictd.core.validation.problem import Problem
+from evictd.eviction_requests.metadata import next_number
+from evictd.eviction_requests.progress_report_merging import ReportDisposition, classify_report
+from evictd.eviction_requests.reconcile import reconcile
+from evictd.eviction_requests.responders import responder_status
+from evictd.eviction_requests.state import (
     ControllerInput,
     EvictionsRecovered,
     PodObserved,
@@ -30,15 +37,8 @@ from evictd.controller.state import (
     TargetState,
     with_eviction,
 )
-from evictd.controller.state_updates import apply_input, target_of
-from evictd.core.compiled_config import ControllerRules, Mode
-from evictd.core.effects import Publish, Tick, WakeAt
-from evictd.core.protocol.constants import UPSTREAM
-from evictd.core.protocol.metadata import next_number
-from evictd.core.protocol.responders import responder_status
-from evictd.core.time import Now
-from evictd.core.validation.messages import request_problems
-from evictd.core.validation.problem import Problem
+from evictd.eviction_requests.state_updates import apply_input, target_of
+from evictd.eviction_requests.validation import request_problems
 from evictd_schemas import (
     Condition,
     Eviction,

@@ -5,19 +5,19 @@ from datetime import datetime, timedelta
 from hypothesis.stateful import RuleBasedStateMachine
 from tests.controller.harness import COPY, DRAIN, START
 
-from evictd.controller.reconcile import reconcile
-from evictd.controller.state import (
+from evictd.core.compiled_config import ControllerRules, Mode
+from evictd.core.effects import Emit, SaveToHistory, WakeAt
+from evictd.core.protocol.constants import FINAL_STATES
+from evictd.core.time import Now
+from evictd.eviction_requests.conditions import has_eviction_intent, is_eviction_finished
+from evictd.eviction_requests.reconcile import reconcile
+from evictd.eviction_requests.state import (
     ControllerInput,
     EvictionsRecovered,
     ReportUpdate,
     TargetState,
     is_dry_run,
 )
-from evictd.core.compiled_config import ControllerRules, Mode
-from evictd.core.effects import Emit, SaveToHistory, WakeAt
-from evictd.core.protocol.conditions import has_eviction_intent, is_eviction_finished
-from evictd.core.protocol.constants import FINAL_STATES
-from evictd.core.time import Now
 from evictd_schemas import DeclaredResponder, Eviction, Pod, Registration, Report
 
 

@@ -6,8 +6,12 @@ from typing import Any
 from msgspec import structs
 
 from evictd.controller.demo import select_responder
-from evictd.controller.reconcile import reconcile
-from evictd.controller.state import (
+from evictd.core.compiled_config import ControllerRules, Mode
+from evictd.core.effects import ControllerEffect, Emit, Tick, WakeAt
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS
+from evictd.core.time import Now
+from evictd.eviction_requests.reconcile import reconcile
+from evictd.eviction_requests.state import (
     ControllerInput,
     EvictionsRecovered,
     PodObserved,
@@ -18,10 +22,6 @@ from evictd.controller.state import (
     RequestUpdate,
     TargetState,
 )
-from evictd.core.compiled_config import ControllerRules, Mode
-from evictd.core.effects import ControllerEffect, Emit, Tick, WakeAt
-from evictd.core.protocol.constants import PRESSURE_REQUESTERS
-from evictd.core.time import Now
 from evictd_schemas import (
     DeclaredResponder,
     Eviction,

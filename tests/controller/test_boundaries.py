@@ -5,22 +5,22 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from msgspec import structs
 
-from evictd.controller.events import effects_of_change
-from evictd.controller.progress_report_merging import (
+from evictd.core.compiled_config import ControllerRules
+from evictd.core.effects import Emit
+from evictd.core.protocol.constants import EVICTD
+from evictd.core.time import Now
+from evictd.eviction_requests.events import effects_of_change
+from evictd.eviction_requests.metadata import merge_owner_references, owner_reference
+from evictd.eviction_requests.progress_report_merging import (
     LATE_REPORT_SECONDS,
     ReportDisposition,
     apply_report,
     classify_report,
 )
-from evictd.controller.request_sync import _check_protection
-from evictd.controller.state import ChainState, ReceivedRequest, ReportUpdate, TargetState
-from evictd.core.compiled_config import ControllerRules
-from evictd.core.effects import Emit
-from evictd.core.protocol.constants import EVICTD
-from evictd.core.protocol.metadata import merge_owner_references, owner_reference
-from evictd.core.protocol.targets import TerminalTimes
-from evictd.core.time import Now
-from evictd.core.validation.messages import CLOCK_SKEW_SECONDS_MAX, future_time_fields
+from evictd.eviction_requests.request_sync import _check_protection
+from evictd.eviction_requests.state import ChainState, ReceivedRequest, ReportUpdate, TargetState
+from evictd.eviction_requests.targets import TerminalTimes
+from evictd.eviction_requests.validation import CLOCK_SKEW_SECONDS_MAX, future_time_fields
 from evictd_schemas import (
     Condition,
     Eviction,

@@ -7,11 +7,11 @@ import pytest
 from msgspec import structs
 from tests.controller.harness import COPY, DRAIN, FIRST, SECOND, START, UID, WEB, TargetHarness
 
-from evictd.controller.state import RequestUpdate
 from evictd.core.effects import Tick
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.time import EARLIEST_TIME as EARLIEST
 from evictd.core.time import LATEST_TIME, add_seconds
+from evictd.eviction_requests.state import RequestUpdate
 from evictd_schemas import (
     EvictionRequest,
     EvictionRequestSpec,

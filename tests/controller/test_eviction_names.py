@@ -3,8 +3,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from evictd.controller.request_sync import natural_sort_key
-from evictd.core.protocol.metadata import eviction_name, next_number
+from evictd.eviction_requests.metadata import eviction_name, next_number
+from evictd.eviction_requests.request_sync import natural_sort_key
 from evictd_schemas.topics import segment_problem
 
 pod_names = st.from_regex(r"[a-z0-9][-a-z0-9.]{0,250}[a-z0-9]?", fullmatch=True) | st.from_regex(

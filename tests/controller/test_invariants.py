@@ -10,7 +10,12 @@ from hypothesis.stateful import initialize, invariant, precondition, rule
 from tests.controller.checked_target import CheckedTarget, make_pod
 from tests.controller.harness import COPY, DRAIN, UID
 
-from evictd.controller.state import (
+from evictd.core.compiled_config import Mode
+from evictd.core.effects import Tick
+from evictd.core.protocol.constants import DEFAULT_RESPONDER, ResponderState
+from evictd.core.time import EARLIEST_TIME, LATEST_TIME
+from evictd.eviction_requests.conditions import is_eviction_finished, is_request_finished
+from evictd.eviction_requests.state import (
     EvictionsRecovered,
     PodObserved,
     RegistrationUpdate,
@@ -18,11 +23,6 @@ from evictd.controller.state import (
     RequestUpdate,
     TargetState,
 )
-from evictd.core.compiled_config import Mode
-from evictd.core.effects import Tick
-from evictd.core.protocol.conditions import is_eviction_finished, is_request_finished
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, ResponderState
-from evictd.core.time import EARLIEST_TIME, LATEST_TIME
 from evictd_schemas import (
     EvictionRequest,
     EvictionRequestSpec,

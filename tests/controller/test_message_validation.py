@@ -9,12 +9,12 @@ import pytest
 
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.time import Now
-from evictd.core.validation.messages import (
+from evictd.core.validation.problem import Problem
+from evictd.eviction_requests.validation import (
     published_request_problems,
     registration_problems,
     report_problems,
 )
-from evictd.core.validation.problem import Problem
 from evictd_schemas import EvictionRequest, Registration, Report, RetryableFailure
 
 RULES = ControllerRules(node="edge", hard_requesters=("evictd.io/node-pressure",))

@@ -4,9 +4,9 @@ import pytest
 from msgspec import structs
 from tests.controller.harness import FIRST, SECOND, UID, WEB, TargetHarness
 
-from evictd.controller.state import EvictionsRecovered, TargetState
 from evictd.core.compiled_config import Mode
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd.eviction_requests.state import EvictionsRecovered, TargetState
 from evictd_schemas import Eviction, EvictionSpec, Metadata, PodTarget, Target
 
 CANCELED = ("CanceledDueToNoRequesters", "No active requesters with eviction intent.")

@@ -5,8 +5,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from tests.controller.harness import MOVER, TargetHarness
 
-from evictd.core.protocol.conditions import REQUESTERS_MAX, merge_requesters
 from evictd.core.protocol.constants import NODE_PRESSURE
+from evictd.eviction_requests.conditions import REQUESTERS_MAX, merge_requesters
 from evictd_schemas import EvictionRequest, EvictionRequestSpec, Metadata
 
 FIRST = datetime(2026, 11, 30, 8, tzinfo=UTC)

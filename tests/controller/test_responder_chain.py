@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from evictd.core.protocol.constants import FINAL_STATES, InterruptionReason, ResponderState
-from evictd.core.protocol.responders import (
+from evictd.eviction_requests.responders import (
     TRANSITIONS,
     Chain,
     ResponderActivity,

@@ -2,12 +2,12 @@
 
 from datetime import UTC, datetime
 
-from evictd.controller.reconcile import reconcile
-from evictd.controller.responder_chain_preview import preview_chain
-from evictd.controller.state import PodObserved, RequestUpdate, TargetState
 from evictd.core.compiled_config import ControllerRules, Mode
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, EVICTD
 from evictd.core.time import Now
+from evictd.eviction_requests.reconcile import reconcile
+from evictd.eviction_requests.responder_chain_preview import preview_chain
+from evictd.eviction_requests.state import PodObserved, RequestUpdate, TargetState
 from evictd_schemas import (
     DeclaredResponder,
     EvictionRequest,

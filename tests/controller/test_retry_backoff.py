@@ -8,8 +8,6 @@ from hypothesis import strategies as st
 from msgspec import structs
 from tests.controller.harness import SECOND, WEB, TargetHarness
 
-from evictd.controller.request_sync import backoff_end
-from evictd.core.protocol.conditions import CANCELED, EXHAUSTED, DesiredConditions, apply_verdict
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     EVICTD,
@@ -17,6 +15,13 @@ from evictd.core.protocol.constants import (
     ROUND_PAUSE_SECONDS_MAX,
     UPSTREAM,
 )
+from evictd.eviction_requests.conditions import (
+    CANCELED,
+    EXHAUSTED,
+    DesiredConditions,
+    apply_verdict,
+)
+from evictd.eviction_requests.request_sync import backoff_end
 from evictd_schemas import Eviction, EvictionStatus, Pod
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)

@@ -10,7 +10,7 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 PURE = re.compile(
-    r"services/evictd/(core/|responder/handler_state_machine|responder/builtin/policy/"
+    r"services/evictd/(core/|eviction_requests/|responder/handler_state_machine|responder/builtin/policy/"
     r"|(evaluator|evictor|controller)/(?!service|message_routing|commands/hold))"
 )
 

@@ -12,7 +12,7 @@ PROSE = re.compile(r"\w,? \w|^; $")
 READERS = {
     "core/protocol/older_releases.py": "evictd's earlier releases",
     "doctor/checks/broker.py": "the broker's refusals",
-    "responder/builtin/policy/kubernetes_default_responder.py": "the upstream message format",
+    "eviction_requests/kubernetes_default_responder.py": "the upstream message format",
     "runtimes/kubernetes/runtime.py": "the API server's refusals",
 }
 """The modules that search sentences, and whose sentences those are."""

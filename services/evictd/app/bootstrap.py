@@ -185,7 +185,7 @@ class Application:
             )
         if Role.CONTROLLER in self.roles:
             from evictd.controller.service import Controller
-            from evictd.controller.state import TargetState
+            from evictd.eviction_requests.state import TargetState
 
             yield WorkerSpec(
                 role=Role.CONTROLLER,

@@ -18,11 +18,11 @@ from evictd.cli.ranking_input import build_snapshot
 from evictd.config import rules_of
 from evictd.core import structs
 from evictd.core.errors import HostError
-from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import RequestConditionType
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.core.workloads.policy import allows_restore
+from evictd.eviction_requests.conditions import is_condition_true
 from evictd.evictor.commands.operator_commands import describe_hold
 from evictd.evictor.selection.explanation import explain_ranking
 from evictd.infra.runtime_directory import runtime_directory

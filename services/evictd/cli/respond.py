@@ -16,8 +16,8 @@ from evictd.config.validation.commands import command_problems
 from evictd.config.validation.responders import exec_problem, webhook_problem
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import CENTRAL_NODE
-from evictd.core.protocol.responders import REGISTERED_PRIORITY
 from evictd.core.validation.declared_responders import PRIORITY_MAX, PRIORITY_MIN
+from evictd.eviction_requests.responders import REGISTERED_PRIORITY
 from evictd.responder.api import TIMEOUT_SECONDS
 from evictd.responder.broker_connection import ALL_NODES, serve_until_signal
 from evictd.responder.from_config import build_responders

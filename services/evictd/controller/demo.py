@@ -2,8 +2,15 @@
 
 from collections.abc import Iterable
 
-from evictd.controller import progress_report_merging
-from evictd.controller.state import (
+from evictd.core import structs
+from evictd.core.compiled_config import ControllerRules, Rules
+from evictd.core.events.evictions import Evicted
+from evictd.core.protocol.constants import DEFAULT_RESPONDER, RequestConditionType
+from evictd.core.time import Now
+from evictd.eviction_requests import progress_report_merging, targets
+from evictd.eviction_requests.conditions import Conditions, is_condition_true
+from evictd.eviction_requests.responders import active_responder_status
+from evictd.eviction_requests.state import (
     ControllerInput,
     PodObserved,
     ReportUpdate,
@@ -13,15 +20,7 @@ from evictd.controller.state import (
     protocol_time,
     with_eviction,
 )
-from evictd.controller.state_updates import target_of
-from evictd.core import structs
-from evictd.core.compiled_config import ControllerRules, Rules
-from evictd.core.events.evictions import Evicted
-from evictd.core.protocol import targets
-from evictd.core.protocol.conditions import Conditions, is_condition_true
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, RequestConditionType
-from evictd.core.protocol.responders import active_responder_status
-from evictd.core.time import Now
+from evictd.eviction_requests.state_updates import target_of
 from evictd_schemas import Eviction, Report
 
 STOPPED = "simulated stop on a demo node; no process was signalled"

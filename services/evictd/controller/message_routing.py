@@ -16,14 +16,31 @@ from typing import Any
 
 from msgspec import Struct, json
 
-from evictd.controller.events import request_topic
-from evictd.controller.progress_report_merging import (
+from evictd.core import structs
+from evictd.core.compiled_config import ControllerRules, PodList
+from evictd.core.observations import (
+    is_duplicate,
+    merge_observation,
+    observation_problems,
+)
+from evictd.core.protocol.constants import ONLINE_STATUSES, PRESSURE_REQUESTERS, PresenceStatus
+from evictd.core.time import Now, observation_moment
+from evictd.core.validation.authorship import is_hand_published
+from evictd.core.validation.fields import too_many
+from evictd.core.validation.problem import Problem
+from evictd.core.workloads.host_processes import process_pods
+from evictd.core.workloads.processes import list_targets
+from evictd.eviction_requests.conditions import has_eviction_intent
+from evictd.eviction_requests.events import request_topic
+from evictd.eviction_requests.metadata import next_number
+from evictd.eviction_requests.progress_report_merging import (
     ReportDisposition,
     classify_report,
     find_eviction,
 )
-from evictd.controller.request_sync import awaits_observation, is_settled
-from evictd.controller.state import (
+from evictd.eviction_requests.request_sync import awaits_observation, is_settled
+from evictd.eviction_requests.responders import active_responder
+from evictd.eviction_requests.state import (
     ControllerInput,
     NodeExpired,
     PodObserved,
@@ -34,28 +51,11 @@ from evictd.controller.state import (
     RequestUpdate,
     TargetState,
 )
-from evictd.core import structs
-from evictd.core.compiled_config import ControllerRules, PodList
-from evictd.core.observations import (
-    is_duplicate,
-    merge_observation,
-    observation_problems,
-)
-from evictd.core.protocol.conditions import has_eviction_intent
-from evictd.core.protocol.constants import ONLINE_STATUSES, PRESSURE_REQUESTERS, PresenceStatus
-from evictd.core.protocol.metadata import next_number
-from evictd.core.protocol.responders import active_responder
-from evictd.core.time import Now, observation_moment
-from evictd.core.validation.authorship import is_hand_published
-from evictd.core.validation.fields import too_many
-from evictd.core.validation.messages import (
+from evictd.eviction_requests.validation import (
     published_request_problems,
     registration_problems,
     report_problems,
 )
-from evictd.core.validation.problem import Problem
-from evictd.core.workloads.host_processes import process_pods
-from evictd.core.workloads.processes import list_targets
 from evictd.infra.limits import REGISTRATION_BYTES_MAX, ByteBudget
 from evictd.infra.worker.decoder import DecodedMessage
 from evictd_schemas import (

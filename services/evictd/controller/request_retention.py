@@ -24,8 +24,8 @@ from msgspec import json
 from evictd.controller.withdrawals import Retention, Withdrawals
 from evictd.core.bounded import store_recent
 from evictd.core.network import bridge_topics
-from evictd.core.protocol.conditions import has_eviction_intent
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
+from evictd.eviction_requests.conditions import has_eviction_intent
 from evictd.infra.bus import Delivery, RetainedSnapshot
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.ignored_message_events import Notices

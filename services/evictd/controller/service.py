@@ -15,9 +15,6 @@ from typing import Any
 import anyio
 
 from evictd.controller import demo
-from evictd.controller.clock_jumps import has_plausible_times
-from evictd.controller.events import request_topic, status_topic
-from evictd.controller.heartbeat_deadlines import SNAPSHOT_GRACE_SECONDS
 from evictd.controller.ignored_input import (
     describe_unused_results,
     describe_unused_terms,
@@ -26,21 +23,29 @@ from evictd.controller.ignored_input import (
     explain_repeated_report,
 )
 from evictd.controller.message_routing import InboxEntry, MessageRouter, parse_key, target_key
-from evictd.controller.progress_report_merging import ReportDisposition
-from evictd.controller.reconcile import reconcile
 from evictd.controller.request_retention import RequestRetention
-from evictd.controller.state import ControllerInput, EvictionsRecovered, RequestUpdate, TargetState
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import ControllerEffect, Retract, SaveToHistory, Tick, without_revision
 from evictd.core.observations import NODE_EXPIRY_SECONDS
-from evictd.core.protocol.conditions import has_eviction_intent, is_pressure_request
 from evictd.core.protocol.constants import EVICTD
-from evictd.core.protocol.metadata import eviction_topic
 from evictd.core.time import Now
 from evictd.core.validation.authorship import is_hand_written
-from evictd.core.validation.messages import eviction_problems
 from evictd.core.validation.problem import Problem
+from evictd.eviction_requests.clock_jumps import has_plausible_times
+from evictd.eviction_requests.conditions import has_eviction_intent, is_pressure_request
+from evictd.eviction_requests.events import request_topic, status_topic
+from evictd.eviction_requests.heartbeat_deadlines import SNAPSHOT_GRACE_SECONDS
+from evictd.eviction_requests.metadata import eviction_topic
+from evictd.eviction_requests.progress_report_merging import ReportDisposition
+from evictd.eviction_requests.reconcile import reconcile
+from evictd.eviction_requests.state import (
+    ControllerInput,
+    EvictionsRecovered,
+    RequestUpdate,
+    TargetState,
+)
+from evictd.eviction_requests.validation import eviction_problems
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.ignored_message_events import Notices
 from evictd.infra.limits import ByteBudget

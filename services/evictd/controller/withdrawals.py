@@ -10,8 +10,8 @@ from datetime import datetime
 from enum import StrEnum
 
 from evictd.core import structs
-from evictd.core.protocol.conditions import NEVER
 from evictd.core.protocol.constants import Intent
+from evictd.eviction_requests.conditions import NEVER
 from evictd_schemas import EvictionRequest, EvictionRequestSpec, Metadata, Target
 
 WITHDRAWALS_MAX = 1_000

@@ -8,7 +8,7 @@ runs, replay, simulation and conformance tests can therefore run the same code.
 - `workloads`: a workload's identity, resources and settings
 - `usage`: usage over time
 - `disk`: disk items, and what a reclaim keeps
-- `protocol`: the rules for requests, Evictions, responders, orders and holds
+- `protocol`: the constants of the eviction protocol, and the rules for orders and holds
 - `events`: the definition of every event
 - `validation`: message decoding and validation
 - `text`: shared sentences and formats

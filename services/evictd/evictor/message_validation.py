@@ -8,8 +8,8 @@ from evictd.core.protocol.holds import CommandVerb
 from evictd.core.protocol.orders import OrderState
 from evictd.core.validation import fields
 from evictd.core.validation.fields import invalid, too_many
-from evictd.core.validation.messages import enum_problems
 from evictd.core.validation.problem import Problem
+from evictd.eviction_requests.validation import enum_problems
 from evictd_schemas import OperatorCommand, OrderStatus, Pressure, Stopped
 
 THRESHOLDS_MAX = 1_000

@@ -10,18 +10,18 @@ import msgspec
 import structlog
 
 from evictd.app import event_log
-from evictd.controller.events import was_oom_killed
 from evictd.core import structs
 from evictd.core.bounded import drop_oldest
 from evictd.core.errors import EvictdError
 from evictd.core.events.definition import event_title, find_definition
 from evictd.core.protocol.annotations import read_annotations
-from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import RequestConditionType
 from evictd.core.protocol.older_releases import is_dashboard_preview
-from evictd.core.protocol.outcomes import WarningKind, is_restarting, list_warnings
 from evictd.core.text.plain_words import describe_interruption, growth_seconds, name_participants
 from evictd.core.workloads.processes import find_process_workload
+from evictd.eviction_requests.conditions import is_condition_true
+from evictd.eviction_requests.events import was_oom_killed
+from evictd.eviction_requests.outcomes import WarningKind, is_restarting, list_warnings
 from evictd.gateway.models import FinishedEviction, LastEviction, NodeEvent, ResponderResult
 from evictd.gateway.signal_history import SignalHistory
 from evictd.infra.concurrency import in_thread

@@ -11,16 +11,20 @@ from typing import Any, TypeAlias
 import msgspec
 
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.protocol.conditions import failure_reason, is_condition_true, is_request_finished
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     KUBERNETES_REQUEST_PREFIX,
     Intent,
     RequestConditionType,
 )
-from evictd.core.protocol.responders import active_responder
 from evictd.core.time import Now
-from evictd.core.validation.messages import published_request_problems, report_problems
+from evictd.eviction_requests.conditions import (
+    failure_reason,
+    is_condition_true,
+    is_request_finished,
+)
+from evictd.eviction_requests.responders import active_responder
+from evictd.eviction_requests.validation import published_request_problems, report_problems
 from evictd_schemas import (
     Condition,
     Eviction,

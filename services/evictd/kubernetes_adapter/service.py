@@ -20,17 +20,17 @@ from msgspec import UNSET, Raw, UnsetType
 
 from evictd.client import Cache, Change
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.protocol.conditions import (
+from evictd.core.protocol.constants import KUBERNETES_REQUEST_PREFIX, ConditionReason, Intent
+from evictd.core.time import truncate_to_second
+from evictd.core.workloads.kubernetes_pods import PodObject
+from evictd.eviction_requests.conditions import (
     CANCELED,
     GONE,
     DesiredConditions,
     apply_verdict,
     failure,
 )
-from evictd.core.protocol.constants import KUBERNETES_REQUEST_PREFIX, ConditionReason, Intent
-from evictd.core.protocol.metadata import merge_labels
-from evictd.core.time import truncate_to_second
-from evictd.core.workloads.kubernetes_pods import PodObject
+from evictd.eviction_requests.metadata import merge_labels
 from evictd.infra.bus import RetainedSnapshot, Router
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.mqtt import MqttLink

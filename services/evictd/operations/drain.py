@@ -11,9 +11,9 @@ from evictd.client import Cache
 from evictd.core.compiled_config import Mode
 from evictd.core.protocol.constants import RetryCause
 from evictd.core.protocol.older_releases import read_configured_mode
-from evictd.core.protocol.responders import active_responder_status
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active, pod_reference
+from evictd.eviction_requests.responders import active_responder_status
 from evictd.operations.drain_plan import DrainState, DrainStep
 from evictd.operations.eviction_requests import (
     RequestHandle,

@@ -17,12 +17,6 @@ from evictd.core.events.workers import MessageRejected
 from evictd.core.protocol.annotations import (
     RequestAnnotations,
 )
-from evictd.core.protocol.conditions import (
-    failure_reason,
-    find_condition,
-    is_condition_true,
-    is_request_finished,
-)
 from evictd.core.protocol.constants import (
     CLI_PARTICIPANT,
     DEFAULT_RESPONDER,
@@ -33,13 +27,17 @@ from evictd.core.protocol.constants import (
     RequestType,
     ResponderState,
 )
-from evictd.core.protocol.outcomes import is_restarting, list_warnings, summarize_warnings
-from evictd.core.protocol.responders import (
-    active_responder_status,
-)
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.plain_words import name_participant
 from evictd.core.time import format_time
+from evictd.eviction_requests.conditions import (
+    failure_reason,
+    find_condition,
+    is_condition_true,
+    is_request_finished,
+)
+from evictd.eviction_requests.outcomes import is_restarting, list_warnings, summarize_warnings
+from evictd.eviction_requests.responders import active_responder_status
 from evictd.evictor.requests.builder import request_name
 from evictd.operations.name_lookup import (
     find_workload,

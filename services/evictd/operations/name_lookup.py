@@ -7,10 +7,10 @@ from typing import TypeVar
 from evictd.client import Cache, CacheEntry
 from evictd.core.demo.detection import NodeKind
 from evictd.core.errors import NotFoundError
-from evictd.core.protocol.targets import is_terminal
 from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import list_reported
+from evictd.eviction_requests.targets import is_terminal
 from evictd.views.resources.demo_nodes import (
     classify_node,
     describe_simulated_stop,

@@ -9,12 +9,12 @@ from datetime import UTC, datetime
 import anyio
 
 from evictd.client import Cache
-from evictd.controller.request_sync import natural_sort_key
 from evictd.core.errors import HostError, InputError, NotFoundError
 from evictd.core.text.restore_outlook import suggest_restore
 from evictd.core.workloads.identity import list_exact_names
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
+from evictd.eviction_requests.request_sync import natural_sort_key
 from evictd.operations.name_lookup import find_workload, list_services, pod_names, resolve_name
 from evictd.views.health.node_health import explain_unreachable
 from evictd.views.operator_actions.actions import explain_missing_restart_support

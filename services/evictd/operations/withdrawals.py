@@ -8,22 +8,22 @@ from msgspec import Struct
 
 from evictd.client import Cache, CacheEntry
 from evictd.core.errors import InputError
-from evictd.core.protocol.conditions import (
-    has_eviction_intent,
-    is_condition_true,
-    is_eviction_finished,
-    is_request_finished,
-)
 from evictd.core.protocol.constants import (
     CLI_PARTICIPANT,
     DEFAULT_RESPONDER,
     Intent,
     RequestConditionType,
 )
-from evictd.core.protocol.responders import is_past_point_of_no_return
 from evictd.core.text.plain_words import name_participants
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
+from evictd.eviction_requests.conditions import (
+    has_eviction_intent,
+    is_condition_true,
+    is_eviction_finished,
+    is_request_finished,
+)
+from evictd.eviction_requests.responders import is_past_point_of_no_return
 from evictd.operations.eviction_requests import CLEAR_TIMEOUT_SECONDS, find_eviction
 from evictd.operations.name_lookup import find_one, list_known_pods, request_names, resolve_name
 from evictd.views.health.node_health import explain_unresponsive

@@ -19,7 +19,7 @@ from typing import TypeAlias
 
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import HEARTBEAT_SECONDS
-from evictd.core.validation.messages import registration_problems
+from evictd.eviction_requests.validation import registration_problems
 from evictd.infra.bus.workload_topics import ExternalTopics, TopicSubscription, filter_problem
 from evictd.responder.handler_state_machine import CancelReason
 from evictd_schemas import Eviction, LabelSelector, PodReference, Reason, Registration

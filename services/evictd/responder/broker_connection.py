@@ -23,7 +23,7 @@ from evictd.client import Cache, connect
 from evictd.core import structs
 from evictd.core.errors import EvictdError, PeerError
 from evictd.core.protocol.constants import ONLINE_STATUSES
-from evictd.core.protocol.responders import DEFAULT_DEADLINE_SECONDS, active_responder
+from evictd.eviction_requests.responders import DEFAULT_DEADLINE_SECONDS, active_responder
 from evictd.infra import logs
 from evictd.infra.bus import Delivery, RetainedSnapshot, Router
 from evictd.infra.bus.address import Address, parse_address

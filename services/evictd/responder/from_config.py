@@ -5,7 +5,7 @@ from functools import partial
 
 from evictd.config.validation.responders import responder_topics
 from evictd.core.protocol.constants import SUCCESS_KEPT_SECONDS
-from evictd.core.protocol.responders import DEFAULT_DEADLINE_SECONDS
+from evictd.eviction_requests.responders import DEFAULT_DEADLINE_SECONDS
 from evictd.infra.bus.address import Address
 from evictd.responder.api import TIMEOUT_SECONDS, Responder
 from evictd.responder.command_hook import Command, CommandSlots

@@ -11,9 +11,9 @@ import structlog
 
 from evictd.client import connect
 from evictd.core.errors import HostError, PeerError
-from evictd.core.protocol.responders import responder_status
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
+from evictd.eviction_requests.responders import responder_status
 from evictd.infra.bus.address import Address
 from evictd.responder.api import Work
 from evictd.responder.command_hook import Command

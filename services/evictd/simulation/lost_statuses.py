@@ -7,7 +7,7 @@ evictor in that process did see the status, which repeats the conditions of the 
 
 from collections.abc import Iterator, Sequence
 
-from evictd.core.protocol.conditions import is_eviction_finished, transition_time
+from evictd.eviction_requests.conditions import is_eviction_finished, transition_time
 from evictd.evictor.inputs import EvictionUpdate, EvictorInput, RequestStatusUpdate
 from evictd.evictor.state.evictions import TrackedRequest
 from evictd_schemas import Eviction, RequestStatus

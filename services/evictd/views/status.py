@@ -16,7 +16,6 @@ from evictd.core.observations import all_conditions_unknown
 from evictd.core.protocol.constants import ConditionStatus, PresenceStatus
 from evictd.core.protocol.drains import describe_drain, format_restore_command
 from evictd.core.protocol.older_releases import read_configured_mode
-from evictd.core.protocol.responders import active_responder
 from evictd.core.signals.data_disks import signals_of
 from evictd.core.signals.names import (
     IMAGEFS_AVAILABLE,
@@ -27,6 +26,7 @@ from evictd.core.signals.names import (
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
 from evictd.evaluator.reading_plausibility import effective_readings
+from evictd.eviction_requests.responders import active_responder
 from evictd.evictor.disk.selection import stops_only_writer
 from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import PressureUpdate

@@ -11,9 +11,9 @@ from typing import Any
 import msgspec
 
 from evictd.controller.service import Controller
-from evictd.controller.state import TargetState
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import OwnedMessage
+from evictd.eviction_requests.state import TargetState
 from evictd.infra.bus import Delivery, Listener, RetainedSnapshot, Router
 from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline

@@ -16,8 +16,8 @@ from tests.controller.service.harness import (
     web_with_drain,
 )
 
-from evictd.controller.state import TargetState
 from evictd.core.effects import BusEffect
+from evictd.eviction_requests.state import TargetState
 from evictd.infra.bus import RetainedSnapshot, Router
 from evictd.infra.journal.interface import Codec, MemoryJournal
 

@@ -8,7 +8,7 @@ import pytest
 from msgspec import structs
 from tests.controller.service.harness import DEFAULT, OTHER, WEB, ControllerHarness, web
 
-from evictd.controller.unlisted_targets import OBSERVATION_DELAY_SECONDS
+from evictd.eviction_requests.unlisted_targets import OBSERVATION_DELAY_SECONDS
 
 pytestmark = pytest.mark.looptime
 

@@ -1,13 +1,7 @@
 """The rules of the messages that several workers share.
 
-The Kubernetes EvictionRequest API:
-
-- `constants`: enum values, well-known names and evictd's differences from upstream.
-- `conditions`: the Failed and TargetEvicted conditions, and the requester list.
-- `metadata`: an Eviction's name, topics, labels and owner references.
-- `responders`: the responder chain and its state machine.
-- `targets`: whether and when a target pod terminated.
-- `outcomes`: how an Eviction ended.
+`constants` has the enum values and well-known names of the Kubernetes EvictionRequest API, and
+evictd's differences from upstream. The rules of that API are in `evictd.eviction_requests`.
 
 evictd's additions:
 

@@ -13,7 +13,6 @@ from evictd.collector.schedule import STALL_MICROSECONDS, SYSTEM_PRESSURE, WINDO
 from evictd.collector.sources import disk, memory, psi
 from evictd.collector.sources.kernel_files import is_host_root, is_nested_host
 from evictd.collector.sources.starvation import count_refaults
-from evictd.controller.state import TargetState
 from evictd.core.errors import HostError
 from evictd.core.signals.data_disks import mount_point_of
 from evictd.core.signals.filesystems import CONTAINERFS, filesystem_paths, path_for_signal
@@ -28,6 +27,7 @@ from evictd.doctor.checks.host import (
     Sysctls,
 )
 from evictd.doctor.probes.processes import read_apparmor_profile
+from evictd.eviction_requests.state import TargetState
 from evictd.infra.broker.directory import BrokerDirectory
 from evictd.infra.files import find_quarantined, modification_time, try_parse_number
 from evictd.infra.journal import store

@@ -12,7 +12,6 @@ from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import Publish
 from evictd.core.protocol.annotations import RequestAnnotations, add_annotations, read_annotations
-from evictd.core.protocol.conditions import failure_reason, is_condition_true
 from evictd.core.protocol.constants import (
     LOCAL_STORAGE,
     NODE_PRESSURE,
@@ -28,6 +27,7 @@ from evictd.core.signals.quantities import format_bytes, format_exact
 from evictd.core.text.formatting import format_kubelet_threshold
 from evictd.core.time import Now
 from evictd.core.workloads.pods import MEMORY, container_request, memory_bytes, pod_reference
+from evictd.eviction_requests.conditions import failure_reason, is_condition_true
 from evictd.evictor.inputs import RetainedRequest
 from evictd.evictor.requests.grace import pressure_grace_seconds
 from evictd.evictor.requests.storage_limits import LimitViolation

@@ -16,7 +16,6 @@ from evictd.core.effects import BusEffect, Retract
 from evictd.core.protocol.annotations import (
     read_annotations,
 )
-from evictd.core.protocol.conditions import is_condition_true, is_eviction_finished
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     NODE_PRESSURE,
@@ -31,6 +30,7 @@ from evictd.core.workloads.host_processes import process_uids
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import allows_restart
 from evictd.core.workloads.restart_level import RESTART_SIGNAL
+from evictd.eviction_requests.conditions import is_condition_true, is_eviction_finished
 from evictd.evictor.disk.reclaim import follow_attempts
 from evictd.evictor.inputs import (
     EvictionUpdate,

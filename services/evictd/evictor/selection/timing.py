@@ -7,10 +7,10 @@ therefore waits for a hard threshold, which growth that fits never reaches.
 import math
 
 from evictd.core.compiled_config import Rules
-from evictd.core.protocol.responders import handles_pod
 from evictd.core.signals.names import SWAP_AVAILABLE
 from evictd.core.workloads.policy import EvictionAction
 from evictd.core.workloads.processes import RUNTIME_TIMEOUTS_SECONDS
+from evictd.eviction_requests.responders import handles_pod
 from evictd.evictor.requests.grace import pressure_grace_seconds
 from evictd.evictor.selection.policies.common import VictimChoice
 from evictd.evictor.state import EvictorState

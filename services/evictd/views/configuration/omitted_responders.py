@@ -4,10 +4,10 @@ from collections.abc import Iterator, Sequence
 
 from evictd.config.errors import Note
 from evictd.config.validation.responders import build_registration
-from evictd.controller.responder_chain_preview import preview_chain
 from evictd.core.protocol.constants import EVICTD
-from evictd.core.protocol.responders import describe_omitted
 from evictd.core.workloads.names import qualified_name
+from evictd.eviction_requests.responder_chain_preview import preview_chain
+from evictd.eviction_requests.responders import describe_omitted
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration
 

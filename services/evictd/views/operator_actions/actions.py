@@ -7,13 +7,13 @@ from enum import StrEnum
 from msgspec import Struct
 
 from evictd.client import Cache
-from evictd.controller.request_sync import check_request_target, check_request_terms
 from evictd.core.compiled_config import Mode
 from evictd.core.protocol.constants import EVICTD, RESTART_FEATURE, Intent
 from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.core.workloads.policy import is_freed_by_stop
+from evictd.eviction_requests.request_sync import check_request_target, check_request_terms
 from evictd.infra.broker.acl import GATEWAY
 from evictd.views.health.node_health import explain_unreachable, list_protecting_workers
 from evictd.views.predictions.forecasts import list_current_forecasts

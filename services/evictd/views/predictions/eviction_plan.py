@@ -5,21 +5,25 @@ from dataclasses import dataclass
 from typing import Any
 
 from evictd.client import Cache
-from evictd.controller.heartbeat_deadlines import RECONNECT_TIMEOUT_SECONDS
-from evictd.controller.responder_chain_preview import ChainPreview, PlannedResponder, preview_chain
 from evictd.core.compiled_config import Budget
 from evictd.core.protocol.constants import EVICTD
-from evictd.core.protocol.responders import describe_omitted
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import EvictionAction
+from evictd.eviction_requests.heartbeat_deadlines import RECONNECT_TIMEOUT_SECONDS
+from evictd.eviction_requests.kubernetes_default_responder import (
+    PAUSE_BASE_SECONDS,
+    PAUSE_MAX_SECONDS,
+)
+from evictd.eviction_requests.responder_chain_preview import (
+    ChainPreview,
+    PlannedResponder,
+    preview_chain,
+)
+from evictd.eviction_requests.responders import describe_omitted
 from evictd.responder.builtin.policy.disruption_budgets import (
     NodeWorkloads,
     check_budgets,
     stopped_pod,
-)
-from evictd.responder.builtin.policy.kubernetes_default_responder import (
-    PAUSE_BASE_SECONDS,
-    PAUSE_MAX_SECONDS,
 )
 from evictd.views.resources.demo_nodes import get_current_observation
 from evictd.views.text.formatting import EMPTY_CELL, format_duration, format_table

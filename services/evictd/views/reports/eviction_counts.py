@@ -7,10 +7,10 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import RequestConditionType
-from evictd.core.protocol.outcomes import is_restarting
 from evictd.core.workloads.processes import find_process_workload
+from evictd.eviction_requests.conditions import is_condition_true
+from evictd.eviction_requests.outcomes import is_restarting
 from evictd.views.resources.evictions import end_time
 from evictd_schemas import Eviction
 

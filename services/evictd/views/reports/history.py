@@ -15,8 +15,6 @@ import msgspec
 
 from evictd.app.credentials import state_directory_of
 from evictd.app.event_log import read_events
-from evictd.controller.events import last_started_responder
-from evictd.controller.state import TargetState
 from evictd.core.errors import HostError, NotFoundError
 from evictd.core.events.definition import event_title
 from evictd.core.events.envelope import read_data
@@ -24,10 +22,12 @@ from evictd.core.events.evictions import EvictionResult, ProcessEvicted, Respond
 from evictd.core.protocol.annotations import read_annotations
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
 from evictd.core.protocol.older_releases import is_simulated_stop
-from evictd.core.protocol.outcomes import is_restarting, summarize_warnings
 from evictd.core.text.plain_words import describe_reason, name_participant, name_participants
 from evictd.core.workloads.policy import RestorePolicy
 from evictd.core.workloads.processes import find_process_workload, is_process
+from evictd.eviction_requests.events import last_started_responder
+from evictd.eviction_requests.outcomes import is_restarting, summarize_warnings
+from evictd.eviction_requests.state import TargetState
 from evictd.infra.files import find_quarantined
 from evictd.infra.journal.store import read_events as read_journal_events
 from evictd.infra.journal.store import read_history, read_states

@@ -6,7 +6,6 @@ from datetime import datetime
 from evictd.client import Cache, CacheEntry
 from evictd.core.events.definition import event_title
 from evictd.core.events.envelope import read_data
-from evictd.core.protocol.responders import active_responder
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.plain_words import describe_reason
@@ -15,6 +14,7 @@ from evictd.core.workloads.classification import (
     is_restarted_as_cause,
 )
 from evictd.core.workloads.names import qualified_name
+from evictd.eviction_requests.responders import active_responder
 from evictd.views.disk.usage import format_disk_usage, format_write_rates
 from evictd.views.resources.evictions import (
     NO_STATUS,

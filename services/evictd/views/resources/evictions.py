@@ -7,17 +7,17 @@ from typing import Any
 import msgspec
 
 from evictd.client import Cache, CacheEntry
-from evictd.core.protocol.conditions import failure_reason, find_condition, is_condition_true
 from evictd.core.protocol.constants import (
     ConditionReason,
     Intent,
     RequestConditionType,
     RequestType,
 )
-from evictd.core.protocol.outcomes import is_restarting
-from evictd.core.protocol.responders import active_responder_status
 from evictd.core.text.plain_words import describe_failure, describe_reason
 from evictd.core.workloads.processes import find_process_workload
+from evictd.eviction_requests.conditions import failure_reason, find_condition, is_condition_true
+from evictd.eviction_requests.outcomes import is_restarting
+from evictd.eviction_requests.responders import active_responder_status
 from evictd.views.text.formatting import (
     EMPTY_CELL,
     Item,

@@ -12,15 +12,15 @@ from evictd.core.protocol.constants import (
     PresenceStatus,
     ResponderState,
 )
-from evictd.core.protocol.responders import (
+from evictd.core.text.diagnosis import Diagnosis
+from evictd.core.text.plain_words import describe_interruption
+from evictd.core.workloads.names import qualified_name
+from evictd.eviction_requests.responders import (
     DEFAULT_DEADLINE_SECONDS,
     REGISTERED_PRIORITY,
     responder_status,
     sort_chain,
 )
-from evictd.core.text.diagnosis import Diagnosis
-from evictd.core.text.plain_words import describe_interruption
-from evictd.core.workloads.names import qualified_name
 from evictd.views.resources.evictions import build_message_document
 from evictd.views.text.formatting import (
     EMPTY_CELL,

@@ -11,9 +11,8 @@ from datetime import timedelta
 from evictd.core import structs
 from evictd.core.effects import PodEvictionOutcome, StopOutcome, StopResult
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
-from evictd.core.protocol.responders import responder_status
 from evictd.core.time import Now, truncate_to_second
-from evictd.responder.builtin.policy.kubernetes_default_responder import (
+from evictd.eviction_requests.kubernetes_default_responder import (
     PAUSE_BASE_SECONDS,
     PAUSE_MAX_SECONDS,
     EvictionResponse,
@@ -21,6 +20,7 @@ from evictd.responder.builtin.policy.kubernetes_default_responder import (
     handle_response,
     sync_eviction,
 )
+from evictd.eviction_requests.responders import responder_status
 from evictd.responder.builtin.policy.state import Phase, StopState
 from evictd_schemas import Eviction, Report, ResponderStatus, RetryableFailure
 

@@ -19,7 +19,6 @@ from evictd.core.protocol.constants import (
     RetryCause,
 )
 from evictd.core.protocol.drains import record_drain
-from evictd.core.protocol.metadata import report_topic
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.time import Now, add_seconds, truncate_to_second
 from evictd.core.workloads.kinds import is_replaced
@@ -28,10 +27,11 @@ from evictd.core.workloads.pods import restore_memory_bytes, restore_process_cou
 from evictd.core.workloads.policy import RestorePolicy, allows_restore
 from evictd.core.workloads.processes import is_process
 from evictd.core.workloads.restore_waits import FOREGROUND_RUN
-from evictd.responder.builtin.policy.kubernetes_default_responder import (
+from evictd.eviction_requests.kubernetes_default_responder import (
     PAUSE_BASE_SECONDS,
     PAUSE_MAX_SECONDS,
 )
+from evictd.eviction_requests.metadata import report_topic
 from evictd.responder.builtin.policy.state import Phase, ResponderEffect, StopState
 from evictd_schemas import (
     Eviction,

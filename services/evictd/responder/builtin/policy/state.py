@@ -10,9 +10,9 @@ from typing import TypeAlias
 from msgspec import Struct
 
 from evictd.core.effects import Assigned, BusEffect, StartOutcome, Stop, StopOutcome
-from evictd.core.protocol.conditions import is_eviction_finished
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, ResponderState
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME
+from evictd.eviction_requests.conditions import is_eviction_finished
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads
 from evictd_schemas import Eviction, Pod, PodReference, Report
 

@@ -7,7 +7,6 @@ from evictd.core.protocol.annotations import (
     RequestAnnotations,
 )
 from evictd.core.protocol.cause_growth import summarize_cause
-from evictd.core.protocol.responders import handles_pod
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.workloads.classification import (
@@ -26,6 +25,7 @@ from evictd.core.workloads.processes import (
     is_growing_in_number,
     pair_with_workloads,
 )
+from evictd.eviction_requests.responders import handles_pod
 from evictd.evictor.attribution.causes import NOTABLE_FRACTION, GrowingConsumer, publish_cause
 from evictd.evictor.eligibility import Verdict
 from evictd.evictor.inputs import is_hard_threshold

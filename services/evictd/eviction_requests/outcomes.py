@@ -5,11 +5,11 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from evictd.core.protocol.conditions import is_condition_true
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, RequestConditionType, ResponderState
-from evictd.core.protocol.responders import responder_error, responder_status
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.plain_words import describe_interruption
+from evictd.eviction_requests.conditions import is_condition_true
+from evictd.eviction_requests.responders import responder_error, responder_status
 from evictd_schemas import EvictionStatus, ResponderStatus
 
 DETAIL_LENGTH_MAX = 300

@@ -16,7 +16,6 @@ from typing import TypeAlias
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.protocol import targets
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     FINAL_STATES,
@@ -30,6 +29,7 @@ from evictd.core.protocol.older_releases import read_responder_error
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.time import add_seconds
 from evictd.core.workloads.processes import is_workload_process
+from evictd.eviction_requests import targets
 from evictd_schemas import (
     DeclaredResponder,
     EvictionStatus,

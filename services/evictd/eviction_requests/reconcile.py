@@ -3,21 +3,30 @@
 from collections.abc import Iterator
 from typing import Protocol
 
-from evictd.controller.clock_jumps import adjust_report_times, compensate_clock_jumps
-from evictd.controller.events import add_outlook, effects_of_change
-from evictd.controller.eviction_sync import mark_stale_responder, sync_eviction, sync_metadata
-from evictd.controller.garbage_collection import collect_garbage
-from evictd.controller.heartbeat_deadlines import next_reconcile_time
-from evictd.controller.request_expiry import expire_requests, next_expiration_time
-from evictd.controller.request_sync import sync_request
-from evictd.controller.state import ControllerInput, EvictionsRecovered, TargetState, get_eviction
-from evictd.controller.state_updates import apply_input
-from evictd.controller.unlisted_targets import confirm_absence, next_absence_time
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import ControllerEffect, WakeAt
 from evictd.core.errors import Bug
 from evictd.core.events.evictions import Evicted
 from evictd.core.time import Now
+from evictd.eviction_requests.clock_jumps import adjust_report_times, compensate_clock_jumps
+from evictd.eviction_requests.events import add_outlook, effects_of_change
+from evictd.eviction_requests.eviction_sync import (
+    mark_stale_responder,
+    sync_eviction,
+    sync_metadata,
+)
+from evictd.eviction_requests.garbage_collection import collect_garbage
+from evictd.eviction_requests.heartbeat_deadlines import next_reconcile_time
+from evictd.eviction_requests.request_expiry import expire_requests, next_expiration_time
+from evictd.eviction_requests.request_sync import sync_request
+from evictd.eviction_requests.state import (
+    ControllerInput,
+    EvictionsRecovered,
+    TargetState,
+    get_eviction,
+)
+from evictd.eviction_requests.state_updates import apply_input
+from evictd.eviction_requests.unlisted_targets import confirm_absence, next_absence_time
 from evictd_schemas import Eviction
 
 SYNCS_MAX = 64

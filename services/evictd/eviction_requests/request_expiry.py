@@ -7,8 +7,14 @@ compared with the wall clock as it is, including its jumps.
 from collections.abc import Iterator
 from datetime import datetime
 
-from evictd.controller.heartbeat_deadlines import enforcement_start
-from evictd.controller.state import (
+from evictd.core import structs
+from evictd.core.compiled_config import ControllerRules
+from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionReason
+from evictd.core.time import Now, add_seconds, in_utc
+from evictd.eviction_requests.conditions import failure_reason, has_eviction_intent
+from evictd.eviction_requests.heartbeat_deadlines import enforcement_start
+from evictd.eviction_requests.responders import active_responder_status
+from evictd.eviction_requests.state import (
     ReceivedRequest,
     TargetState,
     evictions_of_kind,
@@ -16,12 +22,6 @@ from evictd.controller.state import (
     find_running,
     with_request,
 )
-from evictd.core import structs
-from evictd.core.compiled_config import ControllerRules
-from evictd.core.protocol.conditions import failure_reason, has_eviction_intent
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionReason
-from evictd.core.protocol.responders import active_responder_status
-from evictd.core.time import Now, add_seconds, in_utc
 from evictd_schemas import Eviction
 
 REPORT_DELAY_SECONDS = 2.0

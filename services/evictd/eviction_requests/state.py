@@ -13,16 +13,16 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules, Mode
 from evictd.core.effects import Tick
-from evictd.core.protocol import targets
-from evictd.core.protocol.conditions import (
+from evictd.core.protocol.constants import ConditionReason
+from evictd.core.time import Now, truncate_to_second
+from evictd.eviction_requests import targets
+from evictd.eviction_requests.conditions import (
     failure_reason,
     has_eviction_intent,
     is_eviction_finished,
 )
-from evictd.core.protocol.constants import ConditionReason
-from evictd.core.protocol.responders import ResponderDeadlines
-from evictd.core.protocol.targets import TerminalTimes
-from evictd.core.time import Now, truncate_to_second
+from evictd.eviction_requests.responders import ResponderDeadlines
+from evictd.eviction_requests.targets import TerminalTimes
 from evictd_schemas import (
     Eviction,
     EvictionRequest,

@@ -9,16 +9,16 @@ from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from math import inf
 
-from evictd.controller.state import (
+from evictd.core import structs
+from evictd.core.compiled_config import ControllerRules
+from evictd.core.time import Now, add_seconds
+from evictd.eviction_requests.state import (
     ClockState,
     ControllerInput,
     EvictionsRecovered,
     ReportUpdate,
     TargetState,
 )
-from evictd.core import structs
-from evictd.core.compiled_config import ControllerRules
-from evictd.core.time import Now, add_seconds
 from evictd_schemas import Eviction
 
 JUMP_SECONDS = 1.0

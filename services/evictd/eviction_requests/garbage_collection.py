@@ -7,16 +7,8 @@ Eviction keeps its final status.
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from evictd.controller.request_sync import is_settled, natural_sort_key
-from evictd.controller.state import TargetState, evictions_of_kind, protocol_time
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.protocol.conditions import (
-    failure_reason,
-    is_condition_true,
-    is_eviction_finished,
-    transition_time,
-)
 from evictd.core.protocol.constants import (
     SUCCESS_KEPT_SECONDS,
     ConditionReason,
@@ -24,6 +16,14 @@ from evictd.core.protocol.constants import (
     RequestConditionType,
 )
 from evictd.core.time import Now
+from evictd.eviction_requests.conditions import (
+    failure_reason,
+    is_condition_true,
+    is_eviction_finished,
+    transition_time,
+)
+from evictd.eviction_requests.request_sync import is_settled, natural_sort_key
+from evictd.eviction_requests.state import TargetState, evictions_of_kind, protocol_time
 from evictd_schemas import Eviction
 
 _EVICTED = RequestConditionType.TARGET_EVICTED

@@ -14,25 +14,28 @@ from uuid import NAMESPACE_URL, uuid5
 
 from msgspec import Struct
 
-from evictd.controller.state import (
-    ReceivedRequest,
-    TargetState,
-    evictions_of_kind,
-    find_own_eviction,
-    find_running,
-    is_dry_run,
-    participating_requests,
-    protocol_time,
-    with_eviction,
-    with_eviction_intent,
-    with_request,
-)
-from evictd.controller.unlisted_targets import describe_listed_pods, describe_wait
 from evictd.core import structs
 from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.protocol import targets
-from evictd.core.protocol.conditions import (
+from evictd.core.protocol.constants import (
+    NODE_PRESSURE,
+    PRESSURE_REQUESTERS,
+    ConditionReason,
+    ParticipantRole,
+    Policy,
+    RequestConditionType,
+)
+from evictd.core.text.restore_outlook import explain_unrestartable
+from evictd.core.time import Now, format_time
+from evictd.core.workloads import pods
+from evictd.core.workloads.classification import (
+    is_protected_from,
+)
+from evictd.core.workloads.host_processes import is_host_process
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.processes import is_process
+from evictd.eviction_requests import targets
+from evictd.eviction_requests.conditions import (
     NEVER,
     PENDING,
     Conditions,
@@ -46,28 +49,25 @@ from evictd.core.protocol.conditions import (
     is_request_finished,
     transition_time,
 )
-from evictd.core.protocol.constants import (
-    NODE_PRESSURE,
-    PRESSURE_REQUESTERS,
-    ConditionReason,
-    ParticipantRole,
-    Policy,
-    RequestConditionType,
-)
-from evictd.core.protocol.metadata import eviction_name, next_number, owner_reference
-from evictd.core.protocol.responders import (
+from evictd.eviction_requests.metadata import eviction_name, next_number, owner_reference
+from evictd.eviction_requests.responders import (
     is_active_responder_committed,
     is_past_point_of_no_return,
 )
-from evictd.core.text.restore_outlook import explain_unrestartable
-from evictd.core.time import Now, format_time
-from evictd.core.workloads import pods
-from evictd.core.workloads.classification import (
-    is_protected_from,
+from evictd.eviction_requests.state import (
+    ReceivedRequest,
+    TargetState,
+    evictions_of_kind,
+    find_own_eviction,
+    find_running,
+    is_dry_run,
+    participating_requests,
+    protocol_time,
+    with_eviction,
+    with_eviction_intent,
+    with_request,
 )
-from evictd.core.workloads.host_processes import is_host_process
-from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.processes import is_process
+from evictd.eviction_requests.unlisted_targets import describe_listed_pods, describe_wait
 from evictd_schemas import (
     Eviction,
     EvictionRequestSpec,

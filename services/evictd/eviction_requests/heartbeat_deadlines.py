@@ -6,21 +6,16 @@ Deadlines derive from stored timestamps, so a controller restart does not reset 
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from evictd.controller.garbage_collection import deletion_times, expiry_times
-from evictd.controller.progress_report_merging import last_heartbeat, next_flush_time
-from evictd.controller.request_sync import backoff_end, select_relevant_eviction
-from evictd.controller.state import (
-    TargetState,
-    evictions_of_kind,
-    find_running,
-    participating_requests,
-    with_eviction_intent,
-)
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.protocol import targets
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, HEARTBEAT_SECONDS, InterruptionReason
-from evictd.core.protocol.responders import (
+from evictd.core.time import Now, add_seconds
+from evictd.core.workloads.pods import DEFAULT_GRACE_SECONDS
+from evictd.eviction_requests import targets
+from evictd.eviction_requests.garbage_collection import deletion_times, expiry_times
+from evictd.eviction_requests.progress_report_merging import last_heartbeat, next_flush_time
+from evictd.eviction_requests.request_sync import backoff_end, select_relevant_eviction
+from evictd.eviction_requests.responders import (
     DEFAULT_DEADLINES,
     Deadline,
     ResponderDeadlines,
@@ -28,8 +23,13 @@ from evictd.core.protocol.responders import (
     active_responder_status,
     final_report_deadline,
 )
-from evictd.core.time import Now, add_seconds
-from evictd.core.workloads.pods import DEFAULT_GRACE_SECONDS
+from evictd.eviction_requests.state import (
+    TargetState,
+    evictions_of_kind,
+    find_running,
+    participating_requests,
+    with_eviction_intent,
+)
 from evictd_schemas import Eviction, ResponderStatus
 
 RECONNECT_TIMEOUT_SECONDS = 10.0

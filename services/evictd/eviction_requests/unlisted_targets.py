@@ -8,13 +8,13 @@ from collections.abc import Iterator
 from datetime import datetime
 from heapq import nsmallest
 
-from evictd.controller.state import ReceivedRequest, TargetState, with_request
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.protocol import targets
 from evictd.core.time import Now, add_seconds
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.processes import is_process
+from evictd.eviction_requests import targets
+from evictd.eviction_requests.state import ReceivedRequest, TargetState, with_request
 from evictd_schemas import Pod, PodReference
 
 OBSERVATION_DELAY_SECONDS = 2.0

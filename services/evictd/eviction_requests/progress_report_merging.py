@@ -3,26 +3,26 @@
 from datetime import datetime, timedelta
 from enum import StrEnum
 
-from evictd.controller.state import (
-    ChainState,
-    ReportUpdate,
-    TargetState,
-    protocol_time,
-    with_eviction,
-)
 from evictd.core import structs
 from evictd.core.effects import without_revision
-from evictd.core.protocol.conditions import is_eviction_finished, transition_time
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, Policy, RequestConditionType
-from evictd.core.protocol.responders import (
+from evictd.core.time import Now, in_utc, truncate_to_second
+from evictd.eviction_requests.conditions import is_eviction_finished, transition_time
+from evictd.eviction_requests.responders import (
     DEFAULT_DEADLINES,
     activation_deadline,
     active_responder,
     active_responder_status,
     responder_status,
 )
-from evictd.core.time import Now, in_utc, truncate_to_second
-from evictd.core.validation.messages import future_time_fields
+from evictd.eviction_requests.state import (
+    ChainState,
+    ReportUpdate,
+    TargetState,
+    protocol_time,
+    with_eviction,
+)
+from evictd.eviction_requests.validation import future_time_fields
 from evictd_schemas import Eviction, Report, ResponderStatus, RetryableFailure
 
 LATE_REPORT_SECONDS = 60.0

@@ -6,9 +6,15 @@ This module only stores what arrived. `reconcile` then creates and advances the 
 from datetime import datetime
 from typing import assert_never
 
-from evictd.controller import progress_report_merging
-from evictd.controller.request_sync import generate_uid
-from evictd.controller.state import (
+from evictd.core import structs
+from evictd.core.compiled_config import ControllerRules
+from evictd.core.effects import Tick
+from evictd.core.protocol.constants import PresenceStatus, RequestType
+from evictd.core.time import Now, add_seconds, is_later_in_boot
+from evictd.eviction_requests import progress_report_merging, targets
+from evictd.eviction_requests.conditions import has_eviction_intent
+from evictd.eviction_requests.request_sync import generate_uid
+from evictd.eviction_requests.state import (
     ChainState,
     ControllerInput,
     EvictionsRecovered,
@@ -28,13 +34,6 @@ from evictd.controller.state import (
     with_eviction,
     with_request,
 )
-from evictd.core import structs
-from evictd.core.compiled_config import ControllerRules
-from evictd.core.effects import Tick
-from evictd.core.protocol import targets
-from evictd.core.protocol.conditions import has_eviction_intent
-from evictd.core.protocol.constants import PresenceStatus, RequestType
-from evictd.core.time import Now, add_seconds, is_later_in_boot
 from evictd_schemas import EvictionRequest, Metadata, Moment, RequestStatus, Target, topics
 
 

@@ -11,46 +11,8 @@ from functools import partial
 
 from msgspec import Struct
 
-from evictd.controller import request_sync
-from evictd.controller.heartbeat_deadlines import (
-    CONFIRMATION_TIMEOUT_SECONDS,
-    RECONNECT_TIMEOUT_SECONDS,
-    effective_deadline,
-    is_lost,
-    responder_deadlines,
-    stale_time,
-    target_termination_time,
-)
-from evictd.controller.progress_report_merging import (
-    flush_report,
-    last_heartbeat,
-    next_flush_time,
-    publish_report,
-)
-from evictd.controller.request_expiry import has_eviction_expired
-from evictd.controller.request_sync import is_real_eviction_due, select_relevant_eviction
-from evictd.controller.state import (
-    ChainCompletion,
-    ChainState,
-    ReceivedRequest,
-    TargetState,
-    evictions_of_kind,
-    get_eviction,
-    participating_requests,
-    protocol_time,
-    with_eviction,
-    with_eviction_intent,
-)
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules, Mode
-from evictd.core.protocol import conditions, responders, targets
-from evictd.core.protocol.conditions import (
-    DesiredConditions,
-    apply_verdict,
-    failure,
-    is_eviction_finished,
-    merge_requesters,
-)
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     FINAL_STATES,
@@ -62,8 +24,34 @@ from evictd.core.protocol.constants import (
     RequestType,
     ResponderState,
 )
-from evictd.core.protocol.metadata import compute_labels, merge_labels, merge_owner_references
-from evictd.core.protocol.responders import (
+from evictd.core.time import Now, add_seconds
+from evictd.eviction_requests import conditions, request_sync, responders, targets
+from evictd.eviction_requests.conditions import (
+    DesiredConditions,
+    apply_verdict,
+    failure,
+    is_eviction_finished,
+    merge_requesters,
+)
+from evictd.eviction_requests.heartbeat_deadlines import (
+    CONFIRMATION_TIMEOUT_SECONDS,
+    RECONNECT_TIMEOUT_SECONDS,
+    effective_deadline,
+    is_lost,
+    responder_deadlines,
+    stale_time,
+    target_termination_time,
+)
+from evictd.eviction_requests.metadata import compute_labels, merge_labels, merge_owner_references
+from evictd.eviction_requests.progress_report_merging import (
+    flush_report,
+    last_heartbeat,
+    next_flush_time,
+    publish_report,
+)
+from evictd.eviction_requests.request_expiry import has_eviction_expired
+from evictd.eviction_requests.request_sync import is_real_eviction_due, select_relevant_eviction
+from evictd.eviction_requests.responders import (
     DEFAULT_DEADLINE_SECONDS,
     ChainStep,
     ResponderDeadlines,
@@ -72,7 +60,18 @@ from evictd.core.protocol.responders import (
     progress_chain,
     skip_to_builtin,
 )
-from evictd.core.time import Now, add_seconds
+from evictd.eviction_requests.state import (
+    ChainCompletion,
+    ChainState,
+    ReceivedRequest,
+    TargetState,
+    evictions_of_kind,
+    get_eviction,
+    participating_requests,
+    protocol_time,
+    with_eviction,
+    with_eviction_intent,
+)
 from evictd_schemas import (
     DeclaredResponder,
     Eviction,

@@ -7,7 +7,6 @@ Event IDs are deterministic, so an event that is repeated after a crash keeps it
 from collections.abc import Callable, Iterator
 from typing import TypeAlias
 
-from evictd.controller.state import ReceivedRequest, TargetState
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import ControllerEffect, Emit, Publish, Retract, SaveToHistory
@@ -29,17 +28,9 @@ from evictd.core.events.evictions import (
     ResponderTransition,
     find_failure_event,
 )
-from evictd.core.protocol import responders
 from evictd.core.protocol.annotations import (
     read_annotations,
     truncate_annotations,
-)
-from evictd.core.protocol.conditions import (
-    failure_reason,
-    find_condition,
-    is_condition_true,
-    is_eviction_finished,
-    transition_time,
 )
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
@@ -51,14 +42,6 @@ from evictd.core.protocol.constants import (
     ResponderState,
 )
 from evictd.core.protocol.drains import REASON_LENGTH_MAX, record_drain
-from evictd.core.protocol.metadata import eviction_topic, report_topic
-from evictd.core.protocol.outcomes import (
-    WarningKind,
-    classify_unfinished,
-    is_restarting,
-    list_warnings,
-)
-from evictd.core.protocol.responders import responder_status
 from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.plain_words import (
@@ -83,6 +66,23 @@ from evictd.core.workloads.processes import (
     find_process_workload,
 )
 from evictd.core.workloads.restart_level import RESTART_SIGNAL
+from evictd.eviction_requests import responders
+from evictd.eviction_requests.conditions import (
+    failure_reason,
+    find_condition,
+    is_condition_true,
+    is_eviction_finished,
+    transition_time,
+)
+from evictd.eviction_requests.metadata import eviction_topic, report_topic
+from evictd.eviction_requests.outcomes import (
+    WarningKind,
+    classify_unfinished,
+    is_restarting,
+    list_warnings,
+)
+from evictd.eviction_requests.responders import responder_status
+from evictd.eviction_requests.state import ReceivedRequest, TargetState
 from evictd_schemas import (
     Eviction,
     EvictionRequest,

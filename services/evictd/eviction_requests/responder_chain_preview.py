@@ -7,10 +7,10 @@ from collections.abc import Callable, Mapping
 
 from msgspec import Struct
 
-from evictd.controller.eviction_sync import resolve_deadlines
-from evictd.controller.heartbeat_deadlines import RECONNECT_TIMEOUT_SECONDS
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, Policy, PresenceStatus
-from evictd.core.protocol.responders import (
+from evictd.eviction_requests.eviction_sync import resolve_deadlines
+from evictd.eviction_requests.heartbeat_deadlines import RECONNECT_TIMEOUT_SECONDS
+from evictd.eviction_requests.responders import (
     ResponderDeadlines,
     build_chain,
     list_omitted,
