@@ -86,7 +86,7 @@ class DemoResponder:
                 return structs.replace(state, requests=requests)
         return state
 
-    def add_outlook(self, event: Evicted, eviction: Eviction, state: TargetState) -> Evicted:
+    def add_outlook(self, event: Evicted, _eviction: Eviction, _state: TargetState, /) -> Evicted:
         """Mark the event as simulated. Nothing was stopped, so nothing will be restored."""
         message = f"{event.message} (simulated stop on a demo node)"
         return structs.replace(event, message=message, simulated=True)

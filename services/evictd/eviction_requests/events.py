@@ -114,11 +114,16 @@ OutlookFunction: TypeAlias = Callable[[Evicted, Eviction, TargetState], Evicted]
 
 
 def effects_of_change(
-    rules: ControllerRules, old: TargetState, new: TargetState, now: Now, outlook: OutlookFunction
+    rules: ControllerRules,
+    old: TargetState,
+    new: TargetState,
+    now: Now,
+    outlook: OutlookFunction | None = None,
 ) -> Iterator[ControllerEffect]:
     """Yield the MQTT messages that announce changes to a workload's requests and Evictions.
 
-    A newly finished Eviction also yields an instruction to save it in the history.
+    A newly finished Eviction also yields an instruction to save it in the history. `outlook`
+    replaces `add_outlook` on a node whose stops are simulated.
     """
     if old == new:
         return
@@ -128,7 +133,7 @@ def effects_of_change(
     for tracked in new.requests:
         if _has_eviction_intent(tracked) and tracked.status.uid not in already_requested:
             yield _requested_event(rules, tracked, now)
-    yield from _eviction_effects(rules, old, new, now, outlook)
+    yield from _eviction_effects(rules, old, new, now, outlook or add_outlook)
     yield from _request_effects(rules, old, new, now)
     if new.run.stale is not None and new.run.stale != old.run.stale:
         yield from _stale_events(rules, new, now)
@@ -176,7 +181,7 @@ def _eviction_effects(
         if before == eviction:
             continue
         yield Publish(topic=eviction_topic(rules.node, eviction), message=eviction)
-        yield from _transition_events(rules, before, eviction, new, now, outlook)
+        yield from _transition_events(rules, before, eviction, new, now, outlook=outlook)
         if _is_finished(eviction) and (before is None or not _is_finished(before)):
             yield SaveToHistory(eviction=eviction)
     for eviction in previous.values():
@@ -191,6 +196,7 @@ def _transition_events(
     eviction: Eviction,
     target: TargetState,
     now: Now,
+    *,
     outlook: OutlookFunction,
 ) -> Iterator[Emit]:
     if before is not None and not _is_finished(eviction):
@@ -388,6 +394,7 @@ def _build_evicted(eviction: Eviction, target: TargetState) -> Evicted:
         warnings=tuple(item.summary for item in warnings),
         restarting=restarting,
         restore=Outlook.AUTOMATIC if restarting else None,
+        outlook="",
         back_off=annotations.back_off,
         frees_space=annotations.frees_space,
         oom_killed=was_oom_killed(eviction),

@@ -9,7 +9,7 @@ from evictd.core.errors import Bug
 from evictd.core.events.evictions import Evicted
 from evictd.core.time import Now
 from evictd.eviction_requests.clock_jumps import adjust_report_times, compensate_clock_jumps
-from evictd.eviction_requests.events import add_outlook, effects_of_change
+from evictd.eviction_requests.events import effects_of_change
 from evictd.eviction_requests.eviction_sync import (
     mark_stale_responder,
     sync_eviction,
@@ -42,7 +42,7 @@ class SimulatedResponder(Protocol):
     def stop(self, rules: ControllerRules, state: TargetState, now: Now) -> TargetState:
         """Send the built-in responder's final report, if that responder is Active."""
 
-    def add_outlook(self, event: Evicted, eviction: Eviction, state: TargetState) -> Evicted:
+    def add_outlook(self, event: Evicted, eviction: Eviction, state: TargetState, /) -> Evicted:
         """Say in the event what becomes of the target."""
 
 
@@ -73,7 +73,7 @@ def reconcile(
     # 3. Sync until nothing changes. Each pass is published separately, so that subscribers see
     # only status transitions that the Kubernetes API allows.
     effects: list[ControllerEffect] = []
-    outlook = add_outlook if simulated is None else simulated.add_outlook
+    outlook = None if simulated is None else simulated.add_outlook
     for _ in range(SYNCS_MAX):
         before = state
         state = expire_requests(rules, collect_garbage(rules, state, now), now)
