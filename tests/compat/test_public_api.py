@@ -2,11 +2,14 @@
 
 import json
 from importlib import import_module
+from pathlib import Path
 
 import pytest
 from tests.compat.conftest import for_releases_with
 from tests.compat.surface import accepts_same_calls, describe
 
+import evictd
+from evictd._deprecated.members import RENAMED
 from evictd.infra.broker.acl import access_list
 from evictd.testing import FakeRuntime
 
@@ -24,6 +27,13 @@ def test_released_names_keep_their_members_and_parameters(release):
             if member not in current or not accepts_same_calls(parameters, current[member])
         ]
     assert broken == []
+
+
+@pytest.mark.parametrize("module", RENAMED)
+def test_renamed_members_are_listed_under_an_existing_module(module):
+    """After a move, an outdated key would silently drop the released parameter names."""
+    path = Path(evictd.__file__).parent.joinpath(*module.split("."))
+    assert path.with_suffix(".py").is_file() or (path / "__init__.py").is_file()
 
 
 @pytest.mark.parametrize(

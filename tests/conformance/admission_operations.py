@@ -8,8 +8,9 @@ from tests.conformance.protocol_objects import decode, parse_pod, to_time, with_
 
 from evictd.core.protocol.constants import UPSTREAM
 from evictd.core.validation import fields
+from evictd.core.validation.declared_responders import declared_responder_problems
 from evictd.core.validation.problem import Problem
-from evictd.eviction_requests import validation as messages
+from evictd.eviction_requests import validation
 from evictd_schemas import Eviction, EvictionRequest, EvictionStatus
 
 Given = Mapping[str, Any]
@@ -41,12 +42,12 @@ def assert_same_errors(expected: Given, actual: Given) -> None:
 
 def _validate_request(new: Any, old: Any) -> Iterable[Problem]:
     previous = None if old is None else decode(old, EvictionRequest)
-    return messages.request_problems(UPSTREAM, decode(new, EvictionRequest), previous)
+    return validation.request_problems(UPSTREAM, decode(new, EvictionRequest), previous)
 
 
 def _validate_eviction(new: Any, old: Any) -> Iterable[Problem]:
     previous = None if old is None else decode(old, Eviction)
-    return messages.eviction_problems(UPSTREAM, decode(new, Eviction), previous)
+    return validation.eviction_problems(UPSTREAM, decode(new, Eviction), previous)
 
 
 def _validate_pod(new: Any, old: Any) -> Iterable[Problem]:
@@ -57,9 +58,7 @@ def _validate_pod(new: Any, old: Any) -> Iterable[Problem]:
         before = parse_pod({"metadata": {"name": "p", "uid": "u"}, "spec": old})
         previous = () if before is None else before.eviction_responders
     in_group = pod.scheduling_group is not None
-    return messages.declared_responder_problems(
-        pod.eviction_responders, previous, in_group=in_group
-    )
+    return declared_responder_problems(pod.eviction_responders, previous, in_group=in_group)
 
 
 def _validate_request_status(new: Any, old: Any) -> Iterable[Problem]:
