@@ -4,15 +4,15 @@ from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Publish, Retract, Tick
 from evictd.core.time import Now
 from evictd.core.usage import history as usage_history
-from evictd.evaluator.state import EvaluatorState
-from evictd.evictor.inputs import (
+from evictd.eviction_manager.evaluation.state import EvaluatorState
+from evictd.eviction_manager.inputs import (
     EvictorInput,
     RecoveredState,
     RetainedRequest,
     SavedUsage,
     StoppedUpdate,
 )
-from evictd.evictor.state import EvictorState
+from evictd.host.state import EvictorState
 from evictd.infra.snapshot_file import INTERVAL_SECONDS_MIN
 from evictd.simulation.pipeline import DecisionPipeline, EffectHandler, round_trip
 from evictd_schemas import Decision, EvictionRequest

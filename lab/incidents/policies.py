@@ -25,7 +25,7 @@ from evictd.core.protocol.annotations import (
 from evictd.core.time import Now
 from evictd.core.workloads.host_processes import PROCESS_NAMESPACE
 from evictd.core.workloads.names import qualified_name
-from evictd.evictor.inputs import is_hard_threshold
+from evictd.eviction_manager.inputs import is_hard_threshold
 from evictd.simulation.clock import VirtualTime
 from evictd.simulation.report import Timeline
 from evictd.simulation.runner import SimulatedExecutor

@@ -11,8 +11,8 @@ from evictd.config import rules_of
 from evictd.core import structs
 from evictd.core.demo.detection import TRY_IT_NODE, NodeKind
 from evictd.core.time import Now
-from evictd.evaluator.state import EvaluatorState, ObservationUpdate
 from evictd.evaluator.step import evaluate
+from evictd.eviction_manager.evaluation.state import EvaluatorState, ObservationUpdate
 from evictd.infra.bus import Delivery, Router
 from evictd_schemas import Layout, Observation, Order, SignalReading, topics
 from evictd_schemas.configuration import Configuration

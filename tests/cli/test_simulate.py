@@ -16,8 +16,8 @@ from evictd.app.host_discovery import save_config_path
 from evictd.config import load_text, rules_of
 from evictd.core.errors import InputError, NotFoundError
 from evictd.core.time import Now
-from evictd.evaluator.state import EvaluatorState, ObservationUpdate
 from evictd.evaluator.step import evaluate
+from evictd.eviction_manager.evaluation.state import EvaluatorState, ObservationUpdate
 from evictd.infra.bus import Delivery
 from evictd.simulation.recording import encode_header, to_recorded_message
 from evictd_schemas import Observation, topics

@@ -6,7 +6,7 @@ from typing import Any
 
 from evictd.collector.sources import workloads
 from evictd.core.compiled_config import HOST
-from evictd.evictor.selection.ranking import RankingEntry, rank
+from evictd.eviction_manager.ranking import RankingEntry, rank
 from evictd.runtimes import Workload
 from evictd_schemas import Layout, Pod
 

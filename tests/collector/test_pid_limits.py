@@ -4,7 +4,7 @@ import pytest
 
 from evictd.collector.sources.pids import REFUSAL_SECONDS
 from evictd.collector.sources.workloads import WorkloadMeter
-from evictd.evictor.warnings.own_limits import STUCK_SECONDS
+from evictd.host.warnings.own_limits import STUCK_SECONDS
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd_schemas import Pod
 

@@ -4,7 +4,7 @@ from tests.evictor.harnesses.evictor import NODE, START, rules_of
 
 from evictd.collector.sources import memory, workloads
 from evictd.core.time import observation_moment
-from evictd.evictor.attribution.samples import take_sample
+from evictd.host.attribution.samples import take_sample
 from evictd.runtimes import WorkloadPaths
 from evictd_schemas import Observation, Pod, PodStatistics
 

@@ -8,8 +8,8 @@ import pytest
 from msgspec import structs
 from tests.evictor.harnesses.evictor import EvictorHarness, StepResult, rules_of
 
-from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
+from evictd.host.state import EvictorState
 from evictd_schemas import OperatorCommand, Stopped
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")

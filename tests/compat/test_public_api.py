@@ -53,9 +53,11 @@ def test_parameter_comparison_allows_only_compatible_changes(current, compatible
 
 
 def test_moved_name_warns_at_the_caller_and_is_the_same_object():
-    with pytest.warns(DeprecationWarning, match="moved to evictd.evictor.inputs") as caught:
+    with pytest.warns(
+        DeprecationWarning, match="moved to evictd.eviction_manager.inputs"
+    ) as caught:
         moved = import_module("evictd.core.decision").Judged
-    assert moved is import_module("evictd.evictor.inputs").PressureUpdate
+    assert moved is import_module("evictd.eviction_manager.inputs").PressureUpdate
     assert caught[0].filename == __file__
 
 

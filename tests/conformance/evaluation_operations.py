@@ -11,9 +11,9 @@ from tests.conformance.signals_operations import (
     to_optional_time,
 )
 
-from evictd.core.admission import is_admitted
 from evictd.core.signals.names import ConditionType
-from evictd.evaluator import soft_grace_periods, thresholds
+from evictd.eviction_manager.admission import is_admitted
+from evictd.eviction_manager.evaluation import soft_grace_periods, thresholds
 from evictd_schemas import Moment
 
 Given = Mapping[str, Any]

@@ -19,15 +19,15 @@ from tests.conformance.signals_operations import (
     parse_thresholds,
 )
 
-from evictd.core.admission import is_admitted
 from evictd.core.compiled_config import KUBELET, Candidates, Mode, Rules
 from evictd.core.effects import BusEffect, Emit, Publish, Tick
 from evictd.core.protocol.constants import NODE_PRESSURE
 from evictd.core.signals.kubelet_summary import readings
 from evictd.core.signals.names import ConditionType
 from evictd.core.time import Now
-from evictd.evictor.disk.reclaim import RECHECK_SECONDS
-from evictd.evictor.inputs import OrderStatusUpdate, RequestStatusUpdate
+from evictd.eviction_manager.admission import is_admitted
+from evictd.eviction_manager.inputs import OrderStatusUpdate, RequestStatusUpdate
+from evictd.eviction_manager.reclaim import RECHECK_SECONDS
 from evictd.simulation.pipeline import DecisionPipeline, round_trip
 from evictd_schemas import (
     Condition,

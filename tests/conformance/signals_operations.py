@@ -34,7 +34,7 @@ from evictd.core.signals.thresholds import (
     value_identity,
     value_text,
 )
-from evictd.evictor.inputs import acting_threshold, sort_by_urgency
+from evictd.eviction_manager.inputs import acting_threshold, sort_by_urgency
 from evictd.simulation.runner import cleanup_wait_seconds
 from evictd_schemas import Layout, SignalReading, ThresholdStatus
 

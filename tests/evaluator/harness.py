@@ -7,8 +7,12 @@ from evictd.core.compiled_config import KUBELET, Profile, Rules
 from evictd.core.effects import BusEffects, Emit, Publish
 from evictd.core.signals.thresholds import Amount, Threshold
 from evictd.core.time import Now
-from evictd.evaluator.state import EvaluatorState, ObservationUpdate, ReclaimUpdate
 from evictd.evaluator.step import evaluate
+from evictd.eviction_manager.evaluation.state import (
+    EvaluatorState,
+    ObservationUpdate,
+    ReclaimUpdate,
+)
 from evictd_schemas import (
     Layout,
     Moment,

@@ -14,8 +14,8 @@ from tests.evaluator.harness import (
 
 from evictd.core.effects import Emit, WakeAt
 from evictd.core.observations import NODE_EXPIRY_SECONDS
-from evictd.evaluator.state import EvaluatorState, RecoveredPressure
 from evictd.evaluator.step import evaluate
+from evictd.eviction_manager.evaluation.state import EvaluatorState, RecoveredPressure
 from evictd_schemas import SignalReading
 
 

@@ -11,7 +11,7 @@ from tests.evaluator.harness import GI, MEMORY, NODEFS, START, Node, condition_s
 
 from evictd.config.profiles import HOST_HARD, HOST_SOFT
 from evictd.core.compiled_config import HOST
-from evictd.evaluator.state import ObservationUpdate
+from evictd.eviction_manager.evaluation.state import ObservationUpdate
 from evictd_schemas import Layout, MemoryStatistics, Observation, Pod, PodStatistics, SignalReading
 
 MI = 2**20

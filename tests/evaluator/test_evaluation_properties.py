@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from tests.evaluator.harness import MEMORY, START, Node, condition_statuses, make_threshold
 
 from evictd.core.signals.thresholds import Threshold
-from evictd.evaluator.state import EvaluatorState, RecoveredPressure
+from evictd.eviction_manager.evaluation.state import EvaluatorState, RecoveredPressure
 from evictd_schemas import Pressure
 
 SAMPLES = st.lists(

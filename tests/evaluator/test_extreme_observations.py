@@ -13,8 +13,8 @@ from evictd.core.effects import Publish
 from evictd.core.observations import merge_observation, observation_problems
 from evictd.core.signals.thresholds import Amount, Share, Threshold
 from evictd.core.time import Now
-from evictd.evaluator.state import EvaluatorState, ObservationUpdate
 from evictd.evaluator.step import evaluate
+from evictd.eviction_manager.evaluation.state import EvaluatorState, ObservationUpdate
 from evictd_schemas import Observation
 
 RULES = Rules(

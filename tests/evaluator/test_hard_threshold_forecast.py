@@ -15,7 +15,7 @@ from tests.evaluator.harness import (
 
 from evictd.core.compiled_config import HOST
 from evictd.core.signals.thresholds import Amount, Threshold, ThresholdComparator
-from evictd.evaluator.hard_threshold_forecast import (
+from evictd.eviction_manager.evaluation.hard_threshold_forecast import (
     INTERVAL_SECONDS_MAX,
     SAMPLES_MAX,
     Forecast,

@@ -17,7 +17,7 @@ from tests.evaluator.harness import (
 from evictd.core.compiled_config import HOST
 from evictd.core.effects import Emit, Publish, Tick, WakeAt
 from evictd.core.signals.thresholds import Amount, Threshold
-from evictd.evaluator.state import EvaluatorState
+from evictd.eviction_manager.evaluation.state import EvaluatorState
 from evictd_schemas import Pressure, SignalReading
 
 

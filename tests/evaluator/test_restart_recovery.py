@@ -19,7 +19,11 @@ from evictd.core.compiled_config import HOST
 from evictd.core.effects import Tick, WakeAt
 from evictd.core.observations import NODE_EXPIRY_SECONDS
 from evictd.core.signals.thresholds import Amount, Part, Threshold
-from evictd.evaluator.state import EvaluatorState, ObservationUpdate, RecoveredPressure
+from evictd.eviction_manager.evaluation.state import (
+    EvaluatorState,
+    ObservationUpdate,
+    RecoveredPressure,
+)
 from evictd_schemas import Layout, NodeCondition, Observation, Pressure, SignalReading
 
 SWAP, PSI = "swap.available", "psi.memory.full.avg10"

@@ -6,12 +6,12 @@ import pytest
 from tests.evaluator.harness import GI, MEMORY, NODEFS, START, Node, make_threshold
 
 from evictd.core.signals.thresholds import Amount, Part, Threshold
-from evictd.evaluator.sampling_interval import (
+from evictd.eviction_manager.evaluation.sampling_interval import (
     ELEVATED_INTERVAL_SECONDS,
     MINIMUM_INTERVAL_SECONDS,
     URGENT_SECONDS,
 )
-from evictd.evaluator.state import ObservationUpdate
+from evictd.eviction_manager.evaluation.state import ObservationUpdate
 from evictd_schemas import Observation, SignalReading
 
 

@@ -14,7 +14,7 @@ from evictd.core.compiled_config import KUBELET, Rules
 from evictd.core.effects import BusEffect
 from evictd.core.signals.thresholds import Amount, Threshold
 from evictd.evaluator.service import Evaluator
-from evictd.evaluator.state import EvaluatorInput, EvaluatorState
+from evictd.eviction_manager.evaluation.state import EvaluatorInput, EvaluatorState
 from evictd.infra.bus import Router
 from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline

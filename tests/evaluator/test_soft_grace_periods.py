@@ -10,7 +10,7 @@ from tests.evaluator.harness import GI, MEMORY, START, Node, make_threshold, thr
 
 from evictd.core.compiled_config import HOST, KUBELET, Profile
 from evictd.core.signals.thresholds import Amount, Part, Threshold
-from evictd.evaluator.hard_threshold_forecast import (
+from evictd.eviction_manager.evaluation.hard_threshold_forecast import (
     INTERVAL_SECONDS_MAX,
     SAMPLES_MAX,
     SampleHistory,

@@ -15,7 +15,11 @@ from tests.evaluator.harness import GI, MEMORY, NODEFS, START, Node, make_thresh
 
 from evictd.core.compiled_config import HOST, KUBELET, Profile
 from evictd.core.effects import Tick, WakeAt
-from evictd.evaluator.state import EvaluatorState, ObservationUpdate, RecoveredPressure
+from evictd.eviction_manager.evaluation.state import (
+    EvaluatorState,
+    ObservationUpdate,
+    RecoveredPressure,
+)
 from evictd_schemas import Observation, Pressure, SignalReading, ThresholdStatus
 
 INTERVAL_SECONDS = 10.0

@@ -16,7 +16,12 @@ from tests.evaluator.harness import (
 
 from evictd.core.compiled_config import HOST
 from evictd.core.effects import Retract, Tick, WakeAt
-from evictd.evaluator.state import EvaluatorState, NodeRemoved, ObservationUpdate, RecoveredPressure
+from evictd.eviction_manager.evaluation.state import (
+    EvaluatorState,
+    NodeRemoved,
+    ObservationUpdate,
+    RecoveredPressure,
+)
 from evictd_schemas import Layout, Observation, SignalReading
 
 

@@ -17,9 +17,9 @@ from tests.evaluator.harness import (
 from evictd.core.compiled_config import HOST
 from evictd.core.effects import Publish, Tick, WakeAt
 from evictd.core.observations import NODE_EXPIRY_SECONDS
-from evictd.evaluator.state import ObservationUpdate, ReclaimUpdate
 from evictd.evaluator.step import is_node_expired
-from evictd.evaluator.thresholds import is_fresh_reading, update_last_observed
+from evictd.eviction_manager.evaluation.state import ObservationUpdate, ReclaimUpdate
+from evictd.eviction_manager.evaluation.thresholds import is_fresh_reading, update_last_observed
 from evictd_schemas import Moment, Observation, OrderStatus, SignalReading, StepOutcome
 
 HOURS = 3600.0

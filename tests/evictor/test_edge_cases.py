@@ -19,15 +19,15 @@ from tests.evictor.harnesses.restore import restore_harness, restored_names
 from evictd.core.effects import Emit
 from evictd.core.time import Now
 from evictd.core.workloads import pods
-from evictd.evictor.inputs import CommandUpdate, EvictionUpdate
-from evictd.evictor.requests.grace import pressure_grace_seconds
-from evictd.evictor.state.records import (
+from evictd.eviction_manager.inputs import CommandUpdate, EvictionUpdate
+from evictd.eviction_manager.requests.grace import pressure_grace_seconds
+from evictd.host.state.records import (
     EVICTION_WINDOW_SECONDS,
     EvictionTime,
     ReplicaRecord,
     WorkloadEvictions,
 )
-from evictd.evictor.state.restores import PAST_NAMES_MAX, RestoreState
+from evictd.host.state.restores import PAST_NAMES_MAX, RestoreState
 from evictd_schemas import (
     Condition,
     Container,

@@ -14,7 +14,7 @@ from evictd.core.effects import Tick
 from evictd.core.protocol.holds import find_hold
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import allows_restart
-from evictd.evictor.inputs import (
+from evictd.eviction_manager.inputs import (
     CommandUpdate,
     EvictorInput,
     RecoveredState,
@@ -22,9 +22,9 @@ from evictd.evictor.inputs import (
     RetainedRequest,
     StoppedUpdate,
 )
-from evictd.evictor.requests.progress import HARD_WAIT_SECONDS
-from evictd.evictor.state import EvictorState
-from evictd.evictor.state.records import EVICTION_WINDOW_SECONDS
+from evictd.eviction_manager.requests.progress import HARD_WAIT_SECONDS
+from evictd.host.state import EvictorState
+from evictd.host.state.records import EVICTION_WINDOW_SECONDS
 from evictd_schemas import Condition, EvictionRequest, Order, Pod, RequestStatus, Stopped
 
 NAMES = [f"pod-{number}" for number in range(5)]

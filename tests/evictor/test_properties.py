@@ -9,8 +9,8 @@ from tests.evictor.harnesses.evictor import EvictorHarness, pod_of, rules_of
 
 from evictd.core.compiled_config import HOST, KUBELET, Mode, Profile
 from evictd.core.signals.names import resource_of
-from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.selection.ranking import Key, RankingEntry, comparators, rank
+from evictd.eviction_manager.inputs import PressureUpdate
+from evictd.eviction_manager.ranking import Key, RankingEntry, comparators, rank
 from evictd_schemas import Layout, Pod
 
 SIGNALS = (

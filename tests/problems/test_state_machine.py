@@ -17,8 +17,8 @@ from tests.problems.modeled_host import APPS, AUTOMATIC, IMPORTER, NODE, SHOP, S
 from evictd.collector.oom_kills import reports
 from evictd.core.workloads import classification, restore_waits
 from evictd.core.workloads.identity import GENERATED_NAME
-from evictd.evictor.warnings import concerns
 from evictd.gateway.notifications import alarms
+from evictd.host.warnings import concerns
 from evictd.responder.builtin.policy import outages
 from evictd_schemas import OperatorCommand, topics
 

@@ -11,7 +11,7 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from evictd.evictor.reporting.decision import Action
+from evictd.eviction_manager.decision import Action
 from evictd.simulation.loader import parse_scenario
 from evictd.simulation.report import TimelineEntry
 from evictd.simulation.runner import run_scenario

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 from tests.simulation.scenario_victims import MUST_ACT_BY_SECONDS, VICTIMS
 
-from evictd.evictor.reporting.decision import Action
+from evictd.eviction_manager.decision import Action
 from evictd.simulation import report
 from evictd.simulation.loader import load_scenario
 from evictd.simulation.runner import run_scenario

@@ -10,9 +10,9 @@ from typing import Any, TypeAlias
 from msgspec import Struct, defstruct, field, structs
 
 from evictd.evictor import step
-from evictd.evictor.state import EvictorState
-from evictd.evictor.state.records import RecentStops, WorkloadEvictions
-from evictd.evictor.state.restores import RestoreState, StoppedWorkload
+from evictd.host.state import EvictorState
+from evictd.host.state.records import RecentStops, WorkloadEvictions
+from evictd.host.state.restores import RestoreState, StoppedWorkload
 from evictd_schemas import StopHistory
 
 PATHS = {

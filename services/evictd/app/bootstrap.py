@@ -171,7 +171,7 @@ class Application:
             yield WorkerSpec(role=Role.EVALUATOR, build=Evaluator)
         if Role.EVICTOR in self.roles:
             from evictd.core.usage import history as usage_history
-            from evictd.evictor.commands import hold_store
+            from evictd.evictor import hold_store
             from evictd.evictor.service import Evictor
 
             directory = state_directory_of(self.configuration)

@@ -4,7 +4,7 @@ from datetime import datetime
 from pathlib import Path
 
 from evictd.core.protocol.holds import is_hold_active
-from evictd.evictor.commands import hold_store
+from evictd.evictor import hold_store
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd_schemas import AcceptedHolds, OperatorCommand
 

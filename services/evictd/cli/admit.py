@@ -24,7 +24,7 @@ from evictd.core.errors import PeerError
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE
 from evictd.core.text.redaction import redact
-from evictd.evictor.inputs import PressureUpdate
+from evictd.eviction_manager.inputs import PressureUpdate
 from evictd.infra import logs
 from evictd.infra.concurrency import in_thread
 from evictd.views.health.node_health import rule_out_clock_skew

@@ -25,7 +25,7 @@ from evictd.core.protocol.constants import CENTRAL_NODE, CLI_PARTICIPANT
 from evictd.core.protocol.holds import CommandVerb
 from evictd.core.signals.quantities import DurationError, DurationRangeError, parse_duration
 from evictd.core.text.formatting import sanitize_text
-from evictd.evictor.commands.operator_commands import describe_hold
+from evictd.host.operator_commands import describe_hold
 from evictd.infra.concurrency import in_thread
 from evictd.operations.holds import (
     clear_holds,

@@ -22,7 +22,7 @@ from evictd.core.text.formatting import sanitize_text
 from evictd.core.workloads.kubernetes_pods import PodList, convert_pod, normalize_uid
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active, is_critical
-from evictd.evictor.selection.explanation import NodeSnapshot
+from evictd.host.selection.explanation import NodeSnapshot
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.views.predictions.kubelet_ranking import format_kubelet_ranking, predict_decision

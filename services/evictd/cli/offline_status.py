@@ -23,8 +23,8 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.core.workloads.policy import allows_restore
 from evictd.eviction_requests.conditions import is_condition_true
-from evictd.evictor.commands.operator_commands import describe_hold
-from evictd.evictor.selection.explanation import explain_ranking
+from evictd.host.operator_commands import describe_hold
+from evictd.host.selection.explanation import explain_ranking
 from evictd.infra.runtime_directory import runtime_directory
 from evictd.problems import NodeState, Problem, find_problems
 from evictd.responder.builtin.policy import outages

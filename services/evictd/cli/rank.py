@@ -15,8 +15,8 @@ from evictd.config import rules_of
 from evictd.core.errors import NotFoundError
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.workloads.names import qualified_name
-from evictd.evictor.eligibility import is_evictable
-from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, explain_ranking
+from evictd.eviction_manager.eligibility import is_evictable
+from evictd.host.selection.explanation import Explanation, NodeSnapshot, explain_ranking
 from evictd.operations.name_lookup import (
     find_one,
     pod_names,

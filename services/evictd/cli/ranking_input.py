@@ -25,13 +25,11 @@ from evictd.core.errors import InputError, NotFoundError
 from evictd.core.observations import observation_problems
 from evictd.core.time import Now
 from evictd.core.validation.decoding import decode
-from evictd.evaluator.state import EvaluatorState, ObservationUpdate
 from evictd.evaluator.step import evaluate
-from evictd.evictor.inputs import (
-    PressureUpdate,
-)
-from evictd.evictor.selection.explanation import NodeSnapshot
-from evictd.evictor.state import EvictorState
+from evictd.eviction_manager.evaluation.state import EvaluatorState, ObservationUpdate
+from evictd.eviction_manager.inputs import PressureUpdate
+from evictd.host.selection.explanation import NodeSnapshot
+from evictd.host.state import EvictorState
 from evictd.infra import logs
 from evictd.infra.clock import SystemClock
 from evictd.runtimes.settings import apply_settings, build_settings_lookup, find_settings

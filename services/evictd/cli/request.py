@@ -21,7 +21,7 @@ from evictd.cli.restart import RollingRestart
 from evictd.core.protocol.constants import RequestType
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.time import add_seconds
-from evictd.evictor.restore.dependencies import READY_SECONDS
+from evictd.host.restore.dependencies import READY_SECONDS
 from evictd.infra.concurrency import in_thread
 from evictd.operations.eviction_requests import (
     RequestOptions,

@@ -11,7 +11,7 @@ from evictd.cli.request_progress import WORK_LOST, follow_request
 from evictd.core.errors import HostError, PeerError
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
-from evictd.evictor.restore.dependencies import MIN_UPTIME_SECONDS
+from evictd.host.restore.dependencies import MIN_UPTIME_SECONDS
 from evictd.operations.eviction_requests import RequestOptions, build_handle
 from evictd.operations.reply_watcher import TimedOutError
 from evictd.operations.restarts import (

@@ -29,7 +29,7 @@ from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.plain_words import name_participant
 from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.restart_level import describe_stop_signal
-from evictd.evictor.mode import format_mode
+from evictd.host.mode import format_mode
 from evictd.infra.concurrency import in_thread
 from evictd.infra.runtime_directory import runtime_directory
 from evictd.views.configuration.running_configuration import (

@@ -24,7 +24,7 @@ from evictd.core.protocol.constants import ONLINE_STATUSES, FaultCode
 from evictd.core.protocol.older_releases import read_configured_mode, read_faults
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.redaction import redact
-from evictd.evictor.mode import format_mode
+from evictd.host.mode import format_mode
 from evictd.infra.concurrency import in_thread
 from evictd.operations.reply_watcher import TimedOutError
 from evictd.views.configuration.running_configuration import list_file_errors

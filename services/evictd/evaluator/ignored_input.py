@@ -21,7 +21,7 @@ from evictd.core.workloads.pods import (
 )
 from evictd.core.workloads.policy import EvictionAction, RestorePolicy
 from evictd.core.workloads.restart_level import RestartLevelError, parse_restart_level
-from evictd.evaluator.reading_plausibility import effective_readings
+from evictd.eviction_manager.evaluation.reading_plausibility import effective_readings
 from evictd_schemas import (
     MemoryStatistics,
     Observation,

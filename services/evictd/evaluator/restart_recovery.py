@@ -7,8 +7,13 @@ from evictd.core.signals.filesystems import with_containerfs
 from evictd.core.signals.names import ConditionType
 from evictd.core.signals.thresholds import Threshold, merge_thresholds
 from evictd.core.time import elapsed_seconds
-from evictd.evaluator.pressure import record_conditions
-from evictd.evaluator.state import ConditionMemory, EvaluatorState, is_status_of, threshold_key
+from evictd.eviction_manager.evaluation.pressure import record_conditions
+from evictd.eviction_manager.evaluation.state import (
+    ConditionMemory,
+    EvaluatorState,
+    is_status_of,
+    threshold_key,
+)
 from evictd_schemas import Layout, Moment, Observation, Pressure, SignalReading, ThresholdStatus
 
 

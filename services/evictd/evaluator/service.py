@@ -20,7 +20,8 @@ from evictd.core.validation.decoding import Decoded
 from evictd.core.validation.hand_published_samples import complete
 from evictd.core.validation.problem import Problem
 from evictd.evaluator.ignored_input import explain_ignored_input
-from evictd.evaluator.state import (
+from evictd.evaluator.step import evaluate, forget_node, is_node_expired
+from evictd.eviction_manager.evaluation.state import (
     EvaluatorInput,
     EvaluatorState,
     NodeRemoved,
@@ -28,7 +29,6 @@ from evictd.evaluator.state import (
     ReclaimUpdate,
     RecoveredPressure,
 )
-from evictd.evaluator.step import evaluate, forget_node, is_node_expired
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.ignored_message_events import Notices
 from evictd.infra.worker.context import WorkerContext

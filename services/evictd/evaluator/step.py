@@ -12,15 +12,15 @@ from evictd.core.effects import BusEffects, Publish, Retract, Tick, WakeAt
 from evictd.core.observations import GAP_INTERVALS, NODE_EXPIRY_SECONDS, sequence_of
 from evictd.core.protocol.orders import OrderState
 from evictd.core.time import Now, is_later_in_boot, observation_moment
-from evictd.evaluator.pressure import (
+from evictd.evaluator.restart_recovery import recover_state
+from evictd.eviction_manager.evaluation.pressure import (
     build_pressure,
     condition_events,
     mark_stale,
     record_conditions,
     stale_event,
 )
-from evictd.evaluator.restart_recovery import recover_state
-from evictd.evaluator.state import (
+from evictd.eviction_manager.evaluation.state import (
     EvaluatorInput,
     EvaluatorState,
     NodeRemoved,
@@ -28,7 +28,11 @@ from evictd.evaluator.state import (
     ReclaimUpdate,
     RecoveredPressure,
 )
-from evictd.evaluator.thresholds import Evaluation, evaluate_thresholds, recheck_thresholds
+from evictd.eviction_manager.evaluation.thresholds import (
+    Evaluation,
+    evaluate_thresholds,
+    recheck_thresholds,
+)
 from evictd_schemas import Layout, Moment, Observation, OrderStatus, Pressure, topics
 
 

@@ -4,32 +4,37 @@ from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now, observation_moment
-from evictd.evictor.attribution.disk import growth as disk_growth
-from evictd.evictor.commands import operator_commands
-from evictd.evictor.disk.losses import update_losses
-from evictd.evictor.inputs import PassContext, PressureUpdate, build_context, observation_times
-from evictd.evictor.mode import effective_rules
-from evictd.evictor.pressure import eviction_pass, reclaim_recheck
-from evictd.evictor.pressure.futility import check_beneficiaries
-from evictd.evictor.pressure.process_fallback import check_attempts
-from evictd.evictor.pressure.steering import update_steering
-from evictd.evictor.requests import evicted_instances
-from evictd.evictor.requests.followers import evict_followers
-from evictd.evictor.requests.grace_cutoff import cut_grace_periods
-from evictd.evictor.requests.progress import reconcile_requests
-from evictd.evictor.restarts.requests import check_restart_levels
-from evictd.evictor.restore.context import RestoreContext
-from evictd.evictor.restore.orders import reconcile_restores
-from evictd.evictor.restore.plans import age_plans
-from evictd.evictor.state import EvictorState, Step, apply_restore_step, pressure_sort_key
-from evictd.evictor.usage import recording, verification
-from evictd.evictor.warnings.acceleration import check_acceleration
-from evictd.evictor.warnings.concerns import update_concerns
-from evictd.evictor.warnings.forecast.disk_warnings import warn_of_disks
-from evictd.evictor.warnings.forecast.disks import update_disk_trends
-from evictd.evictor.warnings.forecast.update import update_forecasts
-from evictd.evictor.warnings.leaks import check_for_leaks
-from evictd.evictor.warnings.own_limits import check_own_limits
+from evictd.eviction_manager import eviction_pass, reclaim_recheck
+from evictd.eviction_manager.inputs import (
+    PassContext,
+    PressureUpdate,
+    build_context,
+    observation_times,
+)
+from evictd.eviction_manager.requests.progress import reconcile_requests
+from evictd.host import operator_commands
+from evictd.host.attribution.disk import growth as disk_growth
+from evictd.host.disk.losses import update_losses
+from evictd.host.mode import effective_rules
+from evictd.host.pressure.futility import check_beneficiaries
+from evictd.host.pressure.steering import update_steering
+from evictd.host.process_fallback import check_attempts
+from evictd.host.requests import evicted_instances
+from evictd.host.requests.followers import evict_followers
+from evictd.host.requests.grace_cutoff import cut_grace_periods
+from evictd.host.restarts.requests import check_restart_levels
+from evictd.host.restore.context import RestoreContext
+from evictd.host.restore.orders import reconcile_restores
+from evictd.host.restore.plans import age_plans
+from evictd.host.state import EvictorState, Step, apply_restore_step, pressure_sort_key
+from evictd.host.usage import recording, verification
+from evictd.host.warnings.acceleration import check_acceleration
+from evictd.host.warnings.concerns import update_concerns
+from evictd.host.warnings.forecast.disk_warnings import warn_of_disks
+from evictd.host.warnings.forecast.disks import update_disk_trends
+from evictd.host.warnings.forecast.update import update_forecasts
+from evictd.host.warnings.leaks import check_for_leaks
+from evictd.host.warnings.own_limits import check_own_limits
 from evictd_schemas import Layout, Moment
 
 

@@ -12,27 +12,31 @@ from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, WakeAt
 from evictd.core.time import Now, add_seconds
-from evictd.evictor.attribution.causes import build_cause
-from evictd.evictor.commands import operator_commands
-from evictd.evictor.disk import reclaim
-from evictd.evictor.disk import selection as disk_selection
-from evictd.evictor.inputs import RecoveredState
-from evictd.evictor.pressure.process_attempts import ATTEMPTS_MAX
-from evictd.evictor.reporting.decision import ROWS_MAX
-from evictd.evictor.requests import loops
-from evictd.evictor.requests.builder import recover_request
-from evictd.evictor.requests.progress import is_from_other_mode, retract_matching
-from evictd.evictor.restore.conditions import back_off_of
-from evictd.evictor.sampling import next_observation_seconds
-from evictd.evictor.state import EvictorState, Step
-from evictd.evictor.state.concerns import continue_concerns
-from evictd.evictor.state.disk import PendingReclaim
-from evictd.evictor.state.failures import export_failures, recover_failures, recover_victims
-from evictd.evictor.state.records import export_records, import_records
-from evictd.evictor.state.restores import RestoreState, instance_reference
-from evictd.evictor.usage.verification import RELIEFS_MAX
-from evictd.evictor.warnings.leaks import LEAKS_MAX
-from evictd.evictor.warnings.own_limits import recover_own_limits
+from evictd.eviction_manager import reclaim
+from evictd.eviction_manager.decision import ROWS_MAX
+from evictd.eviction_manager.inputs import RecoveredState
+from evictd.eviction_manager.requests.builder import recover_request
+from evictd.eviction_manager.requests.progress import is_from_other_mode, retract_matching
+from evictd.eviction_manager.state.failures import (
+    export_failures,
+    recover_failures,
+    recover_victims,
+)
+from evictd.host import operator_commands
+from evictd.host.attribution.causes import build_cause
+from evictd.host.disk import selection as disk_selection
+from evictd.host.pressure.process_attempts import ATTEMPTS_MAX
+from evictd.host.requests import loops
+from evictd.host.restore.conditions import back_off_of
+from evictd.host.sampling import next_observation_seconds
+from evictd.host.state import EvictorState, Step
+from evictd.host.state.concerns import continue_concerns
+from evictd.host.state.disk import PendingReclaim
+from evictd.host.state.records import export_records, import_records
+from evictd.host.state.restores import RestoreState, instance_reference
+from evictd.host.usage.verification import RELIEFS_MAX
+from evictd.host.warnings.leaks import LEAKS_MAX
+from evictd.host.warnings.own_limits import recover_own_limits
 from evictd_schemas import Decision, PendingRestore, PodReference
 
 

@@ -27,10 +27,7 @@ from evictd.core.validation.problem import Problem
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import list_reported
 from evictd.core.workloads.pods import is_active
-from evictd.evictor.commands.hold_store import HoldStore
-from evictd.evictor.commands.holds import HoldKeeper
-from evictd.evictor.commands.operator_commands import CommandState, announce_holds
-from evictd.evictor.inputs import (
+from evictd.eviction_manager.inputs import (
     CommandUpdate,
     EvictionUpdate,
     EvictorInput,
@@ -45,10 +42,13 @@ from evictd.evictor.inputs import (
     SavedUsage,
     StoppedUpdate,
 )
+from evictd.evictor.hold_store import HoldStore
+from evictd.evictor.holds import HoldKeeper
 from evictd.evictor.message_validation import validate_message
-from evictd.evictor.requests.outages import WorkerOutages
-from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
+from evictd.evictor.worker_outages import WorkerOutages
+from evictd.host.operator_commands import CommandState, announce_holds
+from evictd.host.state import EvictorState
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.ignored_message_events import Notices
 from evictd.infra.limits import REGISTRATION_BYTES_MAX, ByteBudget

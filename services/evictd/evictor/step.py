@@ -11,10 +11,8 @@ from evictd.core.compiled_config import Rules
 from evictd.core.effects import Retract, Tick
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.time import Now
-from evictd.evictor import phases, recovery
-from evictd.evictor.commands import operator_commands
-from evictd.evictor.disk import reclaim
-from evictd.evictor.inputs import (
+from evictd.eviction_manager import reclaim, reclaim_recheck
+from evictd.eviction_manager.inputs import (
     CommandUpdate,
     EvictionUpdate,
     EvictorInput,
@@ -29,18 +27,14 @@ from evictd.evictor.inputs import (
     StoppedUpdate,
     is_superseded,
 )
-from evictd.evictor.pressure import reclaim_recheck
-from evictd.evictor.pressure.process_fallback import handle_refusal
-from evictd.evictor.requests import evicted_instances, followers, progress
-from evictd.evictor.restore import orders as restore_orders
-from evictd.evictor.state import (
-    ENTRIES_MAX,
-    EvictorState,
-    Step,
-    apply_restore_step,
-    pressure_sort_key,
-)
-from evictd.evictor.usage import verification
+from evictd.eviction_manager.requests import progress
+from evictd.evictor import phases, recovery
+from evictd.host import operator_commands
+from evictd.host.process_fallback import handle_refusal
+from evictd.host.requests import evicted_instances, followers
+from evictd.host.restore import orders as restore_orders
+from evictd.host.state import ENTRIES_MAX, EvictorState, Step, apply_restore_step, pressure_sort_key
+from evictd.host.usage import verification
 from evictd_schemas import Layout, topics
 
 

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 from evictd.client import Cache, Change
 from evictd.core.protocol.holds import CommandVerb
 from evictd.eviction_requests.conditions import is_request_finished
-from evictd.evictor.commands.operator_commands import FINAL_COMMAND_STATES
+from evictd.host.operator_commands import FINAL_COMMAND_STATES
 from evictd.infra.broker.acl import GATEWAY
 from evictd.operations.holds import clear_holds, find_retained_holds, find_unretained_holds
 from evictd.operations.operator_commands import (

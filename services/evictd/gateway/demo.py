@@ -15,8 +15,8 @@ import msgspec
 
 from evictd.client import Cache
 from evictd.core.demo.detection import TRY_IT_NODE
+from evictd.eviction_manager.inputs import PressureUpdate
 from evictd.eviction_requests.responders import active_responder
-from evictd.evictor.inputs import PressureUpdate
 from evictd.gateway.models import Input, Output
 from evictd.gateway.routing import ApiError, Call, Route
 from evictd.gateway.state import GatewayState

@@ -10,8 +10,7 @@ from evictd.core.signals.names import PID_AVAILABLE, SIGNALS, ConditionType, res
 from evictd.core.text.plain_words import INTERRUPTIONS, describe_reason, name_participants
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS
-from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.selection.explanation import explain_ranking
+from evictd.eviction_manager.inputs import PressureUpdate
 from evictd.gateway.models import (
     EventList,
     EvictionList,
@@ -30,6 +29,7 @@ from evictd.gateway.models import (
 )
 from evictd.gateway.routing import NODE_PATH, Access, ApiError, Call, Route, field_errors
 from evictd.gateway.state import GatewayState
+from evictd.host.selection.explanation import explain_ranking
 from evictd.infra.clock import SystemClock
 from evictd.views.disk.incident import (
     NodeDisks,

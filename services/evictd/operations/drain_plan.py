@@ -10,8 +10,8 @@ from evictd.core.compiled_config import Budget, Rules
 from evictd.core.protocol.holds import find_hold, format_hold_expiry
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME, is_active, is_critical, is_never_evicted
-from evictd.evictor.eligibility import find_exemption
-from evictd.evictor.selection.relations import sort_dependents_first
+from evictd.eviction_manager.eligibility import find_exemption
+from evictd.host.selection.relations import sort_dependents_first
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads, first_violation
 from evictd_schemas import OperatorCommand, Pod
 

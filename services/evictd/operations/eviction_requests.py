@@ -30,6 +30,7 @@ from evictd.core.protocol.constants import (
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.plain_words import name_participant
 from evictd.core.time import format_time
+from evictd.eviction_manager.requests.builder import request_name
 from evictd.eviction_requests.conditions import (
     failure_reason,
     find_condition,
@@ -38,7 +39,6 @@ from evictd.eviction_requests.conditions import (
 )
 from evictd.eviction_requests.outcomes import is_restarting, list_warnings, summarize_warnings
 from evictd.eviction_requests.responders import active_responder_status
-from evictd.evictor.requests.builder import request_name
 from evictd.operations.name_lookup import (
     find_workload,
     list_known_pods,

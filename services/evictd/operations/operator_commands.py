@@ -18,7 +18,7 @@ from evictd.core.protocol.constants import CLI_PARTICIPANT
 from evictd.core.protocol.holds import CommandVerb
 from evictd.core.workloads.identity import is_pattern
 from evictd.core.workloads.names import qualified_name
-from evictd.evictor.commands.operator_commands import FINAL_COMMAND_STATES, CommandState
+from evictd.host.operator_commands import FINAL_COMMAND_STATES, CommandState
 from evictd.operations.name_lookup import (
     find_listed,
     list_known_pods,

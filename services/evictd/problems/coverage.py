@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator
 
 from evictd.core.protocol.drains import format_names
 from evictd.core.time import add_seconds
-from evictd.evictor.state.concerns import ConcernKind
+from evictd.host.state.concerns import ConcernKind
 from evictd.problems.model import Code, Problem
 from evictd.problems.node_state import NodeState
 

@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
-from evictd.evictor.state.concerns import ConcernKind
-from evictd.evictor.warnings.forecast.descriptions import DescribedForecast
+from evictd.host.state.concerns import ConcernKind
+from evictd.host.warnings.forecast.descriptions import DescribedForecast
 from evictd_schemas import Decision, OperatorCommand, Pressure, Stopped, WorkerStatus
 from evictd_schemas.concerns import Concern
 from evictd_schemas.events import DeliveryFailure, UnreadyRestart

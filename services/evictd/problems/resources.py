@@ -16,8 +16,8 @@ from evictd.core.signals.quantities import format_rounded
 from evictd.core.text.causes import describe_leak
 from evictd.core.text.reclaim_descriptions import INSPECT_ADVICE
 from evictd.core.workloads.names import qualified_name
-from evictd.evictor.state.concerns import ConcernKind
-from evictd.evictor.warnings.forecast.descriptions import describe_grower
+from evictd.host.state.concerns import ConcernKind
+from evictd.host.warnings.forecast.descriptions import describe_grower
 from evictd.problems.model import Code, Problem, Severity
 from evictd.problems.node_state import NodeState
 from evictd_schemas import NodeCondition, ThresholdStatus

@@ -20,9 +20,9 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import OutageCause
 from evictd.core.workloads.policy import RestorePolicy, is_auto_restorable
 from evictd.core.workloads.restore_waits import is_left_by_operator
-from evictd.evictor.restore.orders import STILL_STOPPED_SECONDS
-from evictd.evictor.state.concerns import ConcernKind
-from evictd.evictor.state.restores import BlockerKind
+from evictd.host.restore.orders import STILL_STOPPED_SECONDS
+from evictd.host.state.concerns import ConcernKind
+from evictd.host.state.restores import BlockerKind
 from evictd.problems.model import Code, Problem, Severity
 from evictd.problems.node_state import NodeState
 from evictd_schemas import Stopped

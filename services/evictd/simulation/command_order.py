@@ -12,8 +12,8 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.validation.decoding import decode
 from evictd.core.validation.fields import is_prefixed_key
-from evictd.evictor.commands.operator_commands import is_answer_to
 from evictd.evictor.message_validation import validate_message
+from evictd.host.operator_commands import is_answer_to
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.simulation.causal_order import LATE_MESSAGES_MAX, NumberedMessage
 from evictd.simulation.recording import RecordedMessage

@@ -10,11 +10,16 @@ from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Publish, Tick
 from evictd.core.observations import merge_observation, sequence_of
 from evictd.core.time import Now
-from evictd.evaluator.state import EvaluatorInput, EvaluatorState, ObservationUpdate, ReclaimUpdate
 from evictd.evaluator.step import evaluate
-from evictd.evictor.inputs import EvictorInput, PressureUpdate
-from evictd.evictor.state import EvictorState
+from evictd.eviction_manager.evaluation.state import (
+    EvaluatorInput,
+    EvaluatorState,
+    ObservationUpdate,
+    ReclaimUpdate,
+)
+from evictd.eviction_manager.inputs import EvictorInput, PressureUpdate
 from evictd.evictor.step import decide
+from evictd.host.state import EvictorState
 from evictd.simulation.clock import EPOCH
 from evictd_schemas import Observation, OrderStatus, Pressure
 from evictd_schemas.topics import Role

@@ -23,18 +23,18 @@ from evictd.core.observations import merge_observation, observation_problems, se
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
-from evictd.evaluator.state import (
+from evictd.evaluator.step import evaluate
+from evictd.eviction_manager.evaluation.state import (
     EvaluatorInput,
     EvaluatorState,
     ObservationUpdate,
     ReclaimUpdate,
     RecoveredPressure,
 )
-from evictd.evaluator.step import evaluate
-from evictd.evictor.inputs import EvictorInput, OrderStatusUpdate, PressureUpdate
+from evictd.eviction_manager.inputs import EvictorInput, OrderStatusUpdate, PressureUpdate
 from evictd.evictor.service import Recovery, is_status_update, to_input
-from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
+from evictd.host.state import EvictorState
 from evictd.infra.bus.presence import read_status
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.simulation.causal_order import restore_causal_order

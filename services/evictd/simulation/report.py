@@ -14,8 +14,8 @@ from evictd.core.protocol.constants import ConditionStatus, Intent, RequestType
 from evictd.core.protocol.orders import OrderKind
 from evictd.core.signals.names import SIGNALS
 from evictd.core.signals.quantities import Format, format_canonical, format_reading
-from evictd.evictor.eligibility import Verdict
-from evictd.evictor.reporting.decision import Action
+from evictd.eviction_manager.decision import Action
+from evictd.eviction_manager.eligibility import Verdict
 from evictd.simulation.pipeline import DecisionPipeline
 from evictd.simulation.pods import display_name
 from evictd.simulation.scenario import Scenario

@@ -15,7 +15,6 @@ from uuid import NAMESPACE_OID, uuid5
 from msgspec import Struct
 
 from evictd.config import ConfigProblem, ConfigurationError
-from evictd.core.admission import is_admitted
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
 from evictd.core.observations import observation_problems
 from evictd.core.protocol.constants import (
@@ -34,14 +33,15 @@ from evictd.core.workloads.pods import (
     restore_process_count,
 )
 from evictd.core.workloads.policy import is_restarted
-from evictd.evictor.disk.reclaim import RECLAIM_ORDER_NAME
-from evictd.evictor.inputs import (
+from evictd.eviction_manager.admission import is_admitted
+from evictd.eviction_manager.inputs import (
     CommandUpdate,
     OrderStatusUpdate,
     RequestStatusUpdate,
     StoppedUpdate,
 )
-from evictd.evictor.restore.orders import FORGET_ORDER_NAME, RESTORE_ORDER_NAME
+from evictd.eviction_manager.reclaim import RECLAIM_ORDER_NAME
+from evictd.host.restore.orders import FORGET_ORDER_NAME, RESTORE_ORDER_NAME
 from evictd.simulation.clock import VirtualTime
 from evictd.simulation.pipeline import DecisionPipeline, round_trip
 from evictd.simulation.pods import PodRegistry, build_pod, display_name

@@ -25,13 +25,13 @@ from evictd.core.signals.names import (
 )
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
-from evictd.evaluator.reading_plausibility import effective_readings
+from evictd.eviction_manager.eligibility import Verdict
+from evictd.eviction_manager.evaluation.reading_plausibility import effective_readings
+from evictd.eviction_manager.inputs import PressureUpdate
 from evictd.eviction_requests.responders import active_responder
-from evictd.evictor.disk.selection import stops_only_writer
-from evictd.evictor.eligibility import Verdict
-from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
-from evictd.evictor.state import EvictorState
+from evictd.host.disk.selection import stops_only_writer
+from evictd.host.selection.explanation import NodeSnapshot, explain_ranking
+from evictd.host.state import EvictorState
 from evictd.problems import Problem, find_problems
 from evictd.problems.coverage import COVER_SERVICES, describe_unlisted, list_unlisted_services
 from evictd.views.configuration.running_configuration import omit_file_error

@@ -22,7 +22,7 @@ from tests.evictor.harnesses.default_host import (
 
 from evictd.core.usage.history import Series, UsageHistory
 from evictd.core.workloads.pods import COMPOSE_SERVICE_LABEL
-from evictd.evictor.attribution.growth import Measurement
+from evictd.host.attribution.growth import Measurement
 
 MEMORY = "memory.available"
 PROTECTED = {"protected": True}

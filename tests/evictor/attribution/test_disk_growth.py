@@ -15,9 +15,9 @@ from tests.evictor.harnesses.evictor import (
 
 from evictd.core.compiled_config import Mode
 from evictd.core.workloads.pods import pod_reference
-from evictd.evictor.attribution.disk.forecast import find_writers
-from evictd.evictor.disk.descriptions import describe_growth
-from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
+from evictd.host.attribution.disk.forecast import find_writers
+from evictd.host.disk.descriptions import describe_growth
+from evictd.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd_schemas import (
     ContainerStatistics,
     DiskDecline,

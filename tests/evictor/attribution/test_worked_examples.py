@@ -3,7 +3,7 @@
 from array import array
 
 from evictd.core.usage.history import DAY_SECONDS, Series, UsageHistory
-from evictd.evictor.attribution.growth import Growth, Timeline
+from evictd.host.attribution.growth import Growth, Timeline
 
 EVEN_LEAK = range(100, 601, 10)
 

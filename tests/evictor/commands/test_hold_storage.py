@@ -12,9 +12,9 @@ import pytest
 from tests.evictor.harnesses.service import context_of, observation, pressure
 from tests.infra.failing_disk import fail_reads
 
-from evictd.evictor.commands import holds
+from evictd.evictor import holds
 from evictd.evictor.service import Evictor
-from evictd.evictor.state import EvictorState
+from evictd.host.state import EvictorState
 from evictd.infra.bus import Delivery, RetainedSnapshot, Router
 from evictd.infra.concurrency import RunBlocking, inline
 from evictd_schemas import AcceptedHolds, Decision, OperatorCommand, topics

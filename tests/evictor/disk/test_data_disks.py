@@ -8,8 +8,8 @@ from tests.evictor.harnesses.disk_host import TRUNCATION, DiskHost, Writer
 from evictd.config import load_text, rules_of
 from evictd.core.signals.data_disks import DISKS_MAX
 from evictd.core.text.plain_words import describe_reason
-from evictd.evictor.attribution.disk.growth import GrowthTracker, record_reclaim
-from evictd.evictor.disk.reclaim import steps_for
+from evictd.eviction_manager.reclaim import steps_for
+from evictd.host.attribution.disk.growth import GrowthTracker, record_reclaim
 from evictd_schemas import Layout, StepOutcome
 
 DATA = "disk:mnt:data"

@@ -18,9 +18,14 @@ from evictd.core.observations import merge_observation
 from evictd.core.signals.quantities import parse_quantity
 from evictd.core.signals.thresholds import Amount, Threshold
 from evictd.core.time import Now
-from evictd.evaluator.state import EvaluatorState, ObservationUpdate, ReclaimUpdate
 from evictd.evaluator.step import evaluate
-from evictd.evictor.inputs import (
+from evictd.eviction_manager.decision import ROWS_MAX
+from evictd.eviction_manager.evaluation.state import (
+    EvaluatorState,
+    ObservationUpdate,
+    ReclaimUpdate,
+)
+from evictd.eviction_manager.inputs import (
     EvictorInput,
     OrderStatusUpdate,
     PressureUpdate,
@@ -28,9 +33,8 @@ from evictd.evictor.inputs import (
     RequestStatusUpdate,
     RetainedRequest,
 )
-from evictd.evictor.reporting.decision import ROWS_MAX
-from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
+from evictd.host.state import EvictorState
 from evictd_schemas import (
     Condition,
     Decision,

@@ -5,8 +5,8 @@ from tests.evictor.harnesses.evictor import EvictorHarness, amount, rules_of
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.signals.thresholds import Amount, Part, Threshold
-from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.selection.explanation import NodeSnapshot
+from evictd.eviction_manager.inputs import PressureUpdate
+from evictd.host.selection.explanation import NodeSnapshot
 from evictd_schemas import Pod
 
 SWAP = Part(signal="swap.available", value=Amount(quantity=amount("1Gi"), text="1Gi"))

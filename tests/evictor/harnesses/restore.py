@@ -12,13 +12,13 @@ from tests.evictor.harnesses.evictor import (
     uid_of,
 )
 
-from evictd.evictor.inputs import (
+from evictd.eviction_manager.inputs import (
     CommandUpdate,
     OrderStatusUpdate,
     RecoveredState,
     StoppedUpdate,
 )
-from evictd.evictor.state import EvictorState
+from evictd.host.state import EvictorState
 from evictd_schemas import OperatorCommand, Order, OrderStatus, Stopped, topics
 
 HARD = "memory.available<1Gi"

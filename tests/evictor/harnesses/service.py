@@ -11,9 +11,9 @@ import msgspec
 from evictd.core.compiled_config import KUBELET, Candidates, Mode, Rules
 from evictd.core.signals.thresholds import Amount, Threshold
 from evictd.evaluator.service import Evaluator
-from evictd.evaluator.state import EvaluatorState
+from evictd.eviction_manager.evaluation.state import EvaluatorState
 from evictd.evictor.service import Evictor
-from evictd.evictor.state import EvictorState
+from evictd.host.state import EvictorState
 from evictd.infra.bus import Router
 from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline

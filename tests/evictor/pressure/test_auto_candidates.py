@@ -8,8 +8,8 @@ from evictd.core.protocol.annotations import (
     read_annotations,
 )
 from evictd.core.workloads.processes import Scope, find_scope
-from evictd.evictor.eligibility import is_evictable
-from evictd.evictor.inputs import CommandUpdate
+from evictd.eviction_manager.eligibility import is_evictable
+from evictd.eviction_manager.inputs import CommandUpdate
 from evictd_schemas import OperatorCommand
 
 CONTAINER = {"runtime": "docker", "image": "shop/app"}

@@ -17,7 +17,7 @@ from tests.evictor.harnesses.listed_host import FREE, PROTECTED, host_with, stee
 
 from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.workloads.host_processes import explain_exemption
-from evictd.evictor.inputs import CommandUpdate
+from evictd.eviction_manager.inputs import CommandUpdate
 from evictd_schemas import OperatorCommand, TrackedProcess
 
 LEAK = leak(50, 100, 60, 10)

@@ -20,7 +20,7 @@ from evictd.core.protocol.annotations import (
 )
 from evictd.core.text.advice import advise
 from evictd.core.usage.history import Series, UsageHistory
-from evictd.evictor.attribution.growth import Timeline
+from evictd.host.attribution.growth import Timeline
 
 
 def find_offender(host):

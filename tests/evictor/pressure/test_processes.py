@@ -8,9 +8,14 @@ from tests.evictor.harnesses.pool_host import PoolHost
 from evictd.core.compiled_config import Mode
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.text.plain_words import describe_evicted
-from evictd.evictor.inputs import CommandUpdate, EvictionUpdate, PressureUpdate, RegistrationUpdate
-from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
-from evictd.evictor.warnings.forecast.descriptions import describe_forecast
+from evictd.eviction_manager.inputs import (
+    CommandUpdate,
+    EvictionUpdate,
+    PressureUpdate,
+    RegistrationUpdate,
+)
+from evictd.host.selection.explanation import NodeSnapshot, explain_ranking
+from evictd.host.warnings.forecast.descriptions import describe_forecast
 from evictd.views.predictions.ranking import format_ranking
 from evictd_schemas import DeclaredResponder, Eviction, OperatorCommand, Registration
 

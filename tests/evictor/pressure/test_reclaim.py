@@ -14,7 +14,7 @@ from tests.evictor.harnesses.evictor import (
 
 from evictd.core.compiled_config import Mode
 from evictd.core.signals.thresholds import Share
-from evictd.evictor.inputs import OrderStatusUpdate
+from evictd.eviction_manager.inputs import OrderStatusUpdate
 from evictd_schemas import (
     ContainerStatistics,
     FileSystemStatistics,

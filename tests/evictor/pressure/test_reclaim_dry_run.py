@@ -9,7 +9,7 @@ from msgspec import structs
 from tests.evictor.harnesses.evictor import EvictorHarness, StepResult, amount, pod_of, rules_of
 
 from evictd.core.compiled_config import Candidates, Mode
-from evictd.evictor.inputs import OrderStatusUpdate
+from evictd.eviction_manager.inputs import OrderStatusUpdate
 from evictd_schemas import Order, OrderStatus, StepOutcome
 
 STEPS = ("images", "logs")

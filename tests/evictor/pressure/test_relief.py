@@ -7,8 +7,8 @@ from msgspec import structs
 from tests.evictor.harnesses.evictor import EvictorHarness, pod_of, round_trip, rules_of, uid_of
 
 from evictd.core.compiled_config import Candidates
-from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
+from evictd.eviction_manager.inputs import PressureUpdate
+from evictd.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.views.predictions.ranking import format_explanation, format_ranking
 from evictd_schemas import HostProcess, Pod, PodStatistics, ProcessStatistics
 

@@ -4,7 +4,7 @@ import pytest
 from tests.evictor.harnesses.default_host import DefaultHost, bump, flat, leak, ramp
 from tests.evictor.harnesses.listed_host import host_with, steered
 
-from evictd.evictor.selection.policies.cause.delays import DELAY_SECONDS_MAX
+from evictd.host.selection.policies.cause.delays import DELAY_SECONDS_MAX
 
 LOW = {"batch": {"priority": -100}}
 

@@ -7,12 +7,12 @@ from tests.evaluator.harness import GI, MEMORY, START, make_threshold
 
 from evictd.core.compiled_config import HOST, Candidates, Mode, Rules
 from evictd.core.time import Now
-from evictd.evaluator.state import EvaluatorState, ObservationUpdate
 from evictd.evaluator.step import evaluate
-from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.reporting.decision import ROWS_MAX
-from evictd.evictor.state import EvictorState
+from evictd.eviction_manager.decision import ROWS_MAX
+from evictd.eviction_manager.evaluation.state import EvaluatorState, ObservationUpdate
+from evictd.eviction_manager.inputs import PressureUpdate
 from evictd.evictor.step import decide
+from evictd.host.state import EvictorState
 from evictd_schemas import MemoryStatistics, Observation, Pod, PodStatistics, SignalReading
 
 

@@ -5,7 +5,7 @@ from msgspec import structs
 from tests.evictor.harnesses.evictor import EvictorHarness, rules_of
 
 from evictd.core.compiled_config import HOST, Mode
-from evictd.evictor.inputs import (
+from evictd.eviction_manager.inputs import (
     EvictionUpdate,
     NodeRemoved,
     PressureUpdate,
@@ -13,7 +13,7 @@ from evictd.evictor.inputs import (
     RequestStatusUpdate,
     RetainedRequest,
 )
-from evictd.evictor.state import EvictorState
+from evictd.host.state import EvictorState
 from evictd_schemas import (
     Condition,
     Eviction,

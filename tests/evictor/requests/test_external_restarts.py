@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from tests.evictor.harnesses.evictor import EvictorHarness, rules_of, uid_of
 from tests.evictor.harnesses.restore import HARD, RestoreHarness, restore_harness
 
-from evictd.evictor.restore.orders import RESTORE_SECONDS
-from evictd.evictor.state.failures import EXTERNAL_RESTART_SECONDS, SKIP_SECONDS
+from evictd.eviction_manager.state.failures import EXTERNAL_RESTART_SECONDS, SKIP_SECONDS
+from evictd.host.restore.orders import RESTORE_SECONDS
 
 
 def evict_pod(harness: EvictorHarness, name: str = "web", *, seen_gone: bool = False) -> None:

@@ -8,7 +8,7 @@ from tests.evictor.harnesses import service
 from tests.evictor.harnesses.evictor import rules_of, uid_of
 from tests.evictor.harnesses.service import GI, observation, publish, serving
 
-from evictd.evictor.requests.outages import WorkerOutages
+from evictd.evictor.worker_outages import WorkerOutages
 from evictd.infra.bus import Router
 from evictd_schemas import WorkerStatus, topics
 

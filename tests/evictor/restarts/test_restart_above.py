@@ -5,7 +5,7 @@ from tests.evictor.harnesses.default_host import MIB, bump, flat, leak, ramp
 from tests.evictor.harnesses.restart_above_host import RestartAboveHost
 
 from evictd.core.workloads.restart_level import MemoryUse
-from evictd.evictor.state.excess import Excess
+from evictd.host.state.excess import Excess
 
 FAST = leak(20, 25, 0, 1)
 """Reaches 320Mi after 12 s, and 400Mi after 15.2 s."""

@@ -8,7 +8,7 @@ from tests.evictor.harnesses.evictor import START, amount, rules_of, uid_of
 from tests.evictor.harnesses.restore import HARD, RestoreHarness, restore_harness, restored_names
 
 from evictd.core.signals.names import Resource
-from evictd.evictor.restore.headroom import EXITED_BASELINES_MAX, HALVING_SECONDS
+from evictd.host.restore.headroom import EXITED_BASELINES_MAX, HALVING_SECONDS
 
 
 def stop_after(samples: list[tuple[str, str]], peak: str, **fields: Any) -> RestoreHarness:

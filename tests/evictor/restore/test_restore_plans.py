@@ -8,9 +8,9 @@ from tests.evictor.harnesses.restore import RestoreHarness, only_order, restored
 
 from evictd.config import load_text, rules_of
 from evictd.core.workloads.pods import pod_reference
-from evictd.evictor.inputs import build_context
-from evictd.evictor.restore.plans import plan_restores
-from evictd.evictor.selection.policies.common import VictimChoice
+from evictd.eviction_manager.inputs import build_context
+from evictd.host.restore.plans import plan_restores
+from evictd.host.selection.policies.common import VictimChoice
 from evictd_schemas import Cause, PodReference, Shortfall, TrackedProcess
 from evictd_schemas.oom_kills import OomKill
 

@@ -6,7 +6,7 @@ from tests.evictor.harnesses.evictor import StepResult, amount, rules_of
 from tests.evictor.harnesses.restore import HARD, SOFT, RestoreHarness
 
 from evictd.core.compiled_config import Mode
-from evictd.evictor.restore.headroom import HALVING_SECONDS
+from evictd.host.restore.headroom import HALVING_SECONDS
 from evictd_schemas import Order
 
 SAMPLES = st.lists(

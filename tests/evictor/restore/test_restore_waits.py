@@ -3,7 +3,7 @@
 from tests.evictor.harnesses.restore import only_order, restore_harness
 
 from evictd.core.workloads.restore_waits import PROJECT_STOPPED
-from evictd.evictor.inputs import OrderStatusUpdate
+from evictd.eviction_manager.inputs import OrderStatusUpdate
 from evictd_schemas import OrderStatus
 
 

@@ -4,7 +4,7 @@ import pytest
 from tests.evictor.harnesses.evictor import uid_of
 from tests.evictor.harnesses.restore import only_order, restore_harness
 
-from evictd.evictor.inputs import OrderStatusUpdate
+from evictd.eviction_manager.inputs import OrderStatusUpdate
 from evictd_schemas import AddressChange, OrderStatus, Pod
 
 CHANGE = AddressChange(network="front", former="10.0.0.3", new="10.0.0.2", taken_from="shop/web")

@@ -3,8 +3,8 @@
 import pytest
 from tests.evictor.harnesses.evictor import EvictorHarness, rules_of
 
-from evictd.evictor.inputs import PressureUpdate
-from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
+from evictd.eviction_manager.inputs import PressureUpdate
+from evictd.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.views.predictions.ranking import format_ranking
 
 EXPLICIT = {"depends_on": ("shop/metrics",)}

@@ -7,7 +7,7 @@ from tests.evictor.harnesses.restore import (
     restored_names,
 )
 
-from evictd.evictor.inputs import OrderStatusUpdate
+from evictd.eviction_manager.inputs import OrderStatusUpdate
 from evictd_schemas import OrderStatus
 
 

@@ -12,7 +12,7 @@ from tests.evictor.harnesses.evictor import NODE, START, EvictorHarness, pod_of
 from evictd.collector.oom_kills.reports import KillReporter
 from evictd.config import load_text, rules_of
 from evictd.core.workloads.identity import is_unnamed_job
-from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
+from evictd.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.problems import Code, NodeState, find_problems
 from evictd.runtimes.docker.container_to_pod import build_pod, parse_container_labels
 from evictd.runtimes.docker.models import ContainerDetails

@@ -9,8 +9,8 @@ from tests.responder.builtin.policy.driver import eviction
 
 from evictd.config import load_text, rules_of
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
-from evictd.evictor.inputs import EvictionUpdate
-from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
+from evictd.eviction_manager.inputs import EvictionUpdate
+from evictd.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd_schemas import (
     PodStatistics,
     PodTarget,

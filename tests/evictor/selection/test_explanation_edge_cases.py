@@ -8,9 +8,9 @@ from tests.evictor.harnesses.explanations import STALL, SWAP, reason_of, rules_w
 
 from evictd.core.compiled_config import Candidates, Mode
 from evictd.core.signals.names import Resource
-from evictd.evictor.inputs import sort_by_urgency
-from evictd.evictor.requests.builder import pressure_reason
-from evictd.evictor.selection.explanation import explain_ranking, suggest_changes
+from evictd.eviction_manager.inputs import sort_by_urgency
+from evictd.eviction_manager.requests.builder import pressure_reason
+from evictd.host.selection.explanation import explain_ranking, suggest_changes
 from evictd_schemas import PodResources, SignalReading, ThresholdStatus
 
 HARD = "memory.available<1Gi"

@@ -21,16 +21,16 @@ from evictd.core.compiled_config import Candidates, Mode
 from evictd.core.text.plain_words import has_custom_message
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
-from evictd.evictor.eligibility import ELIGIBLE_VERDICTS, Verdict
-from evictd.evictor.inputs import (
+from evictd.eviction_manager.eligibility import ELIGIBLE_VERDICTS, Verdict
+from evictd.eviction_manager.inputs import (
     CommandUpdate,
     RecoveredState,
     RequestStatusUpdate,
     RetainedRequest,
     StoppedUpdate,
 )
-from evictd.evictor.selection.groups import apply_relations, rank_units
-from evictd.evictor.selection.relations import find_relations
+from evictd.host.selection.groups import apply_relations, rank_units
+from evictd.host.selection.relations import find_relations
 from evictd_schemas import (
     Condition,
     EvictionRequest,

@@ -3,9 +3,9 @@
 import pytest
 
 from evictd.core.workloads.pods import pod_reference
-from evictd.evictor.eligibility import Verdict
-from evictd.evictor.selection import groups
-from evictd.evictor.selection.relations import find_relations
+from evictd.eviction_manager.eligibility import Verdict
+from evictd.host.selection import groups
+from evictd.host.selection.relations import find_relations
 from evictd_schemas import Pod, RankedPod
 
 COUNT = 2_000

@@ -7,7 +7,7 @@ from tests.evictor.harnesses.evictor import EvictorHarness, pod_of, rules_of, ui
 from tests.evictor.harnesses.explanations import MEMORY, snapshot_of
 
 from evictd.core.compiled_config import Candidates, Mode
-from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking, suggest_changes
+from evictd.host.selection.explanation import NodeSnapshot, explain_ranking, suggest_changes
 
 POD = st.fixed_dictionaries(
     {

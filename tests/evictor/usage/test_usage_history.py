@@ -11,9 +11,9 @@ from tests.evictor.harnesses.evictor import NODE, START
 
 from evictd.core.usage import history as usage_history
 from evictd.core.usage.history import DAY_SECONDS, INTERVALS_MAX, STOPPED_MAX
-from evictd.evictor.attribution.growth import Measurement
-from evictd.evictor.attribution.samples import UsageSample
-from evictd.evictor.attribution.tracking import record_samples
+from evictd.host.attribution.growth import Measurement
+from evictd.host.attribution.samples import UsageSample
+from evictd.host.attribution.tracking import record_samples
 from evictd_schemas import Moment, Observation, Pod
 
 MEMORY = "memory.available"

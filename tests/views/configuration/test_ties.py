@@ -5,7 +5,7 @@ from tests.evictor.harnesses.evictor import NODE, START, pod_of
 
 from evictd.cli.ranking_input import build_snapshot
 from evictd.config import load_text
-from evictd.evictor.selection.explanation import explain_ranking
+from evictd.host.selection.explanation import explain_ranking
 from evictd.views.configuration.effective import host_warnings
 from evictd.views.predictions.ranking import format_explanation, format_ranking
 from evictd_schemas import Observation, SignalReading

@@ -7,8 +7,8 @@ import pytest
 from tests.evictor.harnesses.evictor import EvictorHarness, amount, pod_of, rules_of
 
 from evictd.core.compiled_config import Candidates, Mode
-from evictd.evictor.inputs import OrderStatusUpdate
-from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
+from evictd.eviction_manager.inputs import OrderStatusUpdate
+from evictd.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.views.predictions import ranking
 from evictd_schemas import (
     ContainerStatistics,

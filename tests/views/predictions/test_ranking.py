@@ -8,8 +8,8 @@ from tests.evictor.harnesses.evictor import EvictorHarness, amount, pod_of, rule
 
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import Emit
-from evictd.evictor.inputs import OrderStatusUpdate
-from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, explain_ranking
+from evictd.eviction_manager.inputs import OrderStatusUpdate
+from evictd.host.selection.explanation import Explanation, NodeSnapshot, explain_ranking
 from evictd.views.predictions import ranking
 from evictd_schemas import (
     ContainerStatistics,

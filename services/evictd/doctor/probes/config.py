@@ -26,8 +26,8 @@ from evictd.doctor.checks.running_workers import StackFacts
 from evictd.doctor.probes import host
 from evictd.doctor.probes.process_coverage import probe_coverage
 from evictd.doctor.probes.processes import Process
-from evictd.evaluator.reading_plausibility import effective_readings
-from evictd.evaluator.thresholds import comparator_for
+from evictd.eviction_manager.evaluation.reading_plausibility import effective_readings
+from evictd.eviction_manager.evaluation.thresholds import comparator_for
 from evictd.views.configuration.effective import host_warnings, threshold_rows
 from evictd.views.configuration.suggested_entries import list_outdated_carriers
 from evictd.views.reports.stopped_records import read_stopped_pods

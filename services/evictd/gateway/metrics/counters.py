@@ -9,7 +9,7 @@ from evictd.core.events.envelope import read_data
 from evictd.core.events.evictions import Evicted, EvictionRequested, ResponderActive
 from evictd.core.events.kernel import SystemOOM
 from evictd.core.events.restores import Restored
-from evictd.evictor.reporting.decision import Action
+from evictd.eviction_manager.decision import Action
 from evictd.gateway.metrics.gauges import Sample
 from evictd_schemas import Decision, Event
 

@@ -54,10 +54,10 @@ from evictd.core.signals.thresholds import (
     ThresholdComparator,
     Value,
 )
-from evictd.evaluator.reading_plausibility import effective_readings
-from evictd.evaluator.state import EvaluatorState
-from evictd.evaluator.thresholds import comparator_for, effective_thresholds
-from evictd.evictor.mode import has_opted_in
+from evictd.eviction_manager.evaluation.reading_plausibility import effective_readings
+from evictd.eviction_manager.evaluation.state import EvaluatorState
+from evictd.eviction_manager.evaluation.thresholds import comparator_for, effective_thresholds
+from evictd.host.mode import has_opted_in
 from evictd.views.configuration.omitted_responders import warn_about_omitted_responders
 from evictd.views.configuration.process_settings import warn_about_uncovered
 from evictd.views.configuration.ties import tie_warnings

@@ -19,8 +19,8 @@ from evictd.core.workloads.classification import (
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS
 from evictd.core.workloads.restart_level import has_restart_level
-from evictd.evictor.eligibility import VerdictCode
-from evictd.evictor.selection.explanation import NodeSnapshot, explain_ranking
+from evictd.eviction_manager.eligibility import VerdictCode
+from evictd.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.views.configuration.process_settings import list_covered
 from evictd.views.predictions.ranking import explain_only_as_cause, number_candidates
 from evictd_schemas.configuration import Configuration

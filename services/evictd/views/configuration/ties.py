@@ -8,7 +8,7 @@ from evictd.core.compiled_config import Rules
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import qualify_names
-from evictd.evictor.selection.ties import find_ties
+from evictd.host.selection.ties import find_ties
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration
 

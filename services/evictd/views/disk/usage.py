@@ -20,9 +20,9 @@ from evictd.core.text.reclaim_descriptions import (
     format_reclaimed,
     unit_of,
 )
-from evictd.evictor.attribution.disk.growth import growth_of
-from evictd.evictor.disk.descriptions import describe_growth, format_rate, format_writes
-from evictd.evictor.selection.explanation import Explanation, NodeSnapshot
+from evictd.host.attribution.disk.growth import growth_of
+from evictd.host.disk.descriptions import describe_growth, format_rate, format_writes
+from evictd.host.selection.explanation import Explanation, NodeSnapshot
 from evictd.views.text.formatting import EMPTY_CELL, format_age, format_list
 from evictd_schemas import DiskDecline, Pod, ReclaimOutcome, StepOutcome
 

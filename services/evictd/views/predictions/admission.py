@@ -6,14 +6,14 @@ from datetime import datetime
 from msgspec import Struct
 
 from evictd.client import Cache
-from evictd.core.admission import is_admitted
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.names import MEMORY_AVAILABLE, ConditionType, Resource
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.workloads.pods import MEMORY
-from evictd.evictor.inputs import PressureUpdate, effective_amount
-from evictd.evictor.restore.headroom import measure_headroom
+from evictd.eviction_manager.admission import is_admitted
+from evictd.eviction_manager.inputs import PressureUpdate, effective_amount
+from evictd.host.restore.headroom import measure_headroom
 from evictd.views.health.node_health import explain_unreachable, get_silence_limit_seconds
 from evictd_schemas import Pod, Pressure, topics
 

@@ -12,7 +12,7 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS, is_active
 from evictd.core.workloads.processes import Scope, find_scope
 from evictd.core.workloads.restart_level import describe_ignored_level, has_restart_level
-from evictd.evictor.eligibility import Verdict, VerdictCode
+from evictd.eviction_manager.eligibility import Verdict, VerdictCode
 from evictd.views.predictions.ranking import explain_only_as_cause
 from evictd_schemas import Decision, Observation, Pod, RankedPod
 

@@ -5,7 +5,7 @@ from datetime import datetime
 
 from evictd.client import Cache
 from evictd.core.signals.names import SWAP_AVAILABLE
-from evictd.evictor.warnings.forecast.descriptions import DescribedForecast, describe_forecast
+from evictd.host.warnings.forecast.descriptions import DescribedForecast, describe_forecast
 from evictd.views.health.node_health import explain_unreachable, observation_age_seconds
 from evictd.views.resources.holds import list_all_holds
 from evictd.views.resources.workloads import find_evicting_uids

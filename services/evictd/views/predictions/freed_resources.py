@@ -11,7 +11,7 @@ from evictd.core.text.causes import describe_cause, describe_shortfall
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.processes import describe_process_growth
-from evictd.evictor.usage.verification import describe_relief
+from evictd.host.usage.verification import describe_relief
 from evictd.views.text.formatting import format_age
 from evictd_schemas import Relief, Shortfall
 

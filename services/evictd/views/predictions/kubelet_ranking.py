@@ -8,9 +8,9 @@ from evictd.core.signals.filesystems import with_containerfs
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.text.formatting import describe_breach, sanitize_text
 from evictd.core.workloads.names import qualified_name
-from evictd.evictor.reporting.decision import Action
-from evictd.evictor.selection.explanation import Explanation, NodeSnapshot, explain_ranking
+from evictd.eviction_manager.decision import Action
 from evictd.evictor.step import decide
+from evictd.host.selection.explanation import Explanation, NodeSnapshot, explain_ranking
 from evictd.views.predictions.ranking import (
     format_candidates,
     format_exempt,

@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from evictd.core.signals.names import resource_of
 from evictd.core.workloads.names import qualified_name
-from evictd.evictor.state.forecasts import Boundary
+from evictd.host.state.forecasts import Boundary
 from evictd.views.disk.incident import DiskIncident, is_disk_signal
 from evictd.views.predictions.eligibility import NO
 from evictd.views.status import NodeStatus

@@ -8,7 +8,7 @@ from evictd.core.errors import InputError
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.signals.names import SIGNALS, resource_of
 from evictd.core.time import Now
-from evictd.evictor.inputs import (
+from evictd.eviction_manager.inputs import (
     CommandUpdate,
     EvictionUpdate,
     EvictorInput,
@@ -17,9 +17,9 @@ from evictd.evictor.inputs import (
     RetainedRequest,
     StoppedUpdate,
 )
-from evictd.evictor.selection.explanation import NodeSnapshot
-from evictd.evictor.state import EvictorState
 from evictd.evictor.step import decide
+from evictd.host.selection.explanation import NodeSnapshot
+from evictd.host.state import EvictorState
 from evictd.views.resources.holds import list_all_holds
 from evictd_schemas import topics
 

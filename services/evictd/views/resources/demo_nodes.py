@@ -10,8 +10,8 @@ from evictd.core.demo.detection import NodeKind, node_kind
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.protocol.older_releases import is_simulated_stop
 from evictd.core.workloads.names import qualified_name
-from evictd.evictor.eligibility import Verdict
-from evictd.evictor.reporting.decision import Action
+from evictd.eviction_manager.decision import Action
+from evictd.eviction_manager.eligibility import Verdict
 from evictd_schemas import Observation, topics
 
 SIMULATED_STOP = "Stopped (simulated)"

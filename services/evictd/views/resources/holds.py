@@ -14,7 +14,7 @@ from msgspec import Struct
 from evictd.client import Cache
 from evictd.core.protocol.constants import CLI_PARTICIPANT
 from evictd.core.protocol.holds import CommandVerb, is_hold_active
-from evictd.evictor.commands.operator_commands import CommandState, describe_hold, is_answer_to
+from evictd.host.operator_commands import CommandState, describe_hold, is_answer_to
 from evictd.infra.broker.acl import GATEWAY
 from evictd.problems.node_state import ActiveHold
 from evictd.views.health.node_health import explain_unreachable

@@ -15,8 +15,8 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, is_active
 from evictd.core.workloads.policy import RestorePolicy, is_auto_restorable
 from evictd.core.workloads.restart_level import describe_stop_signal
-from evictd.evictor.commands.operator_commands import describe_hold
-from evictd.evictor.eligibility import VerdictCode
+from evictd.eviction_manager.eligibility import VerdictCode
+from evictd.host.operator_commands import describe_hold
 from evictd.views.disk.usage import WRITES_COLUMN, format_disk_usage, format_write_rates
 from evictd.views.resources.demo_nodes import SIMULATED_STOP, find_simulated_stops
 from evictd.views.resources.evictions import build_message_document, end_time

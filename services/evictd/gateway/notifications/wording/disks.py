@@ -10,7 +10,6 @@ from evictd.core.signals.quantities import format_with_unit
 from evictd.core.text.formatting import format_period
 from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.core.text.reclaim_descriptions import describe_taken, list_names, unit_of
-from evictd.evictor.state.forecasts import Boundary
 from evictd.gateway.notifications.notices import TEXT_LENGTH_MAX, Role, Wording
 from evictd.gateway.notifications.wording.sentences import (
     Subject,
@@ -18,6 +17,7 @@ from evictd.gateway.notifications.wording.sentences import (
     join_sentences,
     quote_message,
 )
+from evictd.host.state.forecasts import Boundary
 from evictd.problems import Code
 from evictd.problems.resources import name_resource
 

@@ -15,7 +15,6 @@ from evictd.core.signals.names import (
 from evictd.core.text.acceleration import CAVEAT, compare_rates, suggest_restores
 from evictd.core.text.formatting import format_period
 from evictd.core.workloads.names import qualified_name
-from evictd.evictor.state.records import EXPIRY_SECONDS, Fate
 from evictd.gateway.notifications.notices import Wording
 from evictd.gateway.notifications.wording.sentences import (
     PRESSURE_ENDED,
@@ -26,6 +25,7 @@ from evictd.gateway.notifications.wording.sentences import (
     join_sentences,
     quote_message,
 )
+from evictd.host.state.records import EXPIRY_SECONDS, Fate
 
 FATES: dict[str, str] = {
     Fate.KILLED: "lost a process",

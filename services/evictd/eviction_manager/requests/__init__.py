@@ -1,0 +1,1 @@
+"""Build the EvictionRequests of a pass, and follow them until they end."""

@@ -1,0 +1,142 @@
+"""The evictor's requests, and what it remembers about earlier evictions."""
+
+import math
+
+from msgspec import Struct
+
+from evictd.core.protocol.annotations import (
+    RequestAnnotations,
+    read_annotations,
+)
+from evictd.core.protocol.constants import Intent, RequestType
+from evictd.core.signals.names import Resource, resource_of
+from evictd.eviction_manager.state.failures import Failure, Victim
+from evictd_schemas import (
+    EvictionRequest,
+    Moment,
+    PodReference,
+    Relief,
+)
+from evictd_schemas.relief import ProcessEviction
+
+PROCESS_OWNER_PREFIX = "Process/"
+"""With a service's name, the owner under which the evictions of its processes are counted."""
+
+
+class TrackedRequest(Struct, frozen=True, kw_only=True):
+    """An EvictionRequest that the evictor has published and not yet cleared.
+
+    - `asked_boot_seconds`: when it got its current type, soft or hard, or a later outage ended.
+    - `finished`: its dry-run Eviction has ended; the request is kept until the pressure clears.
+    - `gone`: the target pod is no longer listed.
+    - `following`: the group members to evict after the target.
+    - `tightened`: it was escalated from soft to hard.
+    """
+
+    topic: str
+    request: EvictionRequest
+    pod: PodReference
+    asked_boot_seconds: float
+    finished: bool = False
+    gone: bool = False
+    following: tuple[PodReference, ...] = ()
+    tightened: bool = False
+
+    @property
+    def signal(self) -> str:
+        """The signal that triggered the eviction request; empty if it names none."""
+        reason = self.request.spec.reason
+        return "" if reason is None else reason.signal or ""
+
+    @property
+    def resource(self) -> Resource | None:
+        """The resource under pressure, or None for a storage limit or `restartAbove`."""
+        return resource_of(self.signal)
+
+    @property
+    def owner(self) -> str:
+        """The target's controller as `Kind/name`; empty if evictions are counted by pod name."""
+        return read_annotations(self.request.spec.reason).owner
+
+    @property
+    def hard(self) -> bool:
+        return self.request.spec.type == RequestType.HARD
+
+    @property
+    def dry_run(self) -> bool:
+        return self.request.spec.dry_run
+
+    @property
+    def withdrawn(self) -> bool:
+        return self.request.spec.intent == Intent.WITHDRAWN
+
+    @property
+    def name(self) -> str:
+        """The request's name in the Decision: `{domain}/{key}/{namespace}/{name}`."""
+        spec, metadata = self.request.spec, self.request.metadata
+        return f"{spec.requester}/{metadata.namespace}/{metadata.name}"
+
+
+class Orphan(Struct, frozen=True, kw_only=True):
+    """A running pressure eviction of `target`, whose request was lost in a crash.
+
+    `since_boot_seconds` is the first pass that has waited for it.
+    """
+
+    target: str
+    resource: Resource | None
+    hard: bool
+    since_boot_seconds: float = math.inf
+
+
+class FollowerQueue(Struct, frozen=True, kw_only=True):
+    """The group members (`pods`) to evict, in order, now that the pod `after` has been evicted.
+
+    That pod's request stays retained on `topic` until the next member is requested. `cause` has the
+    annotations of that request which name the cause of the pressure.
+    """
+
+    topic: str
+    pods: tuple[PodReference, ...]
+    after: PodReference
+    signal: str
+    hard: bool
+    cause: RequestAnnotations = RequestAnnotations()
+
+
+class Instant(Struct, frozen=True, kw_only=True):
+    """A point in time on both the observed node's clock (`moment`) and the evictor's boot clock."""
+
+    moment: Moment | None
+    boot_seconds: float
+
+
+class RestartTurn(Struct, frozen=True, kw_only=True):
+    """A service's replicas (`uids`) when one was being evicted, most recently at `boot_seconds`."""
+
+    uids: frozenset[str]
+    boot_seconds: float
+
+
+class EvictionRecords(Struct, frozen=True, kw_only=True):
+    """Evictions in progress, and the outcome of recent ones. Names are `namespace/name`."""
+
+    requests: tuple[TrackedRequest, ...] = ()
+    """The requests that the evictor has published."""
+    finished_request_uids: dict[str, str] = {}
+    """By topic, the request whose final status was already handled."""
+    target_uids: dict[str, str] = {}
+    """The target of each running Eviction of any requester, by the Eviction's name."""
+    orphans: dict[str, Orphan] = {}
+    follower_queues: tuple[FollowerQueue, ...] = ()
+    failures: dict[str, Failure] = {}
+    """Temporarily skipped workloads, by name."""
+    recent_victims: dict[str, Victim] = {}
+    """The workloads evicted in the last minute, by name."""
+    evicted_uids: tuple[str, ...] = ()
+    """Evicted instances that observations may still list."""
+    last_victim_exit: Instant | None = None
+    reliefs: tuple[Relief, ...] = ()
+    """What the latest memory and PID evictions freed."""
+    processes: tuple[ProcessEviction, ...] = ()
+    """The evictions of single processes that are being checked, or have failed lately."""

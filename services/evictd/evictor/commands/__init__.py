@@ -1,1 +1,0 @@
-"""Track the operator's holds, restores and forgets, and keep the holds across crashes."""

@@ -1,1 +1,0 @@
-"""Build the Decision and the events with which the evictor explains itself."""

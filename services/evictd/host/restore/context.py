@@ -1,0 +1,63 @@
+"""The inputs of the restore check."""
+
+from datetime import datetime
+from functools import cached_property
+
+from msgspec import Struct
+
+from evictd.core.compiled_config import Rules
+from evictd.core.protocol.holds import find_hold
+from evictd.core.time import Now
+from evictd.core.workloads.identity import find_former_name, identify_stopped
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active
+from evictd.eviction_manager.inputs import PressureUpdate
+from evictd.host.state.restores import RestoreState
+from evictd_schemas import OperatorCommand, Pod
+
+
+class RestoreOverrides(Struct, frozen=True, kw_only=True):
+    """The operator commands that affect restores.
+
+    `restores` has the pending Restore commands. `holds` includes expired Hold commands.
+    """
+
+    holds: tuple[OperatorCommand, ...] = ()
+    restores: tuple[OperatorCommand, ...] = ()
+
+    def is_requested(self, name: str) -> bool:
+        """Return whether an operator has requested this workload's restore."""
+        return any(command.target in (None, name) for command in self.restores)
+
+    def is_forced(self, name: str) -> bool:
+        """Return whether an operator forced this workload's restore despite a hard threshold."""
+        return any(command.force and command.target in (None, name) for command in self.restores)
+
+    def hold_for(self, restores: RestoreState, name: str, utc: datetime) -> OperatorCommand | None:
+        """Find the operator's pause command (Hold) that blocks this workload's restore, if any."""
+        record = restores.absent.get(name)
+        workload = name if record is None else identify_stopped(name, record.stopped)
+        return find_hold(self.holds, workload, hard=False, utc=utc)
+
+
+class RestoreContext(Struct, frozen=True, kw_only=True, dict=True):
+    """The inputs for deciding which stopped workload to restore.
+
+    `terminating` holds the UIDs of pods being evicted, and `evicting` the signals for which the
+    evictor has an eviction in progress.
+    """
+
+    rules: Rules
+    restores: RestoreState
+    update: PressureUpdate
+    now: Now
+    terminating: frozenset[str] = frozenset()
+    overrides: RestoreOverrides = RestoreOverrides()
+    evicting: frozenset[str] = frozenset()
+
+    @cached_property
+    def pods(self) -> dict[str, Pod]:
+        """The active pods by `namespace/name`. A first replica is listed under both its names."""
+        pods = list(filter(is_active, self.update.observation.pods or ()))
+        renamed = {former: pod for pod in pods if (former := find_former_name(pod))}
+        return renamed | {qualified_name(pod): pod for pod in pods}
