@@ -5,13 +5,8 @@ from evictd.core.effects import BusEffect, Publish, Retract, Tick
 from evictd.core.time import Now
 from evictd.core.usage import history as usage_history
 from evictd.eviction_manager.evaluation.state import EvaluatorState
-from evictd.eviction_manager.inputs import (
-    EvictorInput,
-    RecoveredState,
-    RetainedRequest,
-    SavedUsage,
-    StoppedUpdate,
-)
+from evictd.eviction_manager.inputs import RetainedRequest
+from evictd.evictor.inputs import EvictorInput, RecoveredState, SavedUsage, StoppedUpdate
 from evictd.host.state import EvictorState
 from evictd.infra.snapshot_file import INTERVAL_SECONDS_MIN
 from evictd.simulation.pipeline import DecisionPipeline, EffectHandler, round_trip

@@ -12,6 +12,7 @@ from evictd.collector.disk_usage import DiskScanner
 from evictd.collector.sources import disk, pids, psi, workloads
 from evictd.core.errors import HostError
 from evictd.core.signals import filesystems
+from evictd.core.signals.filesystems import detect_layout
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.cgroup.mounts import locate
 from evictd_schemas.sources import FileSystemSources
@@ -123,14 +124,14 @@ def test_the_layout_follows_from_devices(
     imagefs: str, containerfs: str, dedicated: tuple[bool, bool]
 ) -> None:
     devices = {"nodefs": "a", "imagefs": imagefs, "containerfs": containerfs}
-    layout = disk.detect_layout(devices)
+    layout = detect_layout(devices)
     assert (layout.dedicated_image_fs, layout.dedicated_container_fs) == dedicated
     assert layout.error is None
 
 
 def test_layout_has_an_error_until_all_devices_are_known() -> None:
     assert (
-        disk.detect_layout({"nodefs": "a"}).error
+        detect_layout({"nodefs": "a"}).error
         == "the device of imagefs, containerfs is not known yet"
     )
 

@@ -10,7 +10,7 @@ from tests.evictor.harnesses.evictor import NODE
 from tests.evictor.harnesses.restore import RestoreHarness, only_order, restored_names
 
 from evictd.config import load_text, rules_of
-from evictd.eviction_manager.inputs import RecoveredState, StoppedUpdate
+from evictd.evictor.inputs import RecoveredState, StoppedUpdate
 from evictd_schemas import Decision, Stopped
 
 FILE = "pending-restores.json"

@@ -1,7 +1,7 @@
-"""Run the kubelet's `synchronize` scenarios against the evaluator and the evictor.
+"""Run the kubelet's `synchronize` scenarios against the eviction manager, or against its workers.
 
-The two exchange only encoded messages, as they do in production. A fake node kills pods, reclaims
-disk space and injects failures as the scenario specifies.
+Its two halves exchange only encoded messages, as they do in production. A fake node kills pods,
+reclaims disk space and injects failures as the scenario specifies.
 """
 
 from collections import Counter
@@ -11,6 +11,7 @@ from typing import Any
 from uuid import uuid4
 
 from tests.conformance.comparison import is_equal
+from tests.conformance.manager_pipeline import ManagerPipeline, round_trip
 from tests.conformance.pods import parse_pod, parse_statistics
 from tests.conformance.signals_operations import (
     START,
@@ -28,7 +29,6 @@ from evictd.core.time import Now
 from evictd.eviction_manager.admission import is_admitted
 from evictd.eviction_manager.inputs import OrderStatusUpdate, RequestStatusUpdate
 from evictd.eviction_manager.reclaim import RECHECK_SECONDS
-from evictd.simulation.pipeline import DecisionPipeline, round_trip
 from evictd_schemas import (
     Condition,
     EvictionRequest,
@@ -53,8 +53,8 @@ DETECTION_FAILED = "image_fs_detection_failed"
 UNSUPPORTED = "split_filesystem_without_feature"
 
 
-def run_scenario(given: Mapping[str, Any]) -> dict[str, Any]:
-    node = FakeNode(given)
+def run_scenario(given: Mapping[str, Any], pipeline: type = ManagerPipeline) -> dict[str, Any]:
+    node = FakeNode(given, pipeline)
     return {"steps": [node.step(step) for step in given["steps"]]}
 
 
@@ -88,7 +88,7 @@ def parse_rules(config: Mapping[str, Any]) -> Rules:
 class FakeNode:
     """A node whose pods, statistics and clock are driven by a scenario."""
 
-    def __init__(self, given: Mapping[str, Any]) -> None:
+    def __init__(self, given: Mapping[str, Any], pipeline: type) -> None:
         self.rules = parse_rules(given["config"])
         self.summaries = given["summaries"]
         self.layout = parse_layout(given["filesystems"])
@@ -103,7 +103,7 @@ class FakeNode:
         self.waited_seconds = 0.0
         """Time added only to the workers' clock, to make the wait for a sample time out."""
         self.sequence = 0
-        self.workers = DecisionPipeline(self.rules, self._perform)
+        self.workers = pipeline(self.rules, self._perform)
         self.recorder: PassRecorder | None = None
 
     @property

@@ -13,12 +13,16 @@ from tests.conformance.kubelet_reference import (
     is_split_on_one_device,
 )
 
-from evictd.collector.sources import disk
 from evictd.config import parser
 from evictd.config.errors import SourceLocation
 from evictd.config.loader import SEPARATORS, signal_map
 from evictd.core.signals import quantities
-from evictd.core.signals.filesystems import reclaim_steps, with_allocatable, with_containerfs
+from evictd.core.signals.filesystems import (
+    detect_layout,
+    reclaim_steps,
+    with_allocatable,
+    with_containerfs,
+)
 from evictd.core.signals.kubelet_summary import Summary, notifier_usage_bytes, readings
 from evictd.core.signals.names import KUBELET_SIGNALS, SIGNALS, conditions_of, resource_of
 from evictd.core.signals.threshold_settings import (
@@ -35,7 +39,7 @@ from evictd.core.signals.thresholds import (
     value_text,
 )
 from evictd.eviction_manager.inputs import acting_threshold, sort_by_urgency
-from evictd.simulation.runner import cleanup_wait_seconds
+from evictd.eviction_manager.requests.waiting import cleanup_wait_seconds
 from evictd_schemas import Layout, SignalReading, ThresholdStatus
 
 Given = Mapping[str, Any]
@@ -276,7 +280,7 @@ def _to_seconds(time: datetime | None) -> float | None:
 
 def detect_image_fs(given: Given) -> dict[str, Any]:
     root, image = given["root_device"], given["image_device"]
-    detected = disk.detect_layout({"nodefs": root, "imagefs": image, "containerfs": image})
+    detected = detect_layout({"nodefs": root, "imagefs": image, "containerfs": image})
     return {"dedicated_image_fs": detected.dedicated_image_fs or is_split_on_one_device(given)}
 
 

@@ -19,8 +19,9 @@ from tests.evictor.harnesses.restore import restore_harness, restored_names
 from evictd.core.effects import Emit
 from evictd.core.time import Now
 from evictd.core.workloads import pods
-from evictd.eviction_manager.inputs import CommandUpdate, EvictionUpdate
+from evictd.eviction_manager.inputs import EvictionUpdate
 from evictd.eviction_manager.requests.grace import pressure_grace_seconds
+from evictd.evictor.inputs import CommandUpdate
 from evictd.host.state.records import (
     EVICTION_WINDOW_SECONDS,
     EvictionTime,

@@ -14,15 +14,9 @@ from evictd.core.effects import Tick
 from evictd.core.protocol.holds import find_hold
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import allows_restart
-from evictd.eviction_manager.inputs import (
-    CommandUpdate,
-    EvictorInput,
-    RecoveredState,
-    RequestStatusUpdate,
-    RetainedRequest,
-    StoppedUpdate,
-)
-from evictd.eviction_manager.requests.progress import HARD_WAIT_SECONDS
+from evictd.eviction_manager.inputs import RequestStatusUpdate, RetainedRequest
+from evictd.eviction_manager.requests.waiting import HARD_WAIT_SECONDS
+from evictd.evictor.inputs import CommandUpdate, EvictorInput, RecoveredState, StoppedUpdate
 from evictd.host.state import EvictorState
 from evictd.host.state.records import EVICTION_WINDOW_SECONDS
 from evictd_schemas import Condition, EvictionRequest, Order, Pod, RequestStatus, Stopped
@@ -366,7 +360,7 @@ class NodeMachine(RuleBasedStateMachine):
                 break
         assert self.node.retained == {}
         assert self.node.state.evictions.requests == ()
-        assert self.node.state.evictions.follower_queues == ()
+        assert self.node.state.victims.follower_queues == ()
         assert self.node.records == {}
 
 

@@ -7,7 +7,7 @@ from msgspec import structs
 from tests.evictor.harnesses.evictor import EvictorHarness, pod_of, rules_of
 
 from evictd.core.compiled_config import HOST, Candidates, Mode
-from evictd.eviction_manager.inputs import StoppedUpdate
+from evictd.evictor.inputs import StoppedUpdate
 from evictd_schemas import Pod, Stopped
 
 MEMORY = "memory.available<1Gi"

@@ -16,13 +16,13 @@ from tests.evictor.harnesses.evictor import (
 from tests.evictor.harnesses.restore import HARD, RestoreHarness, restore_harness
 
 from evictd.core.time import Now
-from evictd.eviction_manager.inputs import RecoveredState
 from evictd.eviction_manager.state.failures import (
     SKIP_SECONDS,
     export_failures,
     record_failure,
     recover_failures,
 )
+from evictd.evictor.inputs import RecoveredState
 from evictd.host.state import EvictorState
 from evictd.host.state.records import (
     EVICTION_WINDOW_SECONDS,

@@ -7,7 +7,7 @@ import pytest
 from tests.views.bus import NODE, FakeBus
 
 from evictd.config import load, rules_of
-from evictd.host.mode import NO_CANDIDATES_HINT
+from evictd.eviction_manager.mode import NO_CANDIDATES_HINT
 from evictd.operations.drain import explain_undrainable
 from evictd.operations.drain_plan import DrainRisk, block_unaccepted_losses, plan_drain
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads

@@ -10,8 +10,9 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 PURE = re.compile(
-    r"services/evictd/(core/|eviction_requests/|responder/handler_state_machine|responder/builtin/policy/"
-    r"|(evaluator|evictor|controller)/(?!service|message_routing|commands/hold))"
+    r"services/evictd/((core|eviction_manager|eviction_requests|host)/"
+    r"|responder/(handler_state_machine|builtin/policy/)"
+    r"|(evaluator|evictor|controller)/(?!service|message_routing|hold))"
 )
 
 

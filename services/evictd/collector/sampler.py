@@ -28,6 +28,7 @@ from evictd.collector.sources.workloads import MeasuredWorkload
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.signals import filesystems
+from evictd.core.signals.filesystems import detect_layout
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.time import Now
 from evictd.core.usage import starvation
@@ -433,7 +434,7 @@ class Sampler:
         self._mounts.consume()
         found = self._get_data_disks()
         return structs.replace(
-            disk.detect_layout(self._find_devices()),
+            detect_layout(self._find_devices()),
             data_disks=tuple(found.watched),
             layers_on=found.layers_on,
             logs_on=found.logs_on,

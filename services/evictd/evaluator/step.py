@@ -7,15 +7,17 @@ observations have stopped.
 from typing import assert_never
 
 from evictd.core import structs
-from evictd.core.compiled_config import Rules, is_layout_unsupported
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffects, Publish, Retract, Tick, WakeAt
 from evictd.core.observations import GAP_INTERVALS, NODE_EXPIRY_SECONDS, sequence_of
-from evictd.core.protocol.orders import OrderState
-from evictd.core.time import Now, is_later_in_boot, observation_moment
+from evictd.core.time import Now
 from evictd.evaluator.restart_recovery import recover_state
+from evictd.eviction_manager.evaluation.observations import (
+    evaluate_observation,
+    note_reclaim,
+    record_arrival,
+)
 from evictd.eviction_manager.evaluation.pressure import (
-    build_pressure,
-    condition_events,
     mark_stale,
     record_conditions,
     stale_event,
@@ -28,12 +30,7 @@ from evictd.eviction_manager.evaluation.state import (
     ReclaimUpdate,
     RecoveredPressure,
 )
-from evictd.eviction_manager.evaluation.thresholds import (
-    Evaluation,
-    evaluate_thresholds,
-    recheck_thresholds,
-)
-from evictd_schemas import Layout, Moment, Observation, OrderStatus, Pressure, topics
+from evictd_schemas import Observation, Pressure, topics
 
 
 def evaluate(
@@ -52,7 +49,7 @@ def evaluate(
         case RecoveredPressure(pressure=pressure):
             return _handle_recovery(rules, state, pressure, now)
         case ReclaimUpdate(status=status):
-            return _handle_reclaim(rules, state, status), ()
+            return note_reclaim(rules, state, status), ()
         case NodeRemoved():
             return forget_node(rules.node)
         case Tick():
@@ -79,56 +76,23 @@ def _handle_observation(
 ) -> tuple[EvaluatorState, BusEffects]:
     if state.pressure is not None and sequence_of(observation) <= state.pressure.sequence:
         return state, ()
-    new_state, timers = _record_observation(state, observation, now)
-    layout = _select_layout(rules, state, observation)
-    if layout is not None and state.layout is None:
-        if layout.error is not None:
-            return new_state, timers
-        if is_layout_unsupported(rules, layout):
-            return structs.replace(new_state, layout=layout, derived=False), timers
-        new_state = structs.replace(new_state, layout=layout, derived=True)
-    if _is_recheck(rules, state, observation):
-        evaluation = recheck_thresholds(rules, state, observation)
-        new_state = structs.replace(new_state, reclaimed=None)
-    else:
-        evaluation = evaluate_thresholds(rules, state, observation)
-        new_state = _store_evaluation(new_state, evaluation, observation)
-    pressure = build_pressure(rules, state, evaluation, observation, now)
-    events = tuple(condition_events(state, pressure))
-    new_state = structs.replace(
-        new_state, pressure=pressure, conditions=record_conditions(state, pressure)
-    )
+
+    new_state, pressure, events = evaluate_observation(rules, state, observation, now)
+    timers = (WakeAt(boot_seconds=_wake_boot_seconds(new_state, now)),)
+    if pressure is None:
+        return new_state, timers
+
     publish = Publish(topic=topics.PRESSURE.at(rules.node), message=pressure)
     if rules.simulated:  # Otherwise a separate evictor's events could overtake their cause.
         return new_state, (*events, publish, *timers)
     return new_state, (publish, *events, *timers)
 
 
-def _store_evaluation(
-    state: EvaluatorState, evaluation: Evaluation, observation: Observation
-) -> EvaluatorState:
-    """Save the readings, grace period timers and trends needed to evaluate the next observation."""
-    return structs.replace(
-        state,
-        judged=structs.replace(observation, pods=None, signals=evaluation.readings),
-        first_observed=evaluation.first_observed,
-        last_observed=evaluation.last_observed,
-        unresolved=evaluation.due,
-        trail=evaluation.trail,
-        evidence=evaluation.evidence,
-    )
-
-
 def _record_observation(
     state: EvaluatorState, observation: Observation, now: Now
 ) -> tuple[EvaluatorState, BusEffects]:
     """Record an observation's arrival and restart the staleness timer."""
-    new_state = structs.replace(
-        state,
-        last=structs.replace(observation, pods=None),
-        received_boot_seconds=now.boot_seconds,
-        stale=False,
-    )
+    new_state = record_arrival(state, observation, now)
     return new_state, (WakeAt(boot_seconds=_wake_boot_seconds(new_state, now)),)
 
 
@@ -143,46 +107,6 @@ def _handle_recovery(
     if recovered.received_boot_seconds is None:
         recovered = structs.replace(recovered, received_boot_seconds=now.boot_seconds)
     return recovered, (WakeAt(boot_seconds=_wake_boot_seconds(recovered, now)),)
-
-
-def _select_layout(rules: Rules, state: EvaluatorState, observation: Observation) -> Layout | None:
-    """Return the filesystem layout. As in the kubelet, the first one detected is kept."""
-    layout = state.layout or observation.layout
-    if layout is not None and layout.error is not None and rules.profile.verifies_readings:
-        return None
-    return layout
-
-
-def _handle_reclaim(rules: Rules, state: EvaluatorState, status: OrderStatus) -> EvaluatorState:
-    """Note that a disk cleanup finished, so that the next observation rechecks the thresholds.
-
-    Does nothing if an observation taken after the cleanup has already arrived.
-    """
-    if (
-        rules.profile.recheck_revises_state
-        or status.state != OrderState.FINISHED
-        or not status.steps
-    ):
-        return state
-    if status.finished is None or state.pressure is None or state.last is None:
-        return state
-    if _is_earlier(status.finished, observation_moment(state.last)):
-        return state
-    return structs.replace(state, reclaimed=status.finished)
-
-
-def _is_recheck(rules: Rules, state: EvaluatorState, observation: Observation) -> bool:
-    """Whether this is the first observation since a disk cleanup, used only to check its effect."""
-    return (
-        not rules.profile.recheck_revises_state
-        and state.reclaimed is not None
-        and not _is_earlier(observation_moment(observation), state.reclaimed)
-    )
-
-
-def _is_earlier(one: Moment, other: Moment) -> bool:
-    later = is_later_in_boot(one, other)
-    return one.time < other.time if later is None else later
 
 
 def _handle_tick(state: EvaluatorState, now: Now) -> tuple[EvaluatorState, BusEffects]:

@@ -19,14 +19,14 @@ from evictd.eviction_manager.eligibility import (
     find_exemption,
 )
 from evictd.eviction_manager.ranking import RankingEntry
+from evictd.eviction_manager.state import ManagerState
 from evictd.eviction_manager.state.failures import Failure, describe_failure, find_failure
-from evictd.host.state import EvictorState
 from evictd_schemas import Pod, RankedPod
 
 
 def assign_verdicts(
     rules: Rules,
-    state: EvictorState,
+    state: ManagerState,
     signal: str,
     entries: Sequence[RankingEntry],
     *,
@@ -116,7 +116,7 @@ def _build_row(
 
 
 def _assess_candidate(
-    state: EvictorState, pod: Pod, *, hard: bool, retry_failed: bool, now: Now
+    state: ManagerState, pod: Pod, *, hard: bool, retry_failed: bool, now: Now
 ) -> tuple[Verdict, str]:
     """Return the verdict of a pod that is not exempt, with its reason."""
     hold = state.hold(pod, hard=hard, now=now)
@@ -140,7 +140,7 @@ def _assess_candidate(
     return Verdict.CANDIDATE, ""
 
 
-def _can_retry(state: EvictorState, pod: Pod, failure: Failure, now: Now) -> bool:
+def _can_retry(state: ManagerState, pod: Pod, failure: Failure, now: Now) -> bool:
     """Return whether a failed eviction's retry delay has passed and no request is still active."""
     requested = any(
         request.pod.uid == pod.uid and not request.withdrawn for request in state.evictions.requests

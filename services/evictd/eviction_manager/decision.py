@@ -12,11 +12,10 @@ from evictd.core.signals.quantities import format_rounded
 from evictd.core.text.formatting import describe_breach, format_limit
 from evictd.core.time import Now, elapsed_seconds
 from evictd.eviction_manager.inputs import PressureUpdate, is_hard_threshold
-from evictd.host.mode import describe_mode_fallback
-from evictd.host.state import EvictorState
+from evictd.eviction_manager.mode import describe_mode_fallback
+from evictd.eviction_manager.state import State
 from evictd_schemas import (
     Decision,
-    DiskDecline,
     Pressure,
     RankedPod,
     Shortfall,
@@ -40,7 +39,7 @@ class Action(StrEnum):
 
 def publish_decision(
     rules: Rules,
-    state: EvictorState,
+    state: State,
     update: PressureUpdate,
     now: Now,
     *,
@@ -51,7 +50,7 @@ def publish_decision(
     ranking: Sequence[RankedPod] = (),
     shortfall: Shortfall | None = None,
     order: str | None = None,
-) -> tuple[EvictorState, Publish]:
+) -> tuple[State, Publish]:
     """Build the Decision message, which says what the evictor did and why.
 
     Returns the evictor's state with that message stored, and the effect that publishes it.
@@ -78,17 +77,10 @@ def publish_decision(
         ),
         order=order,
         shortfall=shortfall,
-        reliefs=state.evictions.reliefs,
-        leaks=state.leaks.suspected,
-        reclaims=tuple(state.disk.reclaim_outcomes.values()),
-        losses=tuple(_truncate_loss(decline) for decline in state.disk.declines),
+        reclaims=tuple(state.reclaims.outcomes.values()),
     )
     publish = Publish(topic=topics.DECISION.at(rules.node), message=decision)
     return structs.replace(state, decision=decision), publish
-
-
-def _truncate_loss(decline: DiskDecline) -> DiskDecline:
-    return structs.replace(decline, growing=decline.growing[:ROWS_MAX])
 
 
 def describe_memory_views(rules: Rules, update: PressureUpdate, signal: str | None) -> str:

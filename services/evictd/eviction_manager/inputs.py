@@ -1,4 +1,4 @@
-"""The inputs of the evictor's step function, and the context of an eviction pass.
+"""The inputs of an eviction pass, and the order in which it takes the due thresholds.
 
 Each input carries the complete state of its subject, so delivering it twice is harmless.
 """
@@ -6,7 +6,6 @@ Each input carries the complete state of its subject, so delivering it twice is 
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 from functools import cached_property
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -14,24 +13,19 @@ from evictd.core.compiled_config import Rules, is_layout_unsupported
 from evictd.core.observations import sequence_of
 from evictd.core.signals.names import resource_of, urgency
 from evictd.core.time import Now
-from evictd.core.usage.history import UsageHistories
 from evictd.core.workloads.host_processes import process_pods
 from evictd.core.workloads.pods import is_active
 from evictd_schemas import (
-    Decision,
     Eviction,
     EvictionRequest,
     Layout,
     Number,
     Observation,
-    OperatorCommand,
     OrderStatus,
     Pod,
     Pressure,
-    Registration,
     RequestStatus,
     SignalReading,
-    Stopped,
     ThresholdStatus,
 )
 
@@ -72,74 +66,11 @@ class OrderStatusUpdate(Struct, frozen=True, kw_only=True):
     status: OrderStatus | None
 
 
-class CommandUpdate(Struct, frozen=True, kw_only=True):
-    """An operator command (Hold, Restore or Forget), identified by its topic.
-
-    `wish` is None once the command has been cleared.
-    """
-
-    topic: str
-    wish: OperatorCommand | None
-
-
-class StoppedUpdate(Struct, frozen=True, kw_only=True):
-    """The record of a workload stopped by evictd; None once it runs again or was removed."""
-
-    namespace: str
-    name: str
-    stopped: Stopped | None
-
-
-class ReportedUpdate(Struct, frozen=True, kw_only=True):
-    """The subjects of the responder's outages and stale proxies: their UIDs by `namespace/name`."""
-
-    uids: dict[str, str]
-
-
-class RegistrationUpdate(Struct, frozen=True, kw_only=True):
-    """The registration of the responder `name`; None once cleared."""
-
-    name: str
-    registration: Registration | None
-
-
-class SavedUsage(Struct, frozen=True, kw_only=True):
-    """The usage history that a previous evictor process saved."""
-
-    histories: UsageHistories
-
-
 class RetainedRequest(Struct, frozen=True, kw_only=True):
     """An EvictionRequest that a previous evictor process left retained on the broker."""
 
     topic: str
     request: EvictionRequest
-
-
-class RecoveredState(Struct, frozen=True, kw_only=True):
-    """The retained Decision and requests read at startup."""
-
-    decision: Decision | None
-    requests: tuple[RetainedRequest, ...] = ()
-
-
-class NodeRemoved(Struct, frozen=True, kw_only=True):
-    """A remote node has stopped reporting, so the evictor must clear its messages for that node."""
-
-
-EvictorInput: TypeAlias = (
-    PressureUpdate
-    | EvictionUpdate
-    | RequestStatusUpdate
-    | OrderStatusUpdate
-    | CommandUpdate
-    | StoppedUpdate
-    | RegistrationUpdate
-    | ReportedUpdate
-    | SavedUsage
-    | RecoveredState
-    | NodeRemoved
-)
 
 
 def observation_times(pressure: Pressure) -> dict[str, datetime]:

@@ -1,25 +1,20 @@
-"""Rank pods for eviction under memory, disk, inode or PID pressure, and explain the order.
+"""Rank pods for eviction under memory, disk, inode or PID pressure.
 
 Every active pod is ranked; `candidates` decides which are eligible. The kubelet profile follows the
 kubelet's `rankMemoryPressure`, `rankDiskPressureFunc` and `rankPIDPressure`. The host profile sorts
 by priority first. See `comparators`.
 """
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import datetime
-from itertools import pairwise
 
 from msgspec import Struct
 
-from evictd.core import structs
-from evictd.core.compiled_config import Profile, Rules
+from evictd.core.compiled_config import Profile
 from evictd.core.signals.filesystems import DiskPart, parts_measured
 from evictd.core.signals.names import DISK_RESOURCES, Resource, resource_of
-from evictd.core.signals.quantities import format_rounded, format_with_unit
 from evictd.core.workloads import pods
-from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, STORAGE, effective_request, priority
-from evictd.host.attribution.disk.locations import measure_usage
 from evictd_schemas import Layout, Number, Pod
 
 Key = tuple[Number, ...]
@@ -57,23 +52,18 @@ def rank(
     if resource is None:
         return ()
     parts = parts_measured(layout).get(signal, ())
-    entries = [build_entry(profile, resource, parts, pod) for pod in pods]
-    if profile.stop_one_growing_writer and resource in DISK_RESOURCES:
-        entries = [_count_mounts(entry, layout, signal) for entry in entries]
+    entries = (build_entry(profile, resource, parts, pod) for pod in pods)
+    return sort_entries(profile, resource, entries)
+
+
+def sort_entries(
+    profile: Profile, resource: Resource, entries: Iterable[RankingEntry]
+) -> tuple[RankingEntry, ...]:
+    """Sort by the profile's `comparators`, like the kubelet's `orderedBy`."""
+    ordered = list(entries)
     for key in reversed(comparators(profile, resource)):  # faster than one composite key
-        entries.sort(key=key)
-    return tuple(entries)
-
-
-def _count_mounts(entry: RankingEntry, layout: Layout, signal: str) -> RankingEntry:
-    """Count all that a container engine stores for a workload, including its mounts."""
-    volumes = entry.pod.stats.volume if entry.pod.stats else ()
-    has_mounts = any(volume.file_system for volume in volumes)
-    used = measure_usage(entry.pod, layout, signal)
-    if used is None or (entry.usage is None and not has_mounts):
-        return entry
-    excess = used - (entry.request or 0)
-    return structs.replace(entry, usage=used, exceeds=excess > 0, excess=excess, freed=used)
+        ordered.sort(key=key)
+    return tuple(ordered)
 
 
 def build_entry(
@@ -199,93 +189,3 @@ def comparators(profile: Profile, resource: Resource) -> tuple[Comparator, ...]:
     if resource is Resource.PIDS:
         return (by_priority, by_count)
     return (by_exceeding, by_priority, by_excess)
-
-
-Explainer = Callable[[str, RankingEntry, RankingEntry], str]
-"""Takes a signal and two ranking entries, and explains why the first precedes the second."""
-
-
-def explain_order(rules: Rules, signal: str, entries: Sequence[RankingEntry]) -> Iterator[str]:
-    """Yield, for each pair of adjacent pods in the ranking, why the first precedes the second."""
-    resource = resource_of(signal)
-    if resource is None:
-        return
-    keys = comparators(rules.profile, resource)
-    for earlier, later in pairwise(entries):
-        yield _explain_pair(keys, signal, earlier, later)
-
-
-def _explain_pair(
-    keys: Sequence[Comparator], signal: str, earlier: RankingEntry, later: RankingEntry
-) -> str:
-    """Describe the first sort key on which two ranked pods differ."""
-    for key in keys:
-        if key(earlier) != key(later):
-            return _EXPLAINERS[key](signal, earlier, later)
-    return f"{_name(earlier)} and {_name(later)} rank equally, so the listing order decides"
-
-
-def _explain_exceeding(signal: str, earlier: RankingEntry, later: RankingEntry) -> str:
-    if earlier.usage is None or later.usage is None:
-        return _explain_unmeasured(earlier, later)
-    request = format_rounded(signal, earlier.request or 0)
-    return f"{_name(earlier)} exceeds its {request} request, {_name(later)} is within its own"
-
-
-def _explain_priority(_signal: str, earlier: RankingEntry, later: RankingEntry) -> str:
-    return (
-        f"priority {earlier.priority} of {_name(earlier)} is lower than"
-        f" {later.priority} of {_name(later)}"
-    )
-
-
-def _explain_excess(signal: str, earlier: RankingEntry, later: RankingEntry) -> str:
-    if earlier.usage is None:
-        return _explain_unmeasured(earlier, later)
-    one, other = (format_rounded(signal, entry.excess or 0) for entry in (earlier, later))
-    if one == other:
-        return f"{_name(earlier)} is slightly further above its request than {_name(later)}"
-    return f"usage above request: {_name(earlier)} {one}, {_name(later)} {other}"
-
-
-def _explain_count(_signal: str, earlier: RankingEntry, later: RankingEntry) -> str:
-    if earlier.usage is None:
-        return _explain_unmeasured(earlier, later)
-    return f"{_name(earlier)} has {earlier.usage} processes, {_name(later)} {later.usage or 0}"
-
-
-def _explain_statistics(_signal: str, earlier: RankingEntry, later: RankingEntry) -> str:
-    return f"{_name(earlier)} is measured, {_name(later)} is not"
-
-
-def _explain_freed(signal: str, earlier: RankingEntry, later: RankingEntry) -> str:
-    one, other = (format_with_unit(signal, entry.freed or 0) for entry in (earlier, later))
-    if one == other:
-        return f"{_name(earlier)} uses slightly more than {_name(later)}, about {one} each"
-    if resource_of(signal) in DISK_RESOURCES:  # stopping a pod frees no disk space
-        return f"{_name(earlier)} uses {one}, {_name(later)} {other}"
-    return f"stopping {_name(earlier)} would free {one}, {_name(later)} {other}"
-
-
-def _explain_start_time(_signal: str, earlier: RankingEntry, later: RankingEntry) -> str:
-    return f"{_name(earlier)} was started later than {_name(later)}"
-
-
-def _explain_unmeasured(earlier: RankingEntry, later: RankingEntry) -> str:
-    unknown = earlier if earlier.usage is None else later
-    return f"{_name(unknown)} has no statistics"
-
-
-def _name(entry: RankingEntry) -> str:
-    return qualified_name(entry.pod)
-
-
-_EXPLAINERS: Mapping[Comparator, Explainer] = {
-    by_exceeding: _explain_exceeding,
-    by_priority: _explain_priority,
-    by_excess: _explain_excess,
-    by_count: _explain_count,
-    by_having_statistics: _explain_statistics,
-    by_freed: _explain_freed,
-    by_start_time: _explain_start_time,
-}

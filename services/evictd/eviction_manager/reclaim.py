@@ -20,8 +20,8 @@ from evictd.core.signals.filesystems import (
 )
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.time import Now, is_same_boot
-from evictd.eviction_manager.inputs import PassContext, PressureUpdate
-from evictd.host.state.disk import PendingReclaim, ReclaimAttempt
+from evictd.eviction_manager.inputs import PressureUpdate
+from evictd.eviction_manager.state.reclaims import PendingReclaim, ReclaimAttempt
 from evictd_schemas import (
     Layout,
     Number,
@@ -29,7 +29,6 @@ from evictd_schemas import (
     OrderStatus,
     Pressure,
     ReclaimOutcome,
-    SignalReading,
     StepOutcome,
     ThresholdStatus,
     topics,
@@ -66,25 +65,6 @@ def steps_for(rules: Rules, layout: Layout, signal: str) -> tuple[str, ...]:
     }
     disk = names_of_disk(layout, signal)
     return tuple(step for step in rules.reclaim_steps if disk & freed.get(step, images))
-
-
-def list_steps(context: PassContext, signal: str) -> tuple[str, ...]:
-    """Return a signal's reclaim steps in this pass. A demo node must report what they free."""
-    if context.rules.simulated:
-        reading = context.update.observation.signals.get(signal)
-        if reading is None or reading.reclaimable is None or context.rules.mode is not Mode.ACT:
-            return ()
-    return steps_for(context.rules, context.layout, signal)
-
-
-def simulate_outcome(order: Order, signal: str, reading: SignalReading) -> OrderStatus:
-    """Return the result of a reclaim on a demo node, which has no responder and deletes nothing."""
-    freed = int(max(0, min(reading.reclaimable or 0, reading.capacity - reading.available)))
-    if resource_of(signal) is Resource.INODES:
-        outcome = StepOutcome(step=order.steps[-1], freed_inodes=freed)
-    else:
-        outcome = StepOutcome(step=order.steps[-1], freed_bytes=freed)
-    return OrderStatus(order_uid=order.uid, state=OrderState.FINISHED, steps=(outcome,))
 
 
 def is_repeat_due(

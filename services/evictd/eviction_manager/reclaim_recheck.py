@@ -11,7 +11,7 @@ from evictd.core.effects import Emit, WakeAt
 from evictd.core.protocol.orders import OrderState
 from evictd.core.time import Now
 from evictd.eviction_manager import decision as decision_message
-from evictd.eviction_manager import reclaim
+from evictd.eviction_manager import events, reclaim
 from evictd.eviction_manager.decision import Action
 from evictd.eviction_manager.eviction_pass import evict, synchronize
 from evictd.eviction_manager.inputs import (
@@ -22,95 +22,103 @@ from evictd.eviction_manager.inputs import (
     observation_times,
     sort_by_urgency,
 )
-from evictd.host import events
-from evictd.host import mode as mode_fallback
-from evictd.host.attribution.disk import growth as disk_growth
-from evictd.host.disk.losses import update_losses
-from evictd.host.selection.victim import select_victim
-from evictd.host.state import EvictorState, Step
-from evictd.host.state.disk import PendingReclaim
+from evictd.eviction_manager.policy import PassPolicy, SpaceReclaimed
+from evictd.eviction_manager.state import State, Step
+from evictd.eviction_manager.state.reclaims import PendingReclaim
 from evictd_schemas import Layout, OrderStatus, ReclaimOutcome, StepOutcome
 
 
 def handle_pressure(
-    rules: Rules, state: EvictorState, reclaiming: PendingReclaim, update: PressureUpdate, now: Now
-) -> Step:
+    policy: PassPolicy[State],
+    rules: Rules,
+    state: State,
+    reclaiming: PendingReclaim,
+    update: PressureUpdate,
+    *,
+    now: Now,
+) -> Step[State]:
     """Check new threshold results for a disk cleanup's effect, or meanwhile for other pressure."""
     if reclaim.is_sampled_after(reclaiming, update):
-        return _recheck_thresholds(rules, state, reclaiming, update, now)
-    return _synchronize_during_reclaim(rules, state, reclaiming, update, now)
+        return _recheck_thresholds(policy, rules, state, reclaiming, update, now=now)
+    return _synchronize_during_reclaim(policy, rules, state, reclaiming, update, now=now)
 
 
-def cancel_dry_run(rules: Rules, state: EvictorState) -> Step:
+def cancel_dry_run(rules: Rules, state: State) -> Step[State]:
     """Cancel a dry-run reclaim if the mode has changed to `act`.
 
     A dry run frees nothing, and a real reclaim must precede any eviction.
     """
-    reclaiming = state.disk.pending_reclaim
+    reclaiming = state.reclaims.pending
     if reclaiming is None or not reclaiming.dry_run or rules.mode is not Mode.ACT:
         return state, ()
-    return state.with_disk(pending_reclaim=None), (reclaim.retract_order(rules),)
+    return state.with_reclaims(pending=None), (reclaim.retract_order(rules),)
 
 
 def handle_order_status(
-    rules: Rules, state: EvictorState, status: OrderStatus | None, now: Now
-) -> Step:
+    policy: PassPolicy[State], rules: Rules, state: State, status: OrderStatus | None, now: Now
+) -> Step[State]:
     """Record a disk cleanup's result, then recheck free space or, if it failed, go on to evict."""
-    reclaiming = state.disk.pending_reclaim
+    reclaiming = state.reclaims.pending
     if status is None or reclaiming is None or status.order_uid != reclaiming.order_uid:
         return state, ()
     if reclaiming.outcome is not None or not reclaim.is_order_done(status):
         return state, ()
-    rules = _rules_for_resumed_pass(rules, state, reclaiming)
     state, dropped = cancel_dry_run(rules, state)
     if dropped:
         return state, dropped
     deadline = now.boot_seconds + reclaim.RECHECK_SECONDS
-    earlier = state.disk.reclaim_outcomes.get(reclaiming.signal)
+    earlier = state.reclaims.outcomes.get(reclaiming.signal)
     reclaiming = structs.replace(
         reclaiming,
         outcome=status,
         deadline_boot_seconds=deadline,
         is_routine=not (rules.reclaims_like_kubelet or reclaim.is_news(earlier, status.steps)),
     )
-    state = _record_order_result(rules, state.with_disk(pending_reclaim=reclaiming), status, now)
+    state = _record_order_result(
+        policy, rules, state.with_reclaims(pending=reclaiming), status, now
+    )
     latest = reclaiming.latest
     if status.state != OrderState.FINISHED:
-        state, effects = _resume_eviction(rules, state, reclaiming, latest, now)
+        state, effects = _resume_eviction(policy, rules, state, reclaiming, latest, now=now)
         if not status.steps:
             return state, effects
         event = events.reclaim_previewed(rules, reclaiming.signal, status, now)
         return state, (event, *effects)
     if latest is not None and reclaim.is_sampled_after(reclaiming, latest):
-        return _recheck_thresholds(rules, state, reclaiming, latest, now)
+        return _recheck_thresholds(policy, rules, state, reclaiming, latest, now=now)
     return state, (WakeAt(boot_seconds=deadline),)
 
 
-def handle_tick(rules: Rules, state: EvictorState, now: Now) -> Step:
+def handle_tick(policy: PassPolicy[State], rules: Rules, state: State, now: Now) -> Step[State]:
     """Treat a reclaim as unsuccessful if its result has not arrived by the deadline."""
-    reclaiming = state.disk.pending_reclaim
+    reclaiming = state.reclaims.pending
     if reclaiming is None:
         return state, ()
     if now.boot_seconds < reclaiming.deadline_boot_seconds:
         return state, (WakeAt(boot_seconds=reclaiming.deadline_boot_seconds),)
-    rules = _rules_for_resumed_pass(rules, state, reclaiming)
     state, dropped = cancel_dry_run(rules, state)
     if dropped:
         return state, dropped
     if reclaiming.outcome is None:
         why = f"no responder answered within {reclaim.RECLAIM_SECONDS:g} s"
         state = _store_outcome(state, reclaiming, now, error=why)
-    return _resume_eviction(rules, state, reclaiming, reclaiming.latest, now)
+    return _resume_eviction(policy, rules, state, reclaiming, reclaiming.latest, now=now)
 
 
 def _synchronize_during_reclaim(
-    rules: Rules, state: EvictorState, reclaiming: PendingReclaim, update: PressureUpdate, now: Now
-) -> Step:
+    policy: PassPolicy[State],
+    rules: Rules,
+    state: State,
+    reclaiming: PendingReclaim,
+    update: PressureUpdate,
+    *,
+    now: Now,
+) -> Step[State]:
     """Act on pressure that disk cleanup cannot help, such as memory, while a cleanup is running.
 
     The other thresholds are rechecked once the cleanup has finished.
     """
-    state = state.with_disk(pending_reclaim=structs.replace(reclaiming, latest=update))
+    state = state.with_reclaims(pending=structs.replace(reclaiming, latest=update))
     context = build_context(
         rules, update, state.last_pass.layout or Layout(), state.last_pass.statistics_times, now
     )
@@ -124,12 +132,18 @@ def _synchronize_during_reclaim(
     times = observation_times(update.pressure)
     used = {item.signal: times[item.signal] for item in urgent if item.signal in times}
     state = state.with_last_pass(statistics_times={**state.last_pass.statistics_times, **used})
-    return synchronize(structs.replace(context, fresh=urgent), state)
+    return synchronize(policy, structs.replace(context, fresh=urgent), state)
 
 
 def _recheck_thresholds(
-    rules: Rules, state: EvictorState, reclaiming: PendingReclaim, update: PressureUpdate, now: Now
-) -> Step:
+    policy: PassPolicy[State],
+    rules: Rules,
+    state: State,
+    reclaiming: PendingReclaim,
+    update: PressureUpdate,
+    *,
+    now: Now,
+) -> Step[State]:
     """After a disk cleanup, report whether it freed enough space, and go on to evict if not."""
     enough = reclaim.is_pressure_resolved(rules, reclaiming.signal, update)
     effects: tuple[Emit, ...] = ()
@@ -138,22 +152,24 @@ def _recheck_thresholds(
             rules, reclaiming.signal, reclaiming.outcome, enough=enough, now=now
         )
         effects = (event,)
-    state, more = _resume_eviction(rules, state, reclaiming, update, now)
+    state, more = _resume_eviction(policy, rules, state, reclaiming, update, now=now)
     return state, (*effects, *more)
 
 
 def _resume_eviction(
+    policy: PassPolicy[State],
     rules: Rules,
-    state: EvictorState,
+    state: State,
     reclaiming: PendingReclaim,
     newest: PressureUpdate | None,
+    *,
     now: Now,
-) -> Step:
+) -> Step[State]:
     """End a disk cleanup, and evict a victim unless the `newest` sample shows no more pressure.
 
     Like the kubelet, the kubelet profile ranks with the statistics from before the cleanup.
     """
-    state = _record_attempt(rules, state, reclaiming, newest, now).with_disk(pending_reclaim=None)
+    state = _record_attempt(rules, state, reclaiming, newest, now).with_reclaims(pending=None)
     retraction = (reclaim.retract_order(rules),)
     if newest is not None and reclaim.is_pressure_resolved(rules, reclaiming.signal, newest):
         reason = f"reclaim resolved the pressure on {reclaiming.signal}"
@@ -180,57 +196,57 @@ def _resume_eviction(
     threshold = acting_threshold(item for item in context.fresh if item.signal == reclaiming.signal)
     if threshold is None:
         return state, retraction
-    state, effects = evict(context, state, threshold, select_victim(context, state, threshold))
+    state, effects = evict(
+        policy, context, state, threshold, policy.select_victim(context, state, threshold)
+    )
     return state, (*retraction, *effects)
 
 
 def _record_order_result(
-    rules: Rules, state: EvictorState, status: OrderStatus, now: Now
-) -> EvictorState:
-    """Record a reclaim's result, and correct the disk growth for it."""
-    reclaiming = state.disk.pending_reclaim
+    policy: PassPolicy[State], rules: Rules, state: State, status: OrderStatus, now: Now
+) -> State:
+    """Record the result of the pending reclaim."""
+    reclaiming = state.reclaims.pending
     if reclaiming is None:
         return state
     why = None if status.steps else status.message or None
     state = _store_outcome(state, reclaiming, now, steps=status.steps, error=why)
-    if (tracker := state.disk.growth_tracker) is None or reclaiming.dry_run:
-        return state
-    layout = state.last_pass.layout or Layout()
-    tracker = disk_growth.record_reclaim(tracker, layout, reclaiming.signal, status.steps)
-    return update_losses(rules, state.with_disk(growth_tracker=tracker))
+    if not reclaiming.dry_run:
+        state, _ = policy.record(rules, state, SpaceReclaimed(reclaiming.signal, status.steps), now)
+    return state
 
 
 def _record_attempt(
     rules: Rules,
-    state: EvictorState,
+    state: State,
     reclaiming: PendingReclaim,
     newest: PressureUpdate | None,
     now: Now,
-) -> EvictorState:
+) -> State:
     """Note when a reclaim ended, unless the profile reclaims on every pass, as the kubelet does."""
     if rules.reclaims_like_kubelet or reclaiming.dry_run:
         return state
     signal = reclaiming.signal
     seconds = now.boot_seconds
     if reclaiming.outcome and reclaim.has_removed(reclaiming.outcome.steps):
-        removals = {**state.disk.removal_boot_seconds, signal: seconds}
-        state = state.with_disk(removal_boot_seconds=removals)
+        removals = {**state.reclaims.removal_boot_seconds, signal: seconds}
+        state = state.with_reclaims(removal_boot_seconds=removals)
     before = next((item.available or 0 for item in reclaiming.fresh if item.signal == signal), 0)
-    attempts = state.disk.reclaim_attempts
+    attempts = state.reclaims.attempts
     attempts = {**attempts, signal: reclaim.note_attempt(attempts.get(signal), before, now)}
     if update := newest or reclaiming.given:
         attempts = reclaim.follow_attempts(attempts, update.pressure)
-    return state.with_disk(reclaim_attempts=attempts)
+    return state.with_reclaims(attempts=attempts)
 
 
 def _store_outcome(
-    state: EvictorState,
+    state: State,
     reclaiming: PendingReclaim,
     now: Now,
     *,
     steps: tuple[StepOutcome, ...] = (),
     error: str | None = None,
-) -> EvictorState:
+) -> State:
     """Store a disk cleanup's result, which the evictor keeps publishing until the pressure ends."""
     outcome = ReclaimOutcome(
         signal=reclaiming.signal,
@@ -239,15 +255,4 @@ def _store_outcome(
         steps=steps,
         error=error,
     )
-    return state.with_disk(
-        reclaim_outcomes={**state.disk.reclaim_outcomes, reclaiming.signal: outcome}
-    )
-
-
-def _rules_for_resumed_pass(rules: Rules, state: EvictorState, reclaiming: PendingReclaim) -> Rules:
-    """Return the node configuration to use when deciding on an eviction after a disk cleanup.
-
-    Its mode is lowered from `act` to `observe` if no workload has opted in to eviction yet.
-    """
-    update = reclaiming.latest or reclaiming.given
-    return rules if update is None else mode_fallback.effective_rules(rules, state, update)
+    return state.with_reclaims(outcomes={**state.reclaims.outcomes, reclaiming.signal: outcome})

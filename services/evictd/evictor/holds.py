@@ -20,8 +20,8 @@ import structlog
 from evictd.core.bounded import keep_newest
 from evictd.core.protocol.holds import is_hold_active
 from evictd.core.validation.authorship import is_hand_written
+from evictd.eviction_manager.state import ENTRIES_MAX
 from evictd.evictor.hold_store import HoldStore, build_topic
-from evictd.host.state import ENTRIES_MAX
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.decoder import DecodedMessage
 from evictd_schemas import AcceptedHolds, OperatorCommand, topics

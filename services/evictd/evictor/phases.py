@@ -4,29 +4,29 @@ from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now, observation_moment
-from evictd.eviction_manager import eviction_pass, reclaim_recheck
+from evictd.eviction_manager import manager
 from evictd.eviction_manager.inputs import (
     PassContext,
     PressureUpdate,
-    build_context,
-    observation_times,
 )
-from evictd.eviction_manager.requests.progress import reconcile_requests
+from evictd.eviction_manager.requests import progress
 from evictd.host import operator_commands
 from evictd.host.attribution.disk import growth as disk_growth
 from evictd.host.disk.losses import update_losses
 from evictd.host.mode import effective_rules
+from evictd.host.policy import HOST_POLICY
 from evictd.host.pressure.futility import check_beneficiaries
 from evictd.host.pressure.steering import update_steering
 from evictd.host.process_fallback import check_attempts
 from evictd.host.requests import evicted_instances
 from evictd.host.requests.followers import evict_followers
 from evictd.host.requests.grace_cutoff import cut_grace_periods
+from evictd.host.requests.victims import skip_restarted_victims
 from evictd.host.restarts.requests import check_restart_levels
 from evictd.host.restore.context import RestoreContext
 from evictd.host.restore.orders import reconcile_restores
 from evictd.host.restore.plans import age_plans
-from evictd.host.state import EvictorState, Step, apply_restore_step, pressure_sort_key
+from evictd.host.state import EvictorState, Step, apply_restore_step
 from evictd.host.usage import recording, verification
 from evictd.host.warnings.acceleration import check_acceleration
 from evictd.host.warnings.concerns import update_concerns
@@ -41,13 +41,13 @@ from evictd_schemas import Layout, Moment
 def run_phases(
     rules: Rules, before: EvictorState, update: PressureUpdate, layout: Layout, now: Now
 ) -> Step:
-    """Observe, reconcile, measure, select, steer, warn and restore.
+    """Run the kubelet's `synchronize` (in `_select`), and the host's phases around it.
 
     Each phase needs the one before it: the measurement must know which victims have exited, and
     nothing may be restored for a resource that this pass has just requested an eviction for.
     """
     context, state = _observe(rules, before, update, layout, now)
-    state, withdrawals = reconcile_requests(context, state)
+    state, withdrawals = _reconcile(context, state)
     state, leak_warnings = _measure(context, state)
     state, futile_stops = check_beneficiaries(context, state)
     state, evictions = _select(context, state)
@@ -72,20 +72,26 @@ def _observe(
         until = now.boot_seconds + rules.profile.hard_grace_seconds
         due = {item.signal: until for item in update.pressure.thresholds if item.due}
         state = state.with_breaches(postponed_until_boot_seconds=due)
+
+    context, state = manager.begin_pass(rules, state, update, layout, now)
+    if (pods := update.observation.pods) is not None and state.restores.records:
+        state = structs.replace(state, restores=state.restores.follow_renames(pods, now))
     observed = update.pressure.observed or observation_moment(update.observation)
-    state = state.with_last_pass(
-        pressure_key=pressure_sort_key(update.pressure),
-        layout=layout,
-        observed=observed,
-        is_configured_to_act=configured.mode is Mode.ACT,
-    )
-    if (pods := update.observation.pods) is not None:
-        if state.restores.records:
-            state = structs.replace(state, restores=state.restores.follow_renames(pods, now))
-        if update.observation.pods_complete:
-            state = state.with_last_pass(workloads=pods)
-    context = build_context(rules, update, layout, state.last_pass.statistics_times, now)
     return context, _record_disk_growth(context, state, observed)
+
+
+def _reconcile(context: PassContext, state: EvictorState) -> Step:
+    """Follow the earlier requests, and withdraw or hurry those whose pressure has changed."""
+    update = context.update
+    state = progress.note_gone_targets(HOST_POLICY, context, state)
+    state = skip_restarted_victims(state, update, context.now)
+
+    state, withdrawals = progress.reconcile_requests(context, state)
+    writers = progress.keep_unresolved(state.disk.stopped_writers, update.pressure)
+    state = state.with_disk(stopped_writers=writers)
+
+    state, cutoffs = cut_grace_periods(context.rules, state, update)
+    return state, (*withdrawals, *cutoffs)
 
 
 def _is_entering_act_mode(rules: Rules, state: EvictorState) -> bool:
@@ -127,15 +133,11 @@ def _select(context: PassContext, state: EvictorState) -> Step:
     state, fallbacks = check_attempts(context, state)
     state, followers = evict_followers(rules, state, update, now)
     state, restarts = check_restart_levels(context, verification.track_requests(state))
-    state, cancellations = reclaim_recheck.cancel_dry_run(rules, state)
-    if (reclaiming := state.disk.pending_reclaim) is None:
-        state = state.with_last_pass(statistics_times=observation_times(update.pressure))
-        state, effects = eviction_pass.synchronize(context, state)
-    else:
-        state, effects = reclaim_recheck.handle_pressure(rules, state, reclaiming, update, now)
+    state, effects = manager.run_pass(HOST_POLICY, context, state)
+
     # A failed attempt has used up time that its successor would have had for exiting.
     state, cutoffs = cut_grace_periods(rules, state, update) if fallbacks else (state, ())
-    return state, (*fallbacks, *followers, *cancellations, *effects, *cutoffs, *restarts)
+    return state, (*fallbacks, *followers, *effects, *cutoffs, *restarts)
 
 
 def _steer(context: PassContext, state: EvictorState, before: EvictorState) -> EvictorState:
@@ -169,7 +171,7 @@ def build_restore_context(
         update=update,
         now=now,
         evicting=frozenset(request.signal for request in unfinished)
-        | {queue.signal for queue in state.evictions.follower_queues},
+        | {queue.signal for queue in state.victims.follower_queues},
         terminating=frozenset(state.evictions.target_uids.values()),
         overrides=operator_commands.restore_overrides(state, now),
     )

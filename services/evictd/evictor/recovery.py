@@ -14,14 +14,11 @@ from evictd.core.effects import BusEffect, Publish, WakeAt
 from evictd.core.time import Now, add_seconds
 from evictd.eviction_manager import reclaim
 from evictd.eviction_manager.decision import ROWS_MAX
-from evictd.eviction_manager.inputs import RecoveredState
 from evictd.eviction_manager.requests.builder import recover_request
 from evictd.eviction_manager.requests.progress import is_from_other_mode, retract_matching
-from evictd.eviction_manager.state.failures import (
-    export_failures,
-    recover_failures,
-    recover_victims,
-)
+from evictd.eviction_manager.state.failures import export_failures, recover_failures
+from evictd.eviction_manager.state.reclaims import PendingReclaim
+from evictd.evictor.inputs import RecoveredState
 from evictd.host import operator_commands
 from evictd.host.attribution.causes import build_cause
 from evictd.host.disk import selection as disk_selection
@@ -31,9 +28,9 @@ from evictd.host.restore.conditions import back_off_of
 from evictd.host.sampling import next_observation_seconds
 from evictd.host.state import EvictorState, Step
 from evictd.host.state.concerns import continue_concerns
-from evictd.host.state.disk import PendingReclaim
 from evictd.host.state.records import export_records, import_records
 from evictd.host.state.restores import RestoreState, instance_reference
+from evictd.host.state.victims import recover_victims
 from evictd.host.usage.verification import RELIEFS_MAX
 from evictd.host.warnings.leaks import LEAKS_MAX
 from evictd.host.warnings.own_limits import recover_own_limits
@@ -94,9 +91,15 @@ def _with_persistent_state(
             _export_stopped(rules, restores, name) for name in list(restores.absent)[-ROWS_MAX:]
         ),
         passed_over=export_failures(state.evictions.failures, now)[-ROWS_MAX:],
+        reliefs=state.victims.reliefs,
+        leaks=state.leaks.suspected,
+        losses=tuple(
+            structs.replace(decline, growing=decline.growing[:ROWS_MAX])
+            for decline in state.disk.declines
+        ),
         relieved=state.disk.stopped_writers,
         next_observation_seconds=next_observation_seconds(state, now),
-        process_evictions=state.evictions.processes,
+        process_evictions=state.victims.processes,
         forecasts=state.forecasts.published,
         concerns=state.concerns,
         stuck=tuple(item.reported for item in state.own_limits.values() if item.reported)[
@@ -162,10 +165,10 @@ def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, n
     state = operator_commands.recover_answers(state, decision.wishes, decision.node)
     state, effects = _recover_records(rules, _merge_histories(state, decision, now), decision, now)
     if rules.profile.failed_victim_moves_on:
-        victims = {**recover_victims(state.restores, now), **state.evictions.recent_victims}
-        state = state.with_evictions(recent_victims=victims)
-    if state.disk.pending_reclaim is not None:
-        effects = (*effects, WakeAt(boot_seconds=state.disk.pending_reclaim.deadline_boot_seconds))
+        victims = {**recover_victims(state.restores, now), **state.victims.recent}
+        state = state.with_victims(recent=victims)
+    if state.reclaims.pending is not None:
+        effects = (*effects, WakeAt(boot_seconds=state.reclaims.pending.deadline_boot_seconds))
     return state, (*unwanted, *effects)
 
 
@@ -191,17 +194,19 @@ def _disk_victims_from_requests(rules: Rules, state: EvictorState) -> dict[str, 
 
 def _merge_histories(state: EvictorState, decision: Decision, now: Now) -> EvictorState:
     """Add the earlier failures, reliefs, attempts and leaks to those recorded since startup."""
-    reliefs = {relief.pod.uid: relief for relief in (*decision.reliefs, *state.evictions.reliefs)}
+    reliefs = {relief.pod.uid: relief for relief in (*decision.reliefs, *state.victims.reliefs)}
     leaks = {
         (leak.pod.uid, leak.signal): leak for leak in (*decision.leaks, *state.leaks.suspected)
     }
     attempts = {
-        item.process.uid: item for item in (*decision.process_evictions, *state.evictions.processes)
+        item.process.uid: item for item in (*decision.process_evictions, *state.victims.processes)
     }
-    return state.with_leaks(suspected=tuple(leaks.values())[:LEAKS_MAX]).with_evictions(
+    failures = {**recover_failures(decision.passed_over, now), **state.evictions.failures}
+
+    state = state.with_leaks(suspected=tuple(leaks.values())[:LEAKS_MAX])
+    return state.with_evictions(failures=failures).with_victims(
         reliefs=tuple(reliefs.values())[-RELIEFS_MAX:],
         processes=tuple(attempts.values())[-ATTEMPTS_MAX:],
-        failures={**recover_failures(decision.passed_over, now), **state.evictions.failures},
     )
 
 
@@ -219,11 +224,11 @@ def _resume_pass(state: EvictorState, decision: Decision, now: Now) -> EvictorSt
     return (
         structs.replace(state, decision=decision)
         .with_last_pass(statistics_times=decision.judged)
-        .with_disk(
-            pending_reclaim=state.disk.pending_reclaim or reclaiming,
-            reclaim_outcomes={
+        .with_reclaims(
+            pending=state.reclaims.pending or reclaiming,
+            outcomes={
                 **{outcome.signal: outcome for outcome in decision.reclaims},
-                **state.disk.reclaim_outcomes,
+                **state.reclaims.outcomes,
             },
         )
     )

@@ -28,22 +28,24 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import list_reported
 from evictd.core.workloads.pods import is_active
 from evictd.eviction_manager.inputs import (
-    CommandUpdate,
     EvictionUpdate,
-    EvictorInput,
-    NodeRemoved,
     OrderStatusUpdate,
     PressureUpdate,
-    RecoveredState,
-    RegistrationUpdate,
-    ReportedUpdate,
     RequestStatusUpdate,
     RetainedRequest,
-    SavedUsage,
-    StoppedUpdate,
 )
 from evictd.evictor.hold_store import HoldStore
 from evictd.evictor.holds import HoldKeeper
+from evictd.evictor.inputs import (
+    CommandUpdate,
+    EvictorInput,
+    NodeRemoved,
+    RecoveredState,
+    RegistrationUpdate,
+    ReportedUpdate,
+    SavedUsage,
+    StoppedUpdate,
+)
 from evictd.evictor.message_validation import validate_message
 from evictd.evictor.step import decide
 from evictd.evictor.worker_outages import WorkerOutages

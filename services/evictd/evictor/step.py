@@ -13,34 +13,40 @@ from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.time import Now
 from evictd.eviction_manager import reclaim, reclaim_recheck
 from evictd.eviction_manager.inputs import (
-    CommandUpdate,
     EvictionUpdate,
-    EvictorInput,
-    NodeRemoved,
     OrderStatusUpdate,
     PressureUpdate,
+    RequestStatusUpdate,
+    is_superseded,
+)
+from evictd.eviction_manager.manager import resolve_layout
+from evictd.eviction_manager.requests import progress
+from evictd.eviction_manager.state import ENTRIES_MAX, pressure_sort_key
+from evictd.evictor import phases, recovery
+from evictd.evictor.inputs import (
+    CommandUpdate,
+    EvictorInput,
+    NodeRemoved,
     RecoveredState,
     RegistrationUpdate,
     ReportedUpdate,
-    RequestStatusUpdate,
     SavedUsage,
     StoppedUpdate,
-    is_superseded,
 )
-from evictd.eviction_manager.requests import progress
-from evictd.evictor import phases, recovery
 from evictd.host import operator_commands
+from evictd.host.mode import effective_rules
+from evictd.host.policy import HOST_POLICY
 from evictd.host.process_fallback import handle_refusal
 from evictd.host.requests import evicted_instances, followers
 from evictd.host.restore import orders as restore_orders
-from evictd.host.state import ENTRIES_MAX, EvictorState, Step, apply_restore_step, pressure_sort_key
+from evictd.host.state import EvictorState, Step, apply_restore_step
 from evictd.host.usage import verification
 from evictd_schemas import Layout, topics
 
 
 def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, now: Now) -> Step:
     """Run a pass, unless the Pressure message is outdated, repeated or retained."""
-    layout = _resolve_layout(state, update)
+    layout = resolve_layout(state, update)
     if layout is None and rules.profile.verifies_readings:
         layout = Layout()  # An unreadable file system must not disable the other signals.
     if (
@@ -63,17 +69,6 @@ def _handle_command(rules: Rules, state: EvictorState, update: CommandUpdate, no
     return apply_restore_step(state, restore_orders.start_requested(context))
 
 
-def _resolve_layout(state: EvictorState, update: PressureUpdate) -> Layout | None:
-    """Return the observed file system layout, or else the last known one.
-
-    None means that detection failed and has never succeeded.
-    """
-    layout = update.observation.layout
-    if layout is None:
-        return state.last_pass.layout or Layout()
-    return state.last_pass.layout if layout.error is not None else layout
-
-
 def decide(rules: Rules, state: EvictorState, update: EvictorInput | Tick, now: Now) -> Step:
     """Apply one input to a node's state, and return the new state and effects.
 
@@ -93,14 +88,17 @@ def _dispatch(  # noqa: C901 - one case for each type of input
         case PressureUpdate():
             return _handle_pressure(rules, state, update, now)
         case RequestStatusUpdate():
-            return progress.handle_request_status(rules, state, update, now)
+            state, effects = progress.handle_request_status(HOST_POLICY, rules, state, update, now)
+            return state, followers.keep_queued_requests(state, effects)
         case OrderStatusUpdate():
             return _handle_order_status(rules, state, update, now)
         case EvictionUpdate():
             state = progress.handle_eviction(state, update)
             state = verification.record_oom_kill(state, update.eviction)
             state, fallbacks = handle_refusal(rules, state, update, now)
-            state, withdrawals = progress.skip_blocked_victim(state, update, now)
+            state, withdrawals = progress.skip_blocked_victim(
+                HOST_POLICY, rules, state, update, now
+            )
             return state, (*fallbacks, *withdrawals)
         case CommandUpdate():
             return _handle_command(rules, state, update, now)
@@ -109,7 +107,7 @@ def _dispatch(  # noqa: C901 - one case for each type of input
         case RegistrationUpdate() | ReportedUpdate() | SavedUsage():
             return _store(state, update), ()
         case Tick():
-            return reclaim_recheck.handle_tick(rules, state, now)
+            return reclaim_recheck.handle_tick(HOST_POLICY, _resume_rules(rules, state), state, now)
         case StoppedUpdate(namespace=namespace, name=name, stopped=stopped):
             pod = (namespace, name)
             return apply_restore_step(
@@ -150,7 +148,18 @@ def _handle_order_status(
         return apply_restore_step(
             state, restore_orders.handle_order_status(rules, state.restores, update.status, now)
         )
-    return reclaim_recheck.handle_order_status(rules, state, update.status, now)
+    rules = _resume_rules(rules, state)
+    return reclaim_recheck.handle_order_status(HOST_POLICY, rules, state, update.status, now)
+
+
+def _resume_rules(rules: Rules, state: EvictorState) -> Rules:
+    """Return the rules for the pass that waits for a reclaim.
+
+    Their mode is lowered from `act` to `observe` if no workload has opted in to eviction yet.
+    """
+    pending = state.reclaims.pending
+    update = None if pending is None else pending.latest or pending.given
+    return rules if update is None else effective_rules(rules, state, update)
 
 
 def _apply_commands(
@@ -175,7 +184,7 @@ def _remove_node(rules: Rules, state: EvictorState) -> Step:
         *(Retract(topic=request.topic) for request in state.evictions.requests),
         *followers.retract_requests(state),
     )
-    order = () if state.disk.pending_reclaim is None else (reclaim.retract_order(rules),)
+    order = () if state.reclaims.pending is None else (reclaim.retract_order(rules),)
     restores = state.restores
     orders = (
         *restore_orders.retract_pending_order(rules, restores),

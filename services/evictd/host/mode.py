@@ -14,12 +14,6 @@ from evictd.eviction_manager.inputs import PressureUpdate
 from evictd.host.state import EvictorState
 from evictd_schemas import Pod
 
-ACT_WITHOUT_CANDIDATES = "act, but no workload is an eviction candidate"
-NO_CANDIDATES_HINT = (
-    f"mode is {ACT_WITHOUT_CANDIDATES}, so none is evicted: list workloads with "
-    "`evictd init --update`"
-)
-
 
 def effective_rules(rules: Rules, state: EvictorState, update: PressureUpdate) -> Rules:
     """Return the node's configuration, switched to observe-only until a workload is evictable.
@@ -38,11 +32,6 @@ def effective_rules(rules: Rules, state: EvictorState, update: PressureUpdate) -
     return structs.replace(rules, mode=Mode.OBSERVE, lacks_candidates=True)
 
 
-def describe_mode(rules: Rules) -> str:
-    """Name the configured mode, and the reason if it does not apply."""
-    return f"mode is {ACT_WITHOUT_CANDIDATES if rules.lacks_candidates else rules.mode}"
-
-
 def has_opted_in(rules: Rules, pod: Pod) -> bool:
     """Return whether the workload is a candidate, or has a setting that applies without that."""
     classification = classify(rules, pod)
@@ -50,15 +39,6 @@ def has_opted_in(rules: Rules, pod: Pod) -> bool:
         (classification.is_covered and classification.is_stoppable)
         or has_restart_level(pod)
         or find_scope(rules, pod) is not Scope.NONE
-    )
-
-
-def describe_mode_fallback(rules: Rules, state: EvictorState) -> str:
-    """Explain why a node configured to `act` is only observed; empty if it is not."""
-    return (
-        f"; {NO_CANDIDATES_HINT}"
-        if state.last_pass.is_configured_to_act and rules.mode is Mode.OBSERVE
-        else ""
     )
 
 

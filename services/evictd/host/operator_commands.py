@@ -17,10 +17,11 @@ from evictd.core.time import Now, in_utc
 from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.names import qualified_name
 from evictd.eviction_manager.decision import ROWS_MAX
+from evictd.eviction_manager.state import ENTRIES_MAX
 from evictd.host import events
 from evictd.host.restore.context import RestoreOverrides
 from evictd.host.restore.dependencies import depends_on
-from evictd.host.state import ENTRIES_MAX, EvictorState, Step
+from evictd.host.state import EvictorState, Step
 from evictd.host.state.restores import StoppedWorkload
 from evictd_schemas import OperatorCommand, OperatorCommandStatus, topics
 

@@ -22,6 +22,7 @@ from evictd.eviction_manager.inputs import (
 from evictd.eviction_manager.requests.builder import mark_withdrawn, publish_request
 from evictd.eviction_manager.requests.grace import pressure_grace_seconds
 from evictd.host import events
+from evictd.host.policy import HOST_POLICY
 from evictd.host.pressure.process_attempts import advance_attempt, store_attempt
 from evictd.host.selection.policies.cause.policy import select_workload
 from evictd.host.selection.policies.common import Subject
@@ -43,7 +44,7 @@ USUAL_RULES = "evictd now looks for a whole workload to evict"
 def check_attempts(context: PassContext, state: EvictorState) -> Step:
     """Update each attempt from the pass's sample. There are effects only if one has failed."""
     effects: list[BusEffect] = []
-    for before in state.evictions.processes:
+    for before in state.victims.processes:
         attempt = advance_attempt(context, state, before)
         state = store_attempt(state, before.process.uid, attempt)
         if attempt is not None and attempt.outcome != before.outcome:
@@ -59,7 +60,7 @@ def handle_refusal(rules: Rules, state: EvictorState, update: EvictionUpdate, no
     layout = state.last_pass.layout
     if not (eviction and latest and layout and (target := eviction.spec.target.pod)):
         return state, ()
-    attempt = next((a for a in state.evictions.processes if a.process.uid == target.uid), None)
+    attempt = next((a for a in state.victims.processes if a.process.uid == target.uid), None)
     entry = next((e for e in eviction.status.responders if e.name == DEFAULT_RESPONDER), None)
     if not (attempt and entry and entry.setback) or attempt.outcome != ProcessOutcome.PENDING:
         return state, ()
@@ -67,9 +68,9 @@ def handle_refusal(rules: Rules, state: EvictorState, update: EvictionUpdate, no
     context = build_context(rules, latest, layout, {}, now)
     state = store_attempt(state, target.uid, attempt)
     state, effects = _fall_back(context, state, attempt, read_refusal(entry, target.name))
-    if state.disk.pending_reclaim is not None:  # The next sample decides whether to interrupt it.
+    if state.reclaims.pending is not None:  # The next sample decides whether to interrupt it.
         return state, effects
-    state, evictions = eviction_pass.synchronize(context, state)
+    state, evictions = eviction_pass.synchronize(HOST_POLICY, context, state)
     return state, (*evictions, *effects)
 
 
@@ -111,8 +112,8 @@ def _stop_waiting(state: EvictorState, attempt: ProcessEviction) -> EvictorState
     """Do not let the next eviction wait for this one to take effect."""
     if attempt.outcome != ProcessOutcome.STILL_GROWING:
         return state
-    reliefs = (item for item in state.evictions.reliefs if item.pod.uid != attempt.process.uid)
-    return state.with_evictions(reliefs=tuple(reliefs), last_victim_exit=None)
+    reliefs = (item for item in state.victims.reliefs if item.pod.uid != attempt.process.uid)
+    return state.with_victims(reliefs=tuple(reliefs)).with_evictions(last_victim_exit=None)
 
 
 def _plan_restore(
@@ -144,7 +145,7 @@ def _evict_workload(
         cause=f"{choice.cause}; {note}",
         annotations=structs.replace(choice.annotations, note=note, process_failure=note),
     )
-    return eviction_pass.evict(context, state, attempt.threshold, choice)
+    return eviction_pass.evict(HOST_POLICY, context, state, attempt.threshold, choice)
 
 
 def _limit_grace_period(rules: Rules, pod: Pod, attempt: ProcessEviction) -> Pod:

@@ -16,7 +16,7 @@ URGENT_SECONDS = 15.0
 
 def next_observation_seconds(state: EvictorState, now: Now) -> float | None:
     """Return the longest acceptable delay before the next sample, or None if any will do."""
-    if any(item.outcome == ProcessOutcome.PENDING for item in state.evictions.processes):
+    if any(item.outcome == ProcessOutcome.PENDING for item in state.victims.processes):
         return INTERVAL_SECONDS
     restores = state.restores
     # A cause's exit must be seen before its wait ends.

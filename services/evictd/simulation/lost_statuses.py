@@ -7,9 +7,10 @@ evictor in that process did see the status, which repeats the conditions of the 
 
 from collections.abc import Iterator, Sequence
 
-from evictd.eviction_manager.inputs import EvictionUpdate, EvictorInput, RequestStatusUpdate
+from evictd.eviction_manager.inputs import EvictionUpdate, RequestStatusUpdate
 from evictd.eviction_manager.state.evictions import TrackedRequest
 from evictd.eviction_requests.conditions import is_eviction_finished, transition_time
+from evictd.evictor.inputs import EvictorInput
 from evictd_schemas import Eviction, RequestStatus
 
 

@@ -17,7 +17,8 @@ from evictd.eviction_manager.evaluation.state import (
     ObservationUpdate,
     ReclaimUpdate,
 )
-from evictd.eviction_manager.inputs import EvictorInput, PressureUpdate
+from evictd.eviction_manager.inputs import PressureUpdate
+from evictd.evictor.inputs import EvictorInput
 from evictd.evictor.step import decide
 from evictd.host.state import EvictorState
 from evictd.simulation.clock import EPOCH

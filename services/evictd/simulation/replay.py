@@ -31,7 +31,8 @@ from evictd.eviction_manager.evaluation.state import (
     ReclaimUpdate,
     RecoveredPressure,
 )
-from evictd.eviction_manager.inputs import EvictorInput, OrderStatusUpdate, PressureUpdate
+from evictd.eviction_manager.inputs import OrderStatusUpdate, PressureUpdate
+from evictd.evictor.inputs import EvictorInput
 from evictd.evictor.service import Recovery, is_status_update, to_input
 from evictd.evictor.step import decide
 from evictd.host.state import EvictorState
@@ -205,7 +206,7 @@ class _NodeReplay:
         replayed = self._recompute_pressure(message, previous, now)
         self._compare(number, line, message, replayed)
         self._pressure = structs.replace(replayed or message, epoch=message.epoch, rev=message.rev)
-        if self._evictor_state.disk.pending_reclaim is not None:
+        if self._evictor_state.reclaims.pending is not None:
             self._apply_pressure(self._pressure, now)
 
     def _recompute_pressure(

@@ -6,10 +6,9 @@ implemented here because only the simulation output uses it.
 """
 
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from datetime import timedelta
 from functools import partial
-from math import ceil
 from uuid import NAMESPACE_OID, uuid5
 
 from msgspec import Struct
@@ -34,13 +33,12 @@ from evictd.core.workloads.pods import (
 )
 from evictd.core.workloads.policy import is_restarted
 from evictd.eviction_manager.admission import is_admitted
-from evictd.eviction_manager.inputs import (
-    CommandUpdate,
-    OrderStatusUpdate,
-    RequestStatusUpdate,
-    StoppedUpdate,
-)
+from evictd.eviction_manager.inputs import OrderStatusUpdate, RequestStatusUpdate
 from evictd.eviction_manager.reclaim import RECLAIM_ORDER_NAME
+from evictd.eviction_manager.requests.waiting import (
+    cleanup_wait_seconds,
+)
+from evictd.evictor.inputs import CommandUpdate, StoppedUpdate
 from evictd.host.restore.orders import FORGET_ORDER_NAME, RESTORE_ORDER_NAME
 from evictd.simulation.clock import VirtualTime
 from evictd.simulation.pipeline import DecisionPipeline, round_trip
@@ -72,29 +70,10 @@ from evictd_schemas import (
 )
 from evictd_schemas.topics import Role
 
-CLEANUP_POLL_SECONDS = 1
-"""The kubelet polls for pod cleanup at this interval, starting after one interval."""
-CLEANUP_TIMEOUT_SECONDS = 30
-"""The kubelet stops waiting after this time, and may then select the same pod again."""
-
 REPLIES_MAX = 100
 """Limit on simulated replies per step. A reclaim and its follow-up sample count as one."""
 ApplyReclaim = Callable[[str], int]
 """Applies the step's post-reclaim readings and returns the increase in the named signal."""
-
-
-def cleanup_wait_seconds(cleaned_up_at_seconds: Iterable[float | None]) -> int:
-    """Return how long the kubelet's `waitForPodsCleanup` would wait after an eviction.
-
-    Each input is one pod's cleanup time in seconds after the eviction, or None if it never ends.
-    """
-    last_seconds = 0.0
-    for seconds in cleaned_up_at_seconds:
-        if seconds is None:
-            return CLEANUP_TIMEOUT_SECONDS
-        last_seconds = max(last_seconds, seconds)
-    polls = max(1, ceil(last_seconds / CLEANUP_POLL_SECONDS))
-    return min(polls * CLEANUP_POLL_SECONDS, CLEANUP_TIMEOUT_SECONDS)
 
 
 class PendingStop(Struct, frozen=True, kw_only=True):

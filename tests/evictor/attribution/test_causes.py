@@ -17,7 +17,7 @@ from tests.evictor.harnesses.default_host import (
     started,
 )
 
-from evictd.eviction_manager.inputs import CommandUpdate
+from evictd.evictor.inputs import CommandUpdate
 from evictd_schemas import OperatorCommand
 
 DB = flat(6000)

@@ -36,7 +36,7 @@ def stop_model(held_seconds=4 * HOUR, *, fields=None, leaker="leaker"):
 def restart(host, name, amount, seconds):
     """Start a workload that gains `amount` in `seconds`, and return the next victim."""
     host.run(host.harness.seconds + 1, step=1)
-    host.harness.state = host.harness.state.with_evictions(recent_victims={})
+    host.harness.state = host.harness.state.with_victims(recent={})
     now, count = host.harness.seconds, len(host.victims)
     host.redeploy(name, ramp(START, amount, now, seconds))
     [victim] = host.run(now + 2 * seconds, step=seconds / 40)[count:]

@@ -43,7 +43,7 @@ def start_again(host, absent_seconds=1, normal=NORMAL):
     """Start a new instance after one sample without it, or none if `absent_seconds` is 0."""
     host.run(host.harness.seconds + absent_seconds, step=absent_seconds)
     # As after a restore, the new instance must not count as restarted by a supervisor.
-    host.harness.state = host.harness.state.with_evictions(recent_victims={})
+    host.harness.state = host.harness.state.with_victims(recent={})
     host.redeploy("app", flat(normal))
 
 

@@ -13,7 +13,7 @@ from tests.evictor.harnesses.restore import (
     restored_names,
 )
 
-from evictd.eviction_manager.inputs import NodeRemoved, ReportedUpdate
+from evictd.evictor.inputs import NodeRemoved, ReportedUpdate
 from evictd_schemas import OperatorCommandStatus, Order
 
 FORGET = "evictd/v1/edge/orders/forget"

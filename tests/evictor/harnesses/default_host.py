@@ -8,7 +8,7 @@ from tests.evictor.harnesses.evictor import NODE, START, EvictorHarness, pod_of,
 
 from evictd.config import load_text, rules_of
 from evictd.core.usage import history as usage_history
-from evictd.eviction_manager.inputs import SavedUsage
+from evictd.evictor.inputs import SavedUsage
 from evictd_schemas import MemoryStatistics, PodStatistics, SignalReading, TrackedProcess
 
 MIB = 1 << 20

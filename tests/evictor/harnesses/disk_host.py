@@ -10,7 +10,8 @@ from tests.evictor.harnesses.restore import RestoreHarness
 from evictd.config import load_text, rules_of
 from evictd.core.usage import history as usage_history
 from evictd.core.workloads.policy import allows_restore
-from evictd.eviction_manager.inputs import OrderStatusUpdate, SavedUsage
+from evictd.eviction_manager.inputs import OrderStatusUpdate
+from evictd.evictor.inputs import SavedUsage
 from evictd_schemas import (
     ContainerStatistics,
     FileSystemStatistics,

@@ -26,13 +26,12 @@ from evictd.eviction_manager.evaluation.state import (
     ReclaimUpdate,
 )
 from evictd.eviction_manager.inputs import (
-    EvictorInput,
     OrderStatusUpdate,
     PressureUpdate,
-    RecoveredState,
     RequestStatusUpdate,
     RetainedRequest,
 )
+from evictd.evictor.inputs import EvictorInput, RecoveredState
 from evictd.evictor.step import decide
 from evictd.host.state import EvictorState
 from evictd_schemas import (

@@ -36,7 +36,7 @@ class PoolHost(DefaultHost):
     def run(self, until, step=1):
         """Sample until the time `until`, or until a whole workload is evicted."""
         while self.harness.seconds < until:
-            is_checking = self.harness.state.evictions.processes and self._is_pending()
+            is_checking = self.harness.state.victims.processes and self._is_pending()
             result = self._sample(min(step, 0.5) if is_checking else step)
             self.record(result)
             for name in dict.fromkeys(result.victims):
@@ -65,7 +65,7 @@ class PoolHost(DefaultHost):
         return [data for data in self.events if data["reason"] == reason]
 
     def _is_pending(self):
-        return any(item.outcome == "Pending" for item in self.harness.state.evictions.processes)
+        return any(item.outcome == "Pending" for item in self.harness.state.victims.processes)
 
     def _end(self, name):
         pid = int(name.rpartition("-")[2])
@@ -91,7 +91,7 @@ class PoolHost(DefaultHost):
             usage=web.stats.memory.working_set_bytes,
             per_second=max(0, self._measure(seconds) - self._measure(seconds - 1)) * MIB,
             seconds=seconds,
-            evictions=self.harness.state.evictions.processes,
+            evictions=self.harness.state.victims.processes,
         )
         if self._tracker is None:
             with patch.object(tracker, "ProcessFiles", lambda _proc: self):

@@ -12,12 +12,8 @@ from tests.evictor.harnesses.evictor import (
     uid_of,
 )
 
-from evictd.eviction_manager.inputs import (
-    CommandUpdate,
-    OrderStatusUpdate,
-    RecoveredState,
-    StoppedUpdate,
-)
+from evictd.eviction_manager.inputs import OrderStatusUpdate
+from evictd.evictor.inputs import CommandUpdate, RecoveredState, StoppedUpdate
 from evictd.host.state import EvictorState
 from evictd_schemas import OperatorCommand, Order, OrderStatus, Stopped, topics
 

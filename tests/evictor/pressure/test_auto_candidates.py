@@ -9,7 +9,7 @@ from evictd.core.protocol.annotations import (
 )
 from evictd.core.workloads.processes import Scope, find_scope
 from evictd.eviction_manager.eligibility import is_evictable
-from evictd.eviction_manager.inputs import CommandUpdate
+from evictd.evictor.inputs import CommandUpdate
 from evictd_schemas import OperatorCommand
 
 CONTAINER = {"runtime": "docker", "image": "shop/app"}

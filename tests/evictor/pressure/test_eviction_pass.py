@@ -6,7 +6,7 @@ import pytest
 from tests.evictor.harnesses.evictor import START, EvictorHarness, rules_of, uid_of
 
 from evictd.core.compiled_config import Candidates, Mode
-from evictd.eviction_manager.inputs import CommandUpdate
+from evictd.evictor.inputs import CommandUpdate
 from evictd_schemas import Decision, OperatorCommand, topics
 
 HARD = "memory.available<1Gi"

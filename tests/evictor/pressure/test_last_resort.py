@@ -17,7 +17,7 @@ from tests.evictor.harnesses.listed_host import FREE, PROTECTED, host_with, stee
 
 from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.workloads.host_processes import explain_exemption
-from evictd.eviction_manager.inputs import CommandUpdate
+from evictd.evictor.inputs import CommandUpdate
 from evictd_schemas import OperatorCommand, TrackedProcess
 
 LEAK = leak(50, 100, 60, 10)
@@ -84,7 +84,7 @@ def test_evict_stops_the_cause_at_the_hard_threshold_and_nothing_else(cause, vic
     assert HARD - 20 < host.free < HARD
     assert host.requests[0].spec.type == "Hard"
     assert (host.run(400, 1), steered(host)) == ([victim], [])
-    assert [relief.state for relief in host.harness.state.evictions.reliefs] == ["Effective"]
+    assert [relief.state for relief in host.harness.state.victims.reliefs] == ["Effective"]
 
 
 @pytest.mark.parametrize(("setting", "victims"), [("steer", []), ("evict", ["app"])])

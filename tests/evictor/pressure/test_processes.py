@@ -8,12 +8,8 @@ from tests.evictor.harnesses.pool_host import PoolHost
 from evictd.core.compiled_config import Mode
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.text.plain_words import describe_evicted
-from evictd.eviction_manager.inputs import (
-    CommandUpdate,
-    EvictionUpdate,
-    PressureUpdate,
-    RegistrationUpdate,
-)
+from evictd.eviction_manager.inputs import EvictionUpdate, PressureUpdate
+from evictd.evictor.inputs import CommandUpdate, RegistrationUpdate
 from evictd.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.host.warnings.forecast.descriptions import describe_forecast
 from evictd.views.predictions.ranking import format_ranking
@@ -37,7 +33,7 @@ def test_growing_worker_is_ended_rather_than_the_largest():
         "gunicorn (PID 12) in shop/web grew from 100Mi to 2.2"
         in host.requests[0].spec.reason.message
     )
-    assert (list_outcomes(host), host.harness.state.evictions.processes) == ([], ())
+    assert (list_outcomes(host), host.harness.state.victims.processes) == ([], ())
     assert not host.harness.state.restores.plans
 
 

@@ -74,7 +74,7 @@ def test_insufficient_reclaim_leads_to_eviction() -> None:
     harness.finish(order)
     result = observe_disk(harness, nodefs="1Gi", after=0)
     assert (result.action, result.victims) == ("Evict", ["hog"])
-    assert harness.state.disk.pending_reclaim is None
+    assert harness.state.reclaims.pending is None
 
 
 def test_recheck_covers_minimum_reclaim_and_all_thresholds() -> None:

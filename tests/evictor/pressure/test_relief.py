@@ -207,7 +207,7 @@ def test_recently_started_workloads_are_not_blamed_for_an_exempt_leak() -> None:
 def test_delayed_release_causes_no_second_eviction() -> None:
     host = ReliefHost(700, release_seconds=8).add("a b", 1000)
     assert host.run(20) == ["a"]
-    (relief,) = host.harness.state.evictions.reliefs
+    (relief,) = host.harness.state.victims.reliefs
     assert (relief.state, relief.expected, relief.actual) == ("Effective", 1000 * MIB, 1000 * MIB)
 
 

@@ -5,7 +5,7 @@ from tests.evictor.harnesses.default_host import HARD, HOUR, DefaultHost, flat, 
 
 from evictd.core.workloads.classification import is_protected_from
 from evictd.core.workloads.policy import is_restarted
-from evictd.eviction_manager.inputs import CommandUpdate, StoppedUpdate
+from evictd.evictor.inputs import CommandUpdate, StoppedUpdate
 from evictd_schemas import OperatorCommand, Reason, Stopped
 
 NETWORK = {"runtime": "docker", "addresses": {"shop": "172.18.0.2"}}

@@ -7,12 +7,11 @@ from tests.evictor.harnesses.evictor import EvictorHarness, rules_of
 from evictd.core.compiled_config import HOST, Mode
 from evictd.eviction_manager.inputs import (
     EvictionUpdate,
-    NodeRemoved,
     PressureUpdate,
-    RecoveredState,
     RequestStatusUpdate,
     RetainedRequest,
 )
+from evictd.evictor.inputs import NodeRemoved, RecoveredState
 from evictd.host.state import EvictorState
 from evictd_schemas import (
     Condition,

@@ -8,8 +8,9 @@ from hypothesis import strategies as st
 from tests.evictor.harnesses.evictor import EvictorHarness, rules_of, uid_of
 from tests.evictor.harnesses.restore import HARD, RestoreHarness, restore_harness
 
-from evictd.eviction_manager.state.failures import EXTERNAL_RESTART_SECONDS, SKIP_SECONDS
+from evictd.eviction_manager.state.failures import SKIP_SECONDS
 from evictd.host.restore.orders import RESTORE_SECONDS
+from evictd.host.state.victims import EXTERNAL_RESTART_SECONDS
 
 
 def evict_pod(harness: EvictorHarness, name: str = "web", *, seen_gone: bool = False) -> None:

@@ -16,7 +16,8 @@ from tests.evictor.harnesses.restore import (
 )
 
 from evictd.core.compiled_config import Mode
-from evictd.eviction_manager.inputs import EvictionUpdate, NodeRemoved
+from evictd.eviction_manager.inputs import EvictionUpdate
+from evictd.evictor.inputs import NodeRemoved
 from evictd.host.restore import orders as restore_orders
 from evictd.host.state.records import EXPIRY_SECONDS
 from evictd_schemas import Eviction, EvictionSpec, Metadata, Order, PodTarget, Target

@@ -13,7 +13,7 @@ from tests.evictor.harnesses.restore import (
 )
 
 from evictd.config import load_text, rules_of
-from evictd.eviction_manager.inputs import StoppedUpdate
+from evictd.evictor.inputs import StoppedUpdate
 from evictd.host.restore.dependencies import READY_SECONDS
 from evictd_schemas import SignalReading
 

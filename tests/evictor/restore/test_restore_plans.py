@@ -9,8 +9,8 @@ from tests.evictor.harnesses.restore import RestoreHarness, only_order, restored
 from evictd.config import load_text, rules_of
 from evictd.core.workloads.pods import pod_reference
 from evictd.eviction_manager.inputs import build_context
+from evictd.eviction_manager.selection import VictimChoice
 from evictd.host.restore.plans import plan_restores
-from evictd.host.selection.policies.common import VictimChoice
 from evictd_schemas import Cause, PodReference, Shortfall, TrackedProcess
 from evictd_schemas.oom_kills import OomKill
 
@@ -44,7 +44,7 @@ class RestoringHost:
             assert self.usage[name] < self.total, "nothing was evicted"
             self.usage[name] += 200
             self._sample()
-        while self.harness.state.evictions.follower_queues:
+        while self.harness.state.victims.follower_queues:
             self._sample()
 
     def spike(self, name="app"):

@@ -22,13 +22,8 @@ from evictd.core.text.plain_words import has_custom_message
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
 from evictd.eviction_manager.eligibility import ELIGIBLE_VERDICTS, Verdict
-from evictd.eviction_manager.inputs import (
-    CommandUpdate,
-    RecoveredState,
-    RequestStatusUpdate,
-    RetainedRequest,
-    StoppedUpdate,
-)
+from evictd.eviction_manager.inputs import RequestStatusUpdate, RetainedRequest
+from evictd.evictor.inputs import CommandUpdate, RecoveredState, StoppedUpdate
 from evictd.host.selection.groups import apply_relations, rank_units
 from evictd.host.selection.relations import find_relations
 from evictd_schemas import (

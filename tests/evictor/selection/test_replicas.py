@@ -22,7 +22,7 @@ from tests.evictor.harnesses.restore import RestoreHarness, restore_harness, res
 from evictd.config import load_text, rules_of
 from evictd.core.workloads.identity import refers_to
 from evictd.core.workloads.pods import COMPOSE_SERVICE_LABEL, pod_reference
-from evictd.eviction_manager.inputs import CommandUpdate
+from evictd.evictor.inputs import CommandUpdate
 from evictd_schemas import OperatorCommand, Pod
 
 SERVICES = st.fixed_dictionaries(

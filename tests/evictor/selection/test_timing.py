@@ -4,7 +4,7 @@ import pytest
 from tests.evictor.harnesses.default_host import HARD, SOFT, DefaultHost, flat, leak, ramp
 from tests.evictor.harnesses.evictor import pod_of
 
-from evictd.eviction_manager.inputs import RegistrationUpdate
+from evictd.evictor.inputs import RegistrationUpdate
 from evictd_schemas import DeclaredResponder, LabelSelector, Registration
 
 DRAIN = {"eviction_responders": (DeclaredResponder(name="acme.io/drain", priority=100),)}

@@ -22,7 +22,7 @@ from tests.evictor.harnesses.evictor import START, EvictorHarness, pod_of, rules
 from tests.evictor.harnesses.restart_above_host import RestartAboveHost
 
 from evictd.core.compiled_config import Mode
-from evictd.eviction_manager.inputs import CommandUpdate
+from evictd.evictor.inputs import CommandUpdate
 from evictd.host.warnings.forecast import outcomes
 from evictd.views.predictions.forecasts import describe_forecast
 from evictd_schemas import DeclaredResponder, OperatorCommand, PodStatistics, ProcessStatistics

@@ -70,7 +70,7 @@ def test_rank_names_the_writer_and_what_can_be_reclaimed() -> None:
     )
     reason(harness, "9Gi", writer("db", "9Gi"), writer("web", "0"))
     reason(harness, "1Gi", writer("db", "9Gi"), writer("web", "6Gi", "1Gi"))
-    reclaim = harness.state.disk.pending_reclaim
+    reclaim = harness.state.reclaims.pending
     assert reclaim is not None
     status = OrderStatus(order_uid=reclaim.order_uid, state="Refused", steps=OFFERED)
     decision = harness.deliver(OrderStatusUpdate(name="reclaim", status=status)).decision

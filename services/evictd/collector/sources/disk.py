@@ -18,13 +18,11 @@ from evictd.collector.sources.tree_walk import BLOCK_BYTES
 from evictd.core import structs
 from evictd.core.errors import HostError
 from evictd.core.observations import AMOUNT_MAX
-from evictd.core.signals.filesystems import CONTAINERFS, IMAGEFS, NODEFS
 from evictd.core.workloads.names import qualified_name
 from evictd.infra.mounts import Mount, find_mount, parse_mounts
 from evictd_schemas import (
     ContainerStatistics,
     FileSystemStatistics,
-    Layout,
     Pod,
     PodStatistics,
     SignalReading,
@@ -130,20 +128,6 @@ def build_signals(name: str, filesystem: FileSystem) -> dict[str, SignalReading]
             available=filesystem.inodes_free, capacity=filesystem.inodes
         )
     return readings
-
-
-def detect_layout(devices: Mapping[str, str]) -> Layout:
-    """Determine whether imagefs and containerfs are on separate devices.
-
-    The result has `error` set until all three file systems' devices are known.
-    """
-    missing = [name for name in (NODEFS, IMAGEFS, CONTAINERFS) if name not in devices]
-    if missing:
-        return Layout(error=f"the device of {', '.join(missing)} is not known yet")
-    return Layout(
-        dedicated_image_fs=devices[IMAGEFS] != devices[NODEFS],
-        dedicated_container_fs=devices[IMAGEFS] != devices[CONTAINERFS],
-    )
 
 
 class DiskUsage(Struct, frozen=True, kw_only=True):

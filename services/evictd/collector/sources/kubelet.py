@@ -6,10 +6,9 @@ import msgspec
 from msgspec import Struct, field
 
 from evictd.collector.observation import Readings
-from evictd.collector.sources.disk import detect_layout
 from evictd.core import structs
 from evictd.core.signals import kubelet_summary
-from evictd.core.signals.filesystems import CONTAINERFS, IMAGEFS, NODEFS
+from evictd.core.signals.filesystems import CONTAINERFS, IMAGEFS, NODEFS, detect_layout
 from evictd.core.signals.kubelet_summary import NodeSummary, RuntimeFileSystems, Summary
 from evictd.core.time import Now
 from evictd_schemas import Layout, Pod, PodStatistics, ProcessStatistics, Timestamp

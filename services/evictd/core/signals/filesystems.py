@@ -24,7 +24,9 @@ from evictd.core.signals.names import (
     NODEFS_INODES_FREE,
 )
 from evictd.core.signals.thresholds import Threshold
-from evictd_schemas import Layout
+from evictd_schemas import (
+    Layout,
+)
 from evictd_schemas.sources import FileSystemSources
 
 NODEFS = "nodefs"
@@ -238,3 +240,17 @@ def _index_by_signal(rows: tuple[tuple[_T, ...], ...]) -> dict[str, tuple[_T, ..
         )
         for signal in signals
     }
+
+
+def detect_layout(devices: Mapping[str, str]) -> Layout:
+    """Determine whether imagefs and containerfs are on separate devices.
+
+    The result has `error` set until all three file systems' devices are known.
+    """
+    missing = [name for name in (NODEFS, IMAGEFS, CONTAINERFS) if name not in devices]
+    if missing:
+        return Layout(error=f"the device of {', '.join(missing)} is not known yet")
+    return Layout(
+        dedicated_image_fs=devices[IMAGEFS] != devices[NODEFS],
+        dedicated_container_fs=devices[IMAGEFS] != devices[CONTAINERFS],
+    )

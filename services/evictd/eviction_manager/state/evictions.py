@@ -5,22 +5,16 @@ import math
 from msgspec import Struct
 
 from evictd.core.protocol.annotations import (
-    RequestAnnotations,
     read_annotations,
 )
 from evictd.core.protocol.constants import Intent, RequestType
 from evictd.core.signals.names import Resource, resource_of
-from evictd.eviction_manager.state.failures import Failure, Victim
+from evictd.eviction_manager.state.failures import Failure
 from evictd_schemas import (
     EvictionRequest,
     Moment,
     PodReference,
-    Relief,
 )
-from evictd_schemas.relief import ProcessEviction
-
-PROCESS_OWNER_PREFIX = "Process/"
-"""With a service's name, the owner under which the evictions of its processes are counted."""
 
 
 class TrackedRequest(Struct, frozen=True, kw_only=True):
@@ -89,32 +83,10 @@ class Orphan(Struct, frozen=True, kw_only=True):
     since_boot_seconds: float = math.inf
 
 
-class FollowerQueue(Struct, frozen=True, kw_only=True):
-    """The group members (`pods`) to evict, in order, now that the pod `after` has been evicted.
-
-    That pod's request stays retained on `topic` until the next member is requested. `cause` has the
-    annotations of that request which name the cause of the pressure.
-    """
-
-    topic: str
-    pods: tuple[PodReference, ...]
-    after: PodReference
-    signal: str
-    hard: bool
-    cause: RequestAnnotations = RequestAnnotations()
-
-
 class Instant(Struct, frozen=True, kw_only=True):
     """A point in time on both the observed node's clock (`moment`) and the evictor's boot clock."""
 
     moment: Moment | None
-    boot_seconds: float
-
-
-class RestartTurn(Struct, frozen=True, kw_only=True):
-    """A service's replicas (`uids`) when one was being evicted, most recently at `boot_seconds`."""
-
-    uids: frozenset[str]
     boot_seconds: float
 
 
@@ -128,15 +100,8 @@ class EvictionRecords(Struct, frozen=True, kw_only=True):
     target_uids: dict[str, str] = {}
     """The target of each running Eviction of any requester, by the Eviction's name."""
     orphans: dict[str, Orphan] = {}
-    follower_queues: tuple[FollowerQueue, ...] = ()
     failures: dict[str, Failure] = {}
     """Temporarily skipped workloads, by name."""
-    recent_victims: dict[str, Victim] = {}
-    """The workloads evicted in the last minute, by name."""
     evicted_uids: tuple[str, ...] = ()
     """Evicted instances that observations may still list."""
     last_victim_exit: Instant | None = None
-    reliefs: tuple[Relief, ...] = ()
-    """What the latest memory and PID evictions freed."""
-    processes: tuple[ProcessEviction, ...] = ()
-    """The evictions of single processes that are being checked, or have failed lately."""

@@ -9,21 +9,15 @@ from evictd.core import structs
 from evictd.core.backoff import BACK_OFF_SECONDS_MAX
 from evictd.core.bounded import keep_newest
 from evictd.core.time import Now, add_seconds, boot_seconds_of
-from evictd.core.workloads.kinds import is_replaced
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.pods import is_active
 from evictd.core.workloads.policy import EvictionAction
-from evictd.host.state.restores import NAMES_MAX, RestoreState
 from evictd_schemas import Pod, PodReference, SkippedWorkload
 
 SKIP_SECONDS = 600.0
 """How long a pod is skipped after its eviction failed."""
 
-EXTERNAL_RESTART_SECONDS = 60.0
-"""A workload that runs again this soon after eviction is assumed restarted by a supervisor.
 
-An operator would take longer, to investigate first.
-"""
+FAILURES_MAX = 1_000
 
 EVICTION_FAILED_REASON = "its eviction failed"
 
@@ -40,21 +34,7 @@ class Failure(Struct, frozen=True, kw_only=True):
     open_boot_seconds: float
 
 
-class Victim(Struct, frozen=True, kw_only=True):
-    """A recently evicted pod and the boot-clock time of its eviction.
-
-    `for_good` means that it was stopped even if its `action` is `restart`, and `was_cause` that it
-    was evicted for its own usage.
-    """
-
-    pod: PodReference
-    boot_seconds: float
-    for_good: bool = False
-    was_cause: bool = False
-
-
 Failures: TypeAlias = Mapping[str, Failure]
-Victims: TypeAlias = Mapping[str, Victim]
 
 
 def find_failure(failures: Failures, pod: Pod, now: Now, *, hard: bool) -> Failure | None:
@@ -96,7 +76,7 @@ def record_failure(
 
     It is not retried, even as a last resort, for `retry_delay_seconds`.
     """
-    failure = _build_failure(pod, now, why=why, soft=soft)
+    failure = build_failure(pod, now, why=why, soft=soft)
     return {qualified_name(pod): delay_retry(failure, now, retry_delay_seconds)}
 
 
@@ -130,61 +110,13 @@ def _recover_failure(published: SkippedWorkload, now: Now) -> Failure:
     )
 
 
-def recover_victims(restores: RestoreState, now: Now) -> dict[str, Victim]:
-    """Rebuild the recently evicted pods from the recorded stops after the evictor restarts.
-
-    A pod with a `Stopped` record was stopped, not restarted, hence `for_good`.
-    """
-    return {
-        name: Victim(pod=stops.published.pod, boot_seconds=stops.boot_seconds, for_good=True)
-        for name, record in restores.records.items()
-        if (stops := record.stops)
-        and not stops.published.returned
-        and now.boot_seconds - stops.boot_seconds <= EXTERNAL_RESTART_SECONDS
-    }
-
-
 def prune_failures(failures: Failures, now: Now) -> dict[str, Failure]:
-    """Drop expired eviction failures and keep the newest `NAMES_MAX`."""
+    """Drop expired eviction failures and keep the newest `FAILURES_MAX`."""
     active = {name: failure for name, failure in failures.items() if _is_unexpired(failure, now)}
-    return keep_newest(active, NAMES_MAX)
+    return keep_newest(active, FAILURES_MAX)
 
 
-def add_victim(victims: Victims, name: str, victim: Victim) -> dict[str, Victim]:
-    """Record an evicted pod, so that a quick restart under the same name is detected."""
-    others = {key: other for key, other in victims.items() if key != name}
-    return keep_newest({**others, name: victim}, NAMES_MAX)
-
-
-def detect_external_restarts(
-    victims: Victims, restores: RestoreState, pods: Iterable[Pod], now: Now
-) -> tuple[dict[str, Victim], dict[str, Failure]]:
-    """Detect evicted workloads that something other than evictd has restarted.
-
-    Returns the victims still to be watched, and a failure for each restarted one that applies to
-    all its instances. A restore by evictd or `action: restart` is not a failure, and neither is a
-    new Swarm task or build, unless the last one only made room for something else.
-    """
-    recent = {
-        name: victim
-        for name, victim in victims.items()
-        if now.boot_seconds - victim.boot_seconds <= EXTERNAL_RESTART_SECONDS
-    }
-    failed: dict[str, Failure] = {}
-    for pod in pods:
-        name = qualified_name(pod)
-        victim = recent.get(name)
-        if victim is None or victim.pod.uid == pod.uid or not is_active(pod):
-            continue
-        del recent[name]
-        on_purpose = pod.action == EvictionAction.RESTART and not victim.for_good
-        on_purpose |= is_replaced(pod) and victim.was_cause
-        if not on_purpose and not _was_restored(restores, name, victim):
-            failed[name] = _build_restart_failure(victim, now)
-    return recent, failed
-
-
-def _build_failure(
+def build_failure(
     pod: PodReference, now: Now, *, why: str, soft: bool = False, every_life: bool = False
 ) -> Failure:
     published = SkippedWorkload(
@@ -199,22 +131,6 @@ def _build_failure(
         told=published,
         until_boot_seconds=now.boot_seconds + SKIP_SECONDS,
         open_boot_seconds=now.boot_seconds,
-    )
-
-
-def _build_restart_failure(victim: Victim, now: Now) -> Failure:
-    seconds = now.boot_seconds - victim.boot_seconds
-    why = f"it was restarted externally within {seconds:.0f} s of its eviction"
-    return _build_failure(victim.pod, now, why=why, every_life=True)
-
-
-def _was_restored(restores: RestoreState, name: str, victim: Victim) -> bool:
-    """Return whether evictd itself started, or is starting, this evicted workload again."""
-    if restores.returning is not None and restores.returning.name == name:
-        return True
-    stops = restores.record_of(name).stops
-    return (
-        stops is not None and stops.published.returned and stops.published.pod.uid == victim.pod.uid
     )
 
 

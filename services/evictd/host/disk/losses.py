@@ -78,5 +78,5 @@ def _was_truncated(state: EvictorState, track: GrowthWindow) -> bool:
 
 
 def _list_truncations(state: EvictorState) -> Iterator[tuple[ReclaimOutcome, StepOutcome]]:
-    for outcome in state.disk.reclaim_outcomes.values():
+    for outcome in state.reclaims.outcomes.values():
         yield from ((outcome, step) for step in outcome.steps if step.step == TRUNCATE_LOGS)

@@ -1,1 +1,1 @@
-"""Respond to a threshold breach. `eviction_pass` reclaims or selects the victim."""
+"""Follow up on a threshold breach: attempts on processes, steering, and stops that did not help."""

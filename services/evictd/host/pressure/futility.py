@@ -13,11 +13,13 @@ from evictd.core.time import add_seconds
 from evictd.core.usage.starvation import CACHE_LOST_FRACTION, measure_starvation, starvation_limit
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
+from evictd.eviction_manager.events import CONSUMERS_MAX
 from evictd.eviction_manager.inputs import PassContext
+from evictd.eviction_manager.selection import VictimChoice
 from evictd.host import events
 from evictd.host.restore.plans import KILL_SECONDS
 from evictd.host.restore.waits import HARMFUL_RUN, HEALTHY_SECONDS
-from evictd.host.selection.policies.common import VictimChoice
+from evictd.host.selection.policies.common import find_chosen
 from evictd.host.state import EvictorState, Step
 from evictd.host.state.records import EXPIRY_SECONDS, Fate, beneficiary_key
 from evictd.host.usage.lookup import has_cause_ended
@@ -47,7 +49,7 @@ def record_beneficiary(
     entry = Beneficiary(
         pod=pod_reference(pod),
         signal=signal,
-        victims=(pod_reference(choice.chosen or victims[0]),),
+        victims=(pod_reference(find_chosen(choice) or victims[0]),),
         time=now,
         until=add_seconds(now, HEALTHY_SECONDS),
         cause=cause,
@@ -57,7 +59,7 @@ def record_beneficiary(
     if (earlier := record.beneficiary) and (earlier.pod, earlier.signal) == (entry.pod, signal):
         # A Swarm task is replaced at once and grows again, which must not defer the deadline.
         is_repeat = not cause and entry.victims[0].name in (item.name for item in earlier.victims)
-        both = (*earlier.victims, *entry.victims)[-events.CONSUMERS_MAX :]
+        both = (*earlier.victims, *entry.victims)[-CONSUMERS_MAX:]
         entry = structs.replace(
             earlier if is_repeat else entry, victims=both, is_short=earlier.is_short
         )
@@ -105,7 +107,7 @@ def _find_fate(
         return None
     if entry.is_short and not observation.counts_oom_kills:  # Without a counter, a kill looks so.
         return Fate.KILLED if pod else Fate.ENDED
-    is_evicted = any(relief.pod.uid == entry.pod.uid for relief in state.evictions.reliefs)
+    is_evicted = any(relief.pod.uid == entry.pod.uid for relief in state.victims.reliefs)
     # A finished job, a restart and a deployment say nothing against the stop.
     has_crashed = any(p.follows_crash and beneficiary_key(p) == key for p in context.active_pods)
     return Fate.ENDED if pod is None and (is_evicted or has_crashed) else None

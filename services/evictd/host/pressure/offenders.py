@@ -7,8 +7,8 @@ from evictd.core.text.advice import build_disk_offender
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.processes import is_growing_in_number, pair_with_workloads
 from evictd.eviction_manager.inputs import PassContext
+from evictd.eviction_manager.selection import VictimChoice
 from evictd.host.disk.selection import victim_growth
-from evictd.host.selection.policies.common import VictimChoice
 from evictd.host.state import EvictorState
 from evictd.host.usage.offenders import measure_offender
 from evictd_schemas import Cause, DiskGrowth, Pod

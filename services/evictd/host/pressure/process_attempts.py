@@ -10,9 +10,9 @@ from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.pods import pod_reference
 from evictd.core.workloads.processes import EXIT_SECONDS, ProcessOutcome, may_kill
 from evictd.eviction_manager.inputs import PassContext
+from evictd.eviction_manager.selection import VictimChoice
 from evictd.host.attribution.samples import UsageSample, gauge_of
 from evictd.host.selection.policies.cause.processes import RELIEF_SECONDS
-from evictd.host.selection.policies.common import VictimChoice
 from evictd.host.state import EvictorState
 from evictd.host.state.records import EXPIRY_SECONDS
 from evictd_schemas import ThresholdStatus
@@ -70,9 +70,9 @@ def record_attempt(
 
 def store_attempt(state: EvictorState, uid: str, attempt: ProcessEviction | None) -> EvictorState:
     """Replace the attempt for the process with this UID; None removes it."""
-    others = (item for item in state.evictions.processes if item.process.uid != uid)
+    others = (item for item in state.victims.processes if item.process.uid != uid)
     attempts = (*others, *filter(None, [attempt]))
-    return state.with_evictions(processes=attempts[-ATTEMPTS_MAX:])
+    return state.with_victims(processes=attempts[-ATTEMPTS_MAX:])
 
 
 def advance_attempt(

@@ -9,7 +9,7 @@ from evictd.core.text.causes import describe_cause
 from evictd.core.workloads.names import qualified_name
 from evictd.eviction_manager.eligibility import Verdict
 from evictd.eviction_manager.inputs import PassContext, is_hard_threshold
-from evictd.host.selection.policies.common import NoVictim, VictimChoice
+from evictd.eviction_manager.selection import NoVictim, VictimChoice
 from evictd.host.state import EvictorState
 from evictd.host.state.concerns import ConcernKind, continue_concerns
 from evictd_schemas import ThresholdStatus

@@ -1,1 +1,1 @@
-"""Publish EvictionRequests and follow them until they end."""
+"""What the host adds to a request: followers, restore plans, grace cutoffs and loop counts."""

@@ -10,18 +10,11 @@ from evictd.core.time import Now
 from evictd.core.workloads.host_processes import process_uids
 from evictd.core.workloads.pods import is_active
 from evictd.eviction_manager.inputs import PressureUpdate
-from evictd.host.state import ENTRIES_MAX, EvictorState
+from evictd.host.state import EvictorState
 from evictd_schemas import Observation
 
 IN_FLIGHT_SECONDS_MAX = 5.0
 """How long after an eviction older samples are ignored. A remote node's uptime may always lag."""
-
-
-def record(state: EvictorState, uid: str) -> EvictorState:
-    """Remember that the eviction of this instance succeeded."""
-    if uid in state.evictions.evicted_uids:
-        return state
-    return state.with_evictions(evicted_uids=(*state.evictions.evicted_uids, uid)[-ENTRIES_MAX:])
 
 
 def is_outdated(rules: Rules, state: EvictorState, update: PressureUpdate, now: Now) -> bool:

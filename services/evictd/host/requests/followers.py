@@ -18,12 +18,13 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.eviction_manager.inputs import PressureUpdate
 from evictd.eviction_manager.requests.builder import build_pressure_request, publish_request
-from evictd.eviction_manager.state.evictions import FollowerQueue, TrackedRequest
+from evictd.eviction_manager.state.evictions import TrackedRequest
 from evictd.eviction_manager.state.failures import find_failure
 from evictd.host.disk.descriptions import describe_disk_victim
 from evictd.host.disk.selection import victim_growth
 from evictd.host.requests.annotations import restore_annotations
 from evictd.host.state import EvictorState, Step
+from evictd.host.state.victims import FollowerQueue
 from evictd_schemas import Layout, Pod, PodReference, Reason
 
 GROUPS_MAX = 100
@@ -39,7 +40,7 @@ def queue_followers(state: EvictorState, request: TrackedRequest) -> EvictorStat
     if (
         not request.following
         or request.withdrawn
-        or len(state.evictions.follower_queues) >= GROUPS_MAX
+        or len(state.victims.follower_queues) >= GROUPS_MAX
     ):
         return state
     followers = FollowerQueue(
@@ -50,30 +51,33 @@ def queue_followers(state: EvictorState, request: TrackedRequest) -> EvictorStat
         hard=request.hard,
         cause=read_annotations(request.request.spec.reason).select_cause(),
     )
-    return state.with_evictions(follower_queues=(*state.evictions.follower_queues, followers))
+    return state.with_victims(follower_queues=(*state.victims.follower_queues, followers))
 
 
-def has_followers(state: EvictorState, request: TrackedRequest) -> bool:
-    """Return whether other pods still await eviction together with this request's evicted pod."""
-    return any(following.topic == request.topic for following in state.evictions.follower_queues)
+def keep_queued_requests(
+    state: EvictorState, effects: tuple[BusEffect, ...]
+) -> tuple[BusEffect, ...]:
+    """Drop the retraction of each finished request whose followers have yet to be requested."""
+    queued = retract_requests(state)
+    return tuple(effect for effect in effects if effect not in queued)
 
 
 def retract_requests(state: EvictorState) -> tuple[Retract, ...]:
     """Delete retained eviction requests that record which group members remain to be evicted."""
-    return tuple(Retract(topic=following.topic) for following in state.evictions.follower_queues)
+    return tuple(Retract(topic=following.topic) for following in state.victims.follower_queues)
 
 
 def evict_followers(rules: Rules, state: EvictorState, update: PressureUpdate, now: Now) -> Step:
     """Request the eviction of the next member of each partly evicted group."""
     pods = update.observation.pods
-    if not state.evictions.follower_queues or pods is None:
+    if not state.victims.follower_queues or pods is None:
         return state, ()
     if rules.mode is Mode.OBSERVE:
-        return state.with_evictions(follower_queues=()), retract_requests(state)
+        return state.with_victims(follower_queues=()), retract_requests(state)
     active = {pod.uid: pod for pod in pods if is_active(pod)}
     waiting: list[FollowerQueue] = []
     effects: list[BusEffect] = []
-    for following in state.evictions.follower_queues:
+    for following in state.victims.follower_queues:
         rest = _remaining_followers(rules, state, following, active, now)
         if rest and _find_request(state, rest[0]) is not None:
             waiting.append(following)
@@ -87,7 +91,7 @@ def evict_followers(rules: Rules, state: EvictorState, update: PressureUpdate, n
             state = state.with_request(request)
             effects.append(publish_request(request))
         effects.append(Retract(topic=following.topic))
-    return state.with_evictions(follower_queues=tuple(waiting)), tuple(effects)
+    return state.with_victims(follower_queues=tuple(waiting)), tuple(effects)
 
 
 def _remaining_followers(

@@ -5,10 +5,10 @@ from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
-from evictd.eviction_manager.state.evictions import PROCESS_OWNER_PREFIX
 from evictd.host.events import eviction_loop, process_loop
 from evictd.host.state.records import EVICTION_WINDOW_SECONDS, WorkloadEvictions, record_key
 from evictd.host.state.restores import RestoreState
+from evictd.host.state.victims import PROCESS_OWNER_PREFIX
 from evictd_schemas import Pod
 
 LOOP_EVICTIONS = 3

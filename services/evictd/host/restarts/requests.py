@@ -35,20 +35,20 @@ from evictd.core.workloads.restart_level import (
     describe_ignored_level,
     measure_memory_use,
 )
+from evictd.eviction_manager.events import build_workload_event
 from evictd.eviction_manager.inputs import PassContext
 from evictd.eviction_manager.requests.builder import (
     build_restart_request,
     mark_withdrawn,
     publish_request,
 )
+from evictd.eviction_manager.selection import VictimChoice
 from evictd.eviction_manager.state.evictions import TrackedRequest
 from evictd.eviction_manager.state.failures import find_failure
-from evictd.host import events
 from evictd.host.requests.annotations import restore_annotations
 from evictd.host.restarts import turns
 from evictd.host.restore.plans import plan_restores
 from evictd.host.restore.waits import HEALTHY_SECONDS
-from evictd.host.selection.policies.common import VictimChoice
 from evictd.host.state import EvictorState, Step
 from evictd.host.state.excess import SUSTAINED_SECONDS, Excess
 from evictd.host.state.records import record_key
@@ -274,7 +274,7 @@ def _report(
     data = structs.replace(
         data, signal=RESTART_SIGNAL, restart_above=pod.restart_above, pod=pod_reference(pod)
     )
-    event = events.build_workload_event(rules, now, data, pod, transition=notice)
+    event = build_workload_event(rules, now, data, pod, transition=notice)
     return _store(state, pod, structs.replace(excess, notice=notice)), (event,)
 
 

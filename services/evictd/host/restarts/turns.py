@@ -5,9 +5,9 @@ from collections.abc import Mapping, Sequence
 from evictd.core import structs
 from evictd.core.workloads.identity import service_key
 from evictd.eviction_manager.inputs import PassContext
-from evictd.eviction_manager.state.evictions import RestartTurn
 from evictd.host.restore.dependencies import READY_SECONDS, is_ready
 from evictd.host.state import EvictorState
+from evictd.host.state.victims import RestartTurn
 from evictd_schemas import Pod
 
 REPLACEMENT_SECONDS = 60.0

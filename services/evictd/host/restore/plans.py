@@ -22,10 +22,11 @@ from evictd.core.workloads.pods import pod_reference
 from evictd.core.workloads.policy import EvictionAction, is_auto_restorable
 from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd.eviction_manager.inputs import PassContext
+from evictd.eviction_manager.selection import VictimChoice
 from evictd.host.attribution.samples import gauge_of
 from evictd.host.restore import waits
 from evictd.host.restore.headroom import WARM_UP_SECONDS
-from evictd.host.selection.policies.common import VictimChoice
+from evictd.host.selection.policies.common import find_chosen
 from evictd.host.selection.relations import list_leaders
 from evictd.host.state import EvictorState
 from evictd.host.state.restores import RestoreState
@@ -94,7 +95,7 @@ def _plan_unit(
 ) -> Iterator[RestorePlan]:
     """Yield the plans of workloads that are evicted together, which share their leader's wait."""
     shortfall = choice.shortfall
-    leader = choice.chosen or choice.unit[0]
+    leader = find_chosen(choice) or choice.unit[0]
     cause = shortfall.cause if shortfall and shortfall.rule != Rule.FULL else None
     is_cause = choice.is_writer or signal == RESTART_SIGNAL
     is_cause |= bool(cause and cause.pod == pod_reference(leader))
@@ -209,6 +210,6 @@ def _list_requested(state: EvictorState) -> set[str]:
     units = [(item.pod, *item.following) for item in state.evictions.requests if not item.withdrawn]
     return {
         pod.uid
-        for unit in (*units, *(item.pods for item in state.evictions.follower_queues))
+        for unit in (*units, *(item.pods for item in state.victims.follower_queues))
         for pod in unit
     }

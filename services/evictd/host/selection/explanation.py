@@ -19,12 +19,15 @@ from evictd.core.workloads.image_roles import needs_protection
 from evictd.core.workloads.kinds import BUILD_ENTRY, is_build
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, STORAGE, priority
-from evictd.eviction_manager import reclaim
 from evictd.eviction_manager.eligibility import Verdict, is_evictable
 from evictd.eviction_manager.inputs import PassContext, PressureUpdate, sort_by_urgency
-from evictd.eviction_manager.ranking import RankingEntry, explain_order, rank
+from evictd.eviction_manager.ranking import RankingEntry
+from evictd.host.demo import list_reclaim_steps
 from evictd.host.disk.selection import find_loss, stops_only_writer
 from evictd.host.selection.inferred_dependencies import detach_inferred
+from evictd.host.selection.policies.common import find_chosen
+from evictd.host.selection.ranking import rank
+from evictd.host.selection.ranking_reasons import explain_order
 from evictd.host.selection.relations import Relations, find_relations
 from evictd.host.selection.ties import find_ties
 from evictd.host.selection.victim import select_victim
@@ -128,18 +131,18 @@ def explain_ranking(snapshot: NodeSnapshot, signal: str | None = None) -> Explan
     choice = select_victim(context, snapshot.state, threshold, described_max=None)
     related = [entry.pod for entry in entries if rules.profile.goes_together]
     return Explanation(
-        chosen_uid=None if (chosen := choice.chosen) is None else chosen.uid,
+        chosen_uid=None if (chosen := find_chosen(choice)) is None else chosen.uid,
         relations=find_relations(detach_inferred(related)),
         signal=threshold.signal,
         threshold=threshold,
         ranking=choice.ranking,
         shortfall=choice.shortfall,
-        reliefs=snapshot.state.evictions.reliefs,
+        reliefs=snapshot.state.victims.reliefs,
         entries=entries,
         between=tuple(explain_order(rules, subject, entries)),
         spared=stops_only_writer(rules, threshold.signal),
         decline=find_loss(context.layout, snapshot.state, threshold.signal),
-        steps=reclaim.list_steps(context, threshold.signal),
+        steps=list_reclaim_steps(context, threshold.signal),
         reclaimed=_find_reclaim_outcome(context, snapshot.state, threshold.signal),
     )
 
@@ -149,8 +152,7 @@ def _find_reclaim_outcome(
 ) -> ReclaimOutcome | None:
     """Return the last reclaim result for any signal on the same file system."""
     outcomes = (
-        state.disk.reclaim_outcomes.get(name)
-        for name in signals_on_same_disk(context.layout, signal)
+        state.reclaims.outcomes.get(name) for name in signals_on_same_disk(context.layout, signal)
     )
     return next((outcome for outcome in outcomes if outcome is not None), None)
 
@@ -288,7 +290,7 @@ class _RankingTrial:
 
     def _first_uid(self, pod: Pod) -> str | None:
         trial = self._snapshot.with_pod(pod)
-        chosen = select_victim(trial.context, trial.state, self._explanation.threshold).chosen
+        chosen = find_chosen(select_victim(trial.context, trial.state, self._explanation.threshold))
         return None if chosen is None else chosen.uid
 
 

@@ -11,8 +11,8 @@ from evictd.core.signals.names import SWAP_AVAILABLE
 from evictd.core.workloads.policy import EvictionAction
 from evictd.core.workloads.processes import RUNTIME_TIMEOUTS_SECONDS
 from evictd.eviction_manager.requests.grace import pressure_grace_seconds
+from evictd.eviction_manager.selection import VictimChoice
 from evictd.eviction_requests.responders import handles_pod
-from evictd.host.selection.policies.common import VictimChoice
 from evictd.host.state import EvictorState
 from evictd_schemas import Pod, ThresholdStatus
 

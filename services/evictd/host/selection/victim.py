@@ -7,9 +7,10 @@ from evictd.eviction_manager import selection as kubelet
 from evictd.eviction_manager.candidates import next_victim
 from evictd.eviction_manager.decision import ROWS_MAX
 from evictd.eviction_manager.inputs import PassContext
+from evictd.eviction_manager.selection import NoVictim, VictimChoice
 from evictd.host.selection.policies import disk_writer
 from evictd.host.selection.policies.cause import policy as cause
-from evictd.host.selection.policies.common import NoVictim, Selector, Subject, VictimChoice
+from evictd.host.selection.policies.common import Selector, Subject
 from evictd.host.selection.policies.covering import policy as covering
 from evictd.host.state import EvictorState
 from evictd_schemas import ThresholdStatus

@@ -127,7 +127,7 @@ def _measure_unreleased(state: EvictorState, gauge: str) -> int:
     seconds = state.usage.growth[gauge].shortage_seconds or 0
     return sum(
         max(0, (item.expected or 0) - item.actual)
-        for item in state.evictions.reliefs
+        for item in state.victims.reliefs
         if gauge_of(item.signal) == gauge and item.actual is not None
         if elapsed_seconds(item.observed, now) <= seconds
     )

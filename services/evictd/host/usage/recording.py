@@ -27,7 +27,7 @@ def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> Evicto
     if not rules.profile.attributes_growth or moment is None:
         return (
             state.with_usage(samples={}, histories={}, growth={})
-            .with_evictions(reliefs=())
+            .with_victims(reliefs=())
             .with_leaks(suspected=())
         )
     usage = {}
@@ -111,12 +111,12 @@ def _list_cut_short(state: EvictorState, gauge: str) -> Iterator[str]:
     if gauge in state.usage.samples:
         yield from state.usage.samples[gauge].endangered
     yield from _list_relieved(state)
-    yield from (relief.pod.uid for relief in state.evictions.reliefs)
-    yield from (victim.pod.uid for victim in state.evictions.recent_victims.values())
+    yield from (relief.pod.uid for relief in state.victims.reliefs)
+    yield from (victim.pod.uid for victim in state.victims.recent.values())
     yield from (request.pod.uid for request in state.evictions.requests if not request.dry_run)
 
 
 def _list_relieved(state: EvictorState) -> list[str]:
     """Return the workloads that have just lost a process to an eviction, or are about to."""
-    attempts = state.evictions.processes
+    attempts = state.victims.processes
     return [item.pod.uid for item in attempts if item.outcome == ProcessOutcome.PENDING]

@@ -45,11 +45,11 @@ def update_reliefs(before: EvictorState, state: EvictorState) -> EvictorState:
     moment = state.last_pass.observed
     previous = before.usage.samples
     usage = state.usage.samples
-    if moment is None or not state.evictions.reliefs:
+    if moment is None or not state.victims.reliefs:
         return state
     requested = {request.pod.uid for request in state.evictions.requests}
     reliefs = []
-    for relief in state.evictions.reliefs:
+    for relief in state.victims.reliefs:
         if _has_expired(state, relief, moment):
             continue
         gauge = gauge_of(relief.signal)
@@ -62,7 +62,7 @@ def update_reliefs(before: EvictorState, state: EvictorState) -> EvictorState:
             reliefs.append(_measure(_note_outside_growth(relief, growth), last, sample))
         elif relief.pod.uid in requested:
             reliefs.append(_refresh_baseline(state, relief))
-    return state.with_evictions(reliefs=tuple(reliefs))
+    return state.with_victims(reliefs=tuple(reliefs))
 
 
 def _has_expired(state: EvictorState, relief: Relief, moment: Moment) -> bool:
@@ -78,7 +78,7 @@ def track_requests(state: EvictorState, rule: str = "") -> EvictorState:
 
     `rule` is the one that selected it. Dry runs are ignored.
     """
-    known = {relief.pod.uid for relief in state.evictions.reliefs}
+    known = {relief.pod.uid for relief in state.victims.reliefs}
     new = {
         request.pod.uid: _take_baseline(state, request.pod, request.signal, rule)
         for request in state.evictions.requests
@@ -86,7 +86,7 @@ def track_requests(state: EvictorState, rule: str = "") -> EvictorState:
         if (sample := state.usage.samples.get(gauge_of(request.signal)))
         and sample.has(request.pod.uid)
     }
-    return state.with_evictions(reliefs=(*state.evictions.reliefs, *new.values())[-RELIEFS_MAX:])
+    return state.with_victims(reliefs=(*state.victims.reliefs, *new.values())[-RELIEFS_MAX:])
 
 
 def record_oom_kill(state: EvictorState, eviction: Eviction | None) -> EvictorState:
@@ -97,9 +97,9 @@ def record_oom_kill(state: EvictorState, eviction: Eviction | None) -> EvictorSt
         return state
     reliefs = (
         structs.replace(item, oom_killed=True) if item.pod.uid == pod.uid else item
-        for item in state.evictions.reliefs
+        for item in state.victims.reliefs
     )
-    return state.with_evictions(reliefs=tuple(reliefs))
+    return state.with_victims(reliefs=tuple(reliefs))
 
 
 def _take_baseline(state: EvictorState, pod: PodReference, signal: str, rule: str) -> Relief:
@@ -179,7 +179,7 @@ def completed_stops(state: EvictorState, signal: str) -> list[Relief]:
     """Return the recent evictions for this signal's resource whose victim has already exited."""
     return [
         relief
-        for relief in state.evictions.reliefs
+        for relief in state.victims.reliefs
         if gauge_of(relief.signal) == gauge_of(signal) and relief.state != ReliefState.STOPPING
     ]
 

@@ -9,10 +9,10 @@ from evictd.core.effects import Emit
 from evictd.core.events.pressure import GrowthAccelerated
 from evictd.core.text.acceleration import CAVEAT, compare_rates, suggest_restores
 from evictd.core.workloads.names import qualified_name
+from evictd.eviction_manager.events import CONSUMERS_MAX, build_workload_event
 from evictd.eviction_manager.inputs import PassContext
 from evictd.host.attribution.growth import DRIFT_FRACTION
 from evictd.host.attribution.trend import INTERVALS, SPACINGS_SECONDS, measure_rate
-from evictd.host.events import CONSUMERS_MAX, build_workload_event
 from evictd.host.restore.orders import STILL_STOPPED_SECONDS
 from evictd.host.state import EvictorState, Step
 from evictd.host.usage.lookup import find_cause_measurement

@@ -68,7 +68,7 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
         return state, ()
     if any(
         item.state in (ReliefState.STOPPING, ReliefState.RELEASING)
-        for item in state.evictions.reliefs
+        for item in state.victims.reliefs
     ):
         return state, ()  # The headroom is about to return.
     known = {(leak.pod.uid, leak.signal): leak for leak in state.leaks.suspected}

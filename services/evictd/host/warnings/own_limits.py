@@ -17,8 +17,8 @@ from evictd.core.time import Now
 from evictd.core.usage.starvation import is_at_own_limit
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, pod_reference
+from evictd.eviction_manager.events import build_workload_event
 from evictd.eviction_manager.inputs import PassContext
-from evictd.host.events import build_workload_event
 from evictd.host.state import EvictorState, Step
 from evictd.host.state.usage import LimitRecord
 from evictd.host.usage.offenders import measure_offender

@@ -8,15 +8,8 @@ from evictd.core.errors import InputError
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.signals.names import SIGNALS, resource_of
 from evictd.core.time import Now
-from evictd.eviction_manager.inputs import (
-    CommandUpdate,
-    EvictionUpdate,
-    EvictorInput,
-    PressureUpdate,
-    RecoveredState,
-    RetainedRequest,
-    StoppedUpdate,
-)
+from evictd.eviction_manager.inputs import EvictionUpdate, PressureUpdate, RetainedRequest
+from evictd.evictor.inputs import CommandUpdate, EvictorInput, RecoveredState, StoppedUpdate
 from evictd.evictor.step import decide
 from evictd.host.selection.explanation import NodeSnapshot
 from evictd.host.state import EvictorState

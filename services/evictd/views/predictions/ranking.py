@@ -26,11 +26,11 @@ from evictd.core.workloads.processes import Scope, find_scope
 from evictd.core.workloads.restart_level import describe_ignored_level
 from evictd.eviction_manager.candidates import describe_rank
 from evictd.eviction_manager.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode
-from evictd.eviction_manager.ranking import explain_order as ranking_explain_order
 from evictd.host.mode import format_mode
 from evictd.host.operator_commands import describe_hold
 from evictd.host.selection.explanation import Explanation, NodeSnapshot, suggest_changes
 from evictd.host.selection.groups import ONLY_AS_CAUSE, SMALL_UNIT_MAX
+from evictd.host.selection.ranking_reasons import explain_order as ranking_explain_order
 from evictd.views.configuration.suggested_entries import SuggestedEntry, format_keys
 from evictd.views.disk import usage as disk_usage
 from evictd.views.predictions.freed_resources import format_relief

@@ -10,19 +10,14 @@ from evictd.core.text.formatting import format_period
 from evictd.core.workloads.names import qualified_name
 from evictd.eviction_manager.candidates import mark_victim
 from evictd.eviction_manager.eligibility import eligible_uids
+from evictd.eviction_manager.selection import NoVictim, VictimChoice
+from evictd.eviction_manager.selection import explain as explain_as_kubelet
 from evictd.host.attribution.disk.cycles import find_remaining, list_cycles
 from evictd.host.attribution.disk.forecast import DiskForecast
 from evictd.host.disk import descriptions
 from evictd.host.disk import selection as writers
 from evictd.host.selection.inferred_dependencies import detach_inferred
-from evictd.host.selection.policies.common import (
-    NoVictim,
-    Subject,
-    VictimChoice,
-    build_ranking,
-    explain_ranking,
-    wait_for_list,
-)
+from evictd.host.selection.policies.common import Subject, build_ranking, wait_for_list
 
 
 def select(subject: Subject) -> VictimChoice:
@@ -81,7 +76,7 @@ def explain(subject: Subject, selection: VictimChoice) -> NoVictim:
     if not is_filling and (why := _explain_wait(subject, diagnosis)):
         return NoVictim(why=why, is_waiting=True)
     writer = diagnosis.writer
-    result = explain_ranking(subject, selection, diagnosis.text)
+    result = explain_as_kubelet(subject, selection, diagnosis.text)
     details = descriptions.add_disk_usage(result.details, context, state, signal)
     if is_filling and writer:
         details = structs.replace(details, writer=qualified_name(writer.pod))
@@ -112,7 +107,7 @@ def _explain_wait(subject: Subject, diagnosis: descriptions.Diagnosis) -> str:
         return diagnosis.text
     stopped = disk.stopped_writers.get(signal)
     running = subject.context.active_pods
-    if stopped is None and signal not in disk.removal_boot_seconds:
+    if stopped is None and signal not in subject.state.reclaims.removal_boot_seconds:
         return ""
     if diagnosis.writer:
         return diagnosis.text

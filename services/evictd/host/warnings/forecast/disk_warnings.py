@@ -25,8 +25,8 @@ from evictd.core.workloads.image_roles import needs_protection
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME
 from evictd.eviction_manager.eligibility import is_evictable
+from evictd.eviction_manager.events import build_event
 from evictd.eviction_manager.inputs import PassContext
-from evictd.host import events
 from evictd.host.attribution.disk.forecast import HORIZON_SECONDS
 from evictd.host.attribution.disk.growth import EXPLAINED_SHARE
 from evictd.host.attribution.disk.trend import DiskTrend
@@ -191,9 +191,7 @@ def _report_filling(
         else item.service or qualified_name(item.pod)
     )
     transition = f"{item.signal}|{context.now.utc.isoformat()}"
-    return events.build_event(
-        context.rules, context.now, data, transition=transition, subject=subject
-    )
+    return build_event(context.rules, context.now, data, transition=transition, subject=subject)
 
 
 def _find_writer(context: PassContext, state: EvictorState, disk: Disk) -> Growth | None:
@@ -235,6 +233,4 @@ def _report_full(context: PassContext, state: EvictorState, disk: Disk) -> Emit:
         remedy=remedy,
     )
     transition = f"{disk.signal}|{context.now.utc.isoformat()}"
-    return events.build_event(
-        context.rules, context.now, data, transition=transition, subject=subject
-    )
+    return build_event(context.rules, context.now, data, transition=transition, subject=subject)

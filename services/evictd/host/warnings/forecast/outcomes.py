@@ -20,17 +20,17 @@ from evictd.core.workloads.policy import (
     is_freed_by_stop,
     is_restarted,
 )
-from evictd.eviction_manager import reclaim
 from evictd.eviction_manager.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode
 from evictd.eviction_manager.eviction_pass import build_request
 from evictd.eviction_manager.inputs import PassContext, is_hard_threshold
+from evictd.eviction_manager.selection import VictimChoice
 from evictd.host.attribution.tracking import TRACKED_SIGNALS
+from evictd.host.demo import list_reclaim_steps
+from evictd.host.policy import HOST_POLICY
 from evictd.host.pressure import steering
 from evictd.host.restarts.requests import preview_restart
-from evictd.host.restore.plans import plan_restores
 from evictd.host.selection import timing
 from evictd.host.selection.policies.cause.admission import is_held
-from evictd.host.selection.policies.common import VictimChoice
 from evictd.host.selection.victim import select_victim
 from evictd.host.state import EvictorState
 from evictd.host.state.forecasts import Boundary, Obstacle, Outcome
@@ -140,8 +140,8 @@ class _Breach:
         if process:
             outcome = Outcome.END_PROCESS
         elif unit:
-            planned = plan_restores(context, state, self.choice, threshold.signal)
-            reason = build_request(context, planned, self.choice, threshold).request.spec.reason
+            planned, tracked = build_request(HOST_POLICY, context, state, threshold, self.choice)
+            reason = tracked.request.spec.reason
             is_hard = is_hard_threshold(threshold)
             outcome = _find_outcome(victims.get(pod.uid, unit[0]), reason, is_hard=is_hard)
             is_prompt = outcome is Outcome.STOP and context.rules.restores_early(threshold.signal)
@@ -173,7 +173,7 @@ class _Breach:
             steered=is_steered,
             returns_soon=returns_soon,
             process=process.name if process and pod.uid in victims else "",
-            reclaims_first=bool(reclaim.list_steps(context, threshold.signal)),
+            reclaims_first=bool(list_reclaim_steps(context, threshold.signal)),
         )
 
 

@@ -28,6 +28,7 @@ from evictd.core.workloads.policy import RestorePolicy
 from evictd.eviction_manager.candidates import mark_victim
 from evictd.eviction_manager.eligibility import is_evictable
 from evictd.eviction_manager.inputs import is_hard_threshold
+from evictd.eviction_manager.selection import NoVictim, VictimChoice, name_protected
 from evictd.eviction_manager.state.failures import delay_retry
 from evictd.host.attribution.samples import expected_relief
 from evictd.host.selection.inferred_dependencies import detach_causes
@@ -41,13 +42,10 @@ from evictd.host.selection.policies.cause.situation import Situation, measure_ex
 from evictd.host.selection.policies.cause.starved_rule import REFILL_SECONDS, assess_starvation
 from evictd.host.selection.policies.cause.wording import describe_skip
 from evictd.host.selection.policies.common import (
-    NoVictim,
     Ranking,
     Subject,
-    VictimChoice,
     build_ranking,
     explain_shortfall,
-    name_protected,
     wait_for_list,
 )
 from evictd.host.selection.relations import EvictionUnit

@@ -27,11 +27,11 @@ from evictd.core.workloads.processes import (
 )
 from evictd.eviction_manager.eligibility import Verdict
 from evictd.eviction_manager.inputs import is_hard_threshold
-from evictd.eviction_manager.state.evictions import PROCESS_OWNER_PREFIX
+from evictd.eviction_manager.selection import VictimChoice
 from evictd.eviction_requests.responders import handles_pod
 from evictd.host.attribution.causes import NOTABLE_FRACTION, GrowingConsumer, publish_cause
 from evictd.host.selection.policies.cause.breach import Breach
-from evictd.host.selection.policies.common import VictimChoice
+from evictd.host.state.victims import PROCESS_OWNER_PREFIX
 from evictd_schemas import Cause, Pod, RankedPod, Shortfall
 from evictd_schemas.processes import WorkloadProcess
 
@@ -80,7 +80,7 @@ def _is_allowed(breach: Breach, pod: Pod, rows: Sequence[RankedPod]) -> bool:
     is_held = state.hold(pod, hard=is_hard_threshold(breach.threshold), now=context.now)
     has_failed = any(
         item.service == service_key(pod) and item.outcome != ProcessOutcome.PENDING
-        for item in state.evictions.processes
+        for item in state.victims.processes
     )
     if is_held or has_failed or verdict == Verdict.LEAVING:
         return False

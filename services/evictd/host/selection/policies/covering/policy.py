@@ -9,13 +9,11 @@ from evictd.core.protocol.annotations import (
 from evictd.core.protocol.victim_rules import Rule
 from evictd.eviction_manager.candidates import mark_victim, next_victim
 from evictd.eviction_manager.ranking import RankingEntry
+from evictd.eviction_manager.selection import NoVictim, VictimChoice, name_protected
 from evictd.host.selection.policies.common import (
-    NoVictim,
     Subject,
-    VictimChoice,
     build_ranking,
     explain_shortfall,
-    name_protected,
     wait_for_list,
 )
 from evictd.host.selection.policies.covering.rule import Evict, choose_victim, measure_coverage
