@@ -10,13 +10,16 @@ from typing import Any, TypeAlias
 
 import msgspec
 
+from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
+from evictd.core.protocol.annotations import read_annotations
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     KUBERNETES_REQUEST_PREFIX,
     Intent,
     RequestConditionType,
 )
+from evictd.core.signals.names import PSI_STARVED
 from evictd.core.time import Now
 from evictd.eviction_requests.conditions import (
     failure_reason,
@@ -32,6 +35,7 @@ from evictd_schemas import (
     EvictionRequestSpec,
     Metadata,
     ObjectReference,
+    Reason,
     Report,
 )
 
@@ -136,6 +140,26 @@ def find_node_owner(resource: Resource) -> str | None:
     """Return the UID of the Node that owns a resource, if one does."""
     owners = resource["metadata"].get("ownerReferences", ())
     return next((owner["uid"] for owner in owners if owner["kind"] == "Node"), None)
+
+
+def confine_reason(eviction: Eviction) -> Eviction:
+    """Reduce a reason to its signal if it could name a pod of another namespace.
+
+    `profile: host` explains an eviction with the cause, the starved pod and the pods that stop with
+    the target. Readers of the Eviction's resource and Events may have no access to those.
+    """
+    reason = eviction.status.reason
+    if reason is None or not reason.message_kind:
+        return eviction
+
+    annotations = read_annotations(reason)
+    has_foreign_cause = annotations.cause.partition("/")[0] not in ("", eviction.metadata.namespace)
+    has_related_pods = annotations.note or annotations.following or reason.signal == PSI_STARVED
+    if not (has_foreign_cause or has_related_pods):
+        return eviction
+
+    confined = Reason(signal=reason.signal, message=f"The node met a threshold of {reason.signal}.")
+    return structs.replace(eviction, status=structs.replace(eviction.status, reason=confined))
 
 
 def build_eviction(

@@ -183,7 +183,9 @@ class Adapter:
             elif not (resources.is_settled(request) or resources.is_canceled(request)):
                 await self._attempt(self._claim(name, request))
 
-        evictions = [entry.message for entry in self._bus.objects(topics.EVICTION)]
+        evictions = [
+            resources.confine_reason(entry.message) for entry in self._bus.objects(topics.EVICTION)
+        ]
         self._node_uid = UNSET
         for eviction in evictions:
             await self._attempt(self._sync_eviction(eviction, list(own.values())))
