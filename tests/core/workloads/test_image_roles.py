@@ -46,6 +46,14 @@ DIGEST = "sha256:" + "0" * 64
         ("linuxserver/wireguard", "wireguard, network infrastructure"),
         ("adguard/adguardhome", "adguardhome, network infrastructure"),
         ("pihole/pihole", "pihole, network infrastructure"),
+        ("powerdns/pdns-auth-49", "pdns-auth, network infrastructure"),
+        ("zerotier/zerotier", "zerotier, network infrastructure"),
+        ("twingate/connector", "twingate/connector, network infrastructure"),
+        ("apache/apisix:3", "apisix, a proxy"),
+        ("basecamp/kamal-proxy", "kamal-proxy, a proxy"),
+        ("fosrl/newt", "fosrl/newt, a proxy"),
+        ("arangodb", "arangodb, a data store"),
+        ("prom/prometheus", "prometheus, a data store"),
     ],
 )
 def test_server_is_recognized(image: str, expected: str) -> None:
@@ -71,6 +79,7 @@ def test_server_is_recognized(image: str, expected: str) -> None:
         "example/notes:postgres",
         "redis:5000/notes",
         "vaultwarden/server",
+        "example/connector",
     ],
 )
 def test_other_image_is_not_recognized(image: str) -> None:
@@ -104,4 +113,14 @@ def test_role_is_not_read_from_an_application_name_or_an_id(name, image, role):
 )
 def test_network_service_is_recognized_without_a_product_name(image, name, has_dns_port, role):
     pod = Pod(namespace="_", name=name, uid="", image=image, publishes_dns_port=has_dns_port)
+    assert guess_role(pod).role is role
+
+
+@pytest.mark.parametrize(("publishes_port", "role"), [(False, Role.JOB), (True, Role.DATA_STORE)])
+def test_store_that_is_named_like_a_client_is_told_by_its_port(
+    publishes_port: bool, role: Role
+) -> None:
+    pod = Pod(
+        namespace="_", name="db-backup", uid="", image="postgres", publishes_port=publishes_port
+    )
     assert guess_role(pod).role is role

@@ -53,7 +53,9 @@ REPOSITORIES = {
         "etcd|zookeeper|cp-zookeeper|influxdb|victoria-metrics|questdb|clickhouse(-server)?|"
         "cassandra|scylla|neo4j|elasticsearch(-oss)?|opensearch|solr|meilisearch|typesense|"
         "qdrant|weaviate|chroma(db)?|milvus|minio|garage|surrealdb|azure-sql-edge|"
-        "valkey-bundle|vault|openbao|"
+        "valkey-bundle|vault|openbao|consul|aerospike(-server)?|arangodb|crate|dgraph|"
+        "eventstore|ferretdb|firebird|manticore|memgraph|ravendb|rethinkdb|rqlite|tdengine|"
+        "tidb|tikv|yugabyte|rustfs|seaweedfs|prometheus|loki|"
         "oracle-(xe|free)|oracle/database|database/(free|express|standard|enterprise)"
     ),
     Role.BROKER: (
@@ -62,11 +64,15 @@ REPOSITORIES = {
     ),
     Role.PROXY: (
         "traefik|caddy(-docker-proxy)?|haproxy|envoy|kong|varnish|squid|openresty|swag|"
-        "nginx(-unprivileged|-proxy|-proxy-manager)?|cloudflared|pgbouncer|pgpool|proxysql"
+        "nginx(-unprivileged|-proxy|-proxy-manager)?|cloudflared|pgbouncer|pgpool|proxysql|"
+        "maxscale|apisix|tyk-gateway|kamal-proxy|oauth2-proxy|pomerium|bunkerweb|https-portal|"
+        "zoraxy|frp[cs]|ngrok|fosrl/(pangolin|gerbil|newt)|privoxy|tinyproxy|shadowsocks(-libev)?"
     ),
     Role.NETWORK: (
         "wireguard|wg-easy|gluetun|openvpn(-as|-client)?|tailscaled?|headscale|netbird|"
-        "pihole|adguardhome|unbound|coredns"
+        "zerotier|strongswan|ipsec-vpn-server|softethervpn|nordlynx|nebulaoss/nebula|"
+        "twingate/connector|pihole|adguardhome|unbound|coredns|bind9|blocky|dnsmasq|dns-server|"
+        "dnscrypt-proxy|pdns-(auth|recursor)"
     ),
 }
 """The last path components of each role's images. They must match in full, because tools for a
@@ -87,7 +93,9 @@ NAME_WORDS = {
 }
 """The last of these in a name decides: `db-backup` is a job, and `job-board-db` a data store."""
 CLIENT_WORDS = frozenset({"backup", "backups", "cron", "exporter"})
-"""A workload with such a name uses a server's image only for its client, such as `pg_dump`."""
+"""A workload with such a name uses a server's image only for its client, such as `pg_dump`, unless
+it publishes a port.
+"""
 APPLICATION_NAME = re.compile(r"srv-captain--|dokku\.")
 """CapRover and Dokku name a server after the application that it belongs to, not after its role."""
 IDENTIFIER = re.compile(r"[0-9a-f]{7,}|(?=.{7})[a-z]*(\d+[a-z]+){2,}\d*")
@@ -102,14 +110,14 @@ RELOAD_COMMANDS = {
 
 def guess_role(pod: Pod) -> Guess | None:
     """Return the workload's likely role, or None for an ordinary application."""
-    guess = _guess(pod.image, name_entry(pod).partition("/")[2])
+    guess = _guess(pod.image, name_entry(pod).partition("/")[2], is_server=pod.publishes_port)
     if pod.publishes_dns_port and not (guess and guess.needs_protection):
         return Guess(Role.NETWORK, "a DNS server")
     return guess
 
 
 @lru_cache(maxsize=1024)
-def _guess(image: str, name: str) -> Guess | None:
+def _guess(image: str, name: str, *, is_server: bool) -> Guess | None:
     hints = [
         (word, role)
         for word in _list_words(name)
@@ -118,7 +126,7 @@ def _guess(image: str, name: str) -> Guess | None:
     ]
     by_name = Guess(hints[-1][1]) if hints else None
     is_client = hints and hints[-1][0] in CLIENT_WORDS and not APPLICATION_NAME.match(name)
-    if is_client:
+    if is_client and not is_server:
         return by_name
 
     if found := _identify_image(image):

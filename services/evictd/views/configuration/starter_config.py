@@ -36,9 +36,9 @@ EVICT_PROCESSES = """\
 evictProcesses: true
 """
 AUTO_CANDIDATES = """\
-# Cover the containers that are not listed below, such as those that you add later. One with a
-# restart policy is stopped only if it causes the pressure. Recognized data stores and proxies are
-# never stopped. With `labelled`, evictd stops only what is listed.
+# Cover the containers that are not listed below, such as those that you add later. A service
+# is stopped only if it causes the pressure. Recognized data stores, proxies, DNS servers and VPNs
+# are never stopped. With `labelled`, evictd stops only what is listed.
 candidates: auto
 """
 LAST_RESORT_COMMENT = """\
