@@ -1,7 +1,11 @@
 """The controller worker, which connects `reconcile` to MQTT and the journal.
 
-It validates requests, reports and registrations, queues them by target and publishes the results.
-Targets of node-pressure requests are served first.
+It does the work of upstream's evictionrequest-controller, and of the API server before it:
+
+1. `Controller.deliver` validates a request, report, registration or observation, and queues an
+   input for each target that it affects. Targets of node-pressure requests are served first.
+2. `Controller._step` passes each input to `eviction_requests.reconcile`.
+3. `Controller._perform` publishes the results, once the journal has stored them.
 
 At startup, retained requests and reports are buffered until the broker has also delivered the
 statuses and Evictions of the previous run. Objects therefore keep their UIDs even if the journal
@@ -96,6 +100,7 @@ class StartupSnapshot:
         self._buffered.pop(delivery.topic, None)
         if delivery.payload:
             self.missing_topics.discard(delivery.topic)
+
         if not self.buffering or not delivery.listed or kind not in BUFFERED_TOPICS:
             return False
         if not self._budget.reserve(delivery.topic, len(delivery.payload)):
@@ -132,6 +137,7 @@ class StartupSnapshot:
             else:
                 routed = router.route_present_request(topic, decoded, self._statuses.get(topic))
                 by_key.setdefault(routed.key, []).append(routed)
+
         for key, evictions in self._evictions.items():
             updates = [entry.update for entry in by_key.pop(key, ())]
             update = EvictionsRecovered(
@@ -140,6 +146,8 @@ class StartupSnapshot:
                 sighted=router.observations.snapshot(key),
             )
             yield InboxEntry(key=key, update=update, slot=("recalled",))
+
+        # The remaining targets have requests, but no Eviction.
         for entries in by_key.values():
             yield from entries
 
@@ -151,10 +159,12 @@ class StartupSnapshot:
         return self._keys.get((node, namespace, name))
 
     def _recover_eviction(self, node: str, eviction: Eviction) -> None:
-        metadata, pod = eviction.metadata, eviction.spec.target.pod
+        metadata = eviction.metadata
+        pod = eviction.spec.target.pod
         problems = eviction_problems(EVICTD, eviction, None)
         if pod is None or any(problems) or not has_plausible_times(eviction):
             return  # A controller cannot have published this.
+
         key = str(target_key(node, metadata.namespace, pod))
         self._keys[node, metadata.namespace, metadata.name] = key
         self._evictions.setdefault(key, []).append(without_revision(eviction))
@@ -173,11 +183,10 @@ class TargetQueue:
 
     def add(self, entries: Iterable[InboxEntry]) -> None:
         for entry in entries:
-            if isinstance(entry.update, RequestUpdate) and is_pressure_request(
-                entry.update.request
-            ):
+            update = entry.update
+            if isinstance(update, RequestUpdate) and is_pressure_request(update.request):
                 self._inbox.urgent_keys.add(entry.key)
-            self._inbox.feed(entry.key, entry.update, slot=entry.slot)
+            self._inbox.feed(entry.key, update, slot=entry.slot)
 
     def update_priority(self, key: str, state: TargetState) -> None:
         """Reconcile a workload first while it has a node-pressure eviction request."""
@@ -202,27 +211,33 @@ class Controller:
     ) -> None:
         self._context = context
         self._boot_id = boot_id
+
         self.publisher = Publisher(context.bus, context.epoch, self, context.inbox.wake_at)
         self.decoder = MessageDecoder(
             Role.CONTROLLER, self.publisher, context.clock, self._validate
         )
         self.notices = Notices(context.node, Role.CONTROLLER, self.publisher, context.clock)
         self.decoder.notices = self.notices
+
         self.cases: dict[str, TargetState] = {}
         """The current state of each target, by target key."""
         self.ignored = 0
         """The number of responder reports dropped without a rejection, such as late ones."""
         self.revisions = RevisionTracker()
+
         self._router = MessageRouter(self.cases)
         self._retention = RequestRetention(
             context, self.notices, self._router.index.request, self.publisher.published.get
         )
         self._queue = TargetQueue(context.inbox)
+
         self._nodes: dict[str, float] = {}
         """When each node was last observed (or else first seen), in seconds since boot."""
         self.served = ServedNodes(context.node, context.rules, self._nodes)
+
         self._startup = StartupSnapshot()
         self._enforce_deadlines_from: float | None = None
+        """In seconds since boot. None until the retained messages have arrived."""
         self._pod_list_timers: dict[str, asyncio.TimerHandle] = {}
         """By topic, the timers of requests that have just arrived for a node without pods."""
 
@@ -283,9 +298,11 @@ class Controller:
         self._track_report(parsed, delivery)
         if self._startup.buffer(parsed.kind, delivery):
             return
+
         decoded = self.decoder.open(delivery)
         if decoded is None or not self._is_current(delivery, decoded):
             return
+
         if parsed.kind is topics.REQUEST:
             self._explain_request(delivery.topic, decoded)
             self._queue.add(self._router.route_request(delivery.topic, decoded))
@@ -295,16 +312,23 @@ class Controller:
             now = self._context.clock.now()
             self._queue.add(self._router.route_registration(decoded, now))
         elif parsed.kind is topics.OBSERVATION:
-            self._nodes[parsed.node] = self._context.clock.now().boot_seconds
-            keys = self._router.index.keys_of(parsed.node)
-            for key in demo.list_reset_targets(self._context.rules(parsed.node), keys):
-                self._router.observations.drop(key)
-            self._queue.add(self._router.route_observation(decoded))
-            if decoded.message is None:
-                self._release_node(parsed.node)
+            self._handle_observation(parsed.node, decoded)
         elif decoded.listed:
+            # A retained Eviction or request status is the output of an earlier run.
             self._retention.compare_status(delivery.topic, delivery.payload)
             self._recover(delivery.topic, decoded)
+
+    def _handle_observation(self, node: str, decoded: DecodedMessage) -> None:
+        """Queue the targets whose pods have changed, as upstream's pod informer does."""
+        self._nodes[node] = self._context.clock.now().boot_seconds
+
+        keys = self._router.index.keys_of(node)
+        for key in demo.list_reset_targets(self._context.rules(node), keys):
+            self._router.observations.drop(key)
+
+        self._queue.add(self._router.route_observation(decoded))
+        if decoded.message is None:
+            self._release_node(node)
 
     def _track_report(self, parsed: ParsedTopic[Any], delivery: Delivery) -> None:
         if parsed.kind is topics.REPORT:
@@ -315,6 +339,8 @@ class Controller:
         self._flush_buffered()
         for topic, renewal in self._retention.release(listing):
             self._queue.add(self._router.route_request(topic, renewal))
+
+        # Requests that the broker no longer has were either deleted meanwhile or lost.
         if not self._startup.complete:
             self._startup.complete = True
             missing = self._startup.missing_topics
@@ -324,6 +350,8 @@ class Controller:
         self._queue.add(
             self._router.route_missing_requests(listing.unconfirmed, authoritative=False)
         )
+
+        # Heartbeats that were sent during the outage get time to arrive.
         now = self._context.clock.now()
         self._enforce_deadlines_from = now.boot_seconds + SNAPSHOT_GRACE_SECONDS
         self._reconcile_all()
@@ -331,18 +359,22 @@ class Controller:
     async def _restore(self) -> None:
         """Load the journal and republish its objects in case the broker lost them."""
         self._retention.withdrawals.load(await self._context.journal.records())
+
         for row in await self._context.journal.rows():
             if row.state is None:
                 continue
             self.cases[row.key] = row.state
             self._router.index.restore(row.key, row.state)
             self._queue.update_priority(row.key, row.state)
+
             node = parse_key(row.key).node
             for tracked in row.state.requests:
                 self._retention.restore(request_topic(node, tracked), tracked.request)
                 self.publisher.publish(status_topic(node, tracked), tracked.status)
             for eviction in row.state.evictions:
                 self.publisher.publish(eviction_topic(node, eviction), eviction)
+
+        # Each of these counts as missing until the broker delivers it.
         self._startup.missing_topics = {topic for topic, _ in self._router.index.request_topics()}
 
     async def _time_out_snapshot(self) -> None:
@@ -368,9 +400,11 @@ class Controller:
         if not self._startup.buffering:
             return
         buffered = self._startup.close()
+
         requests = self._decode_each(item for item in buffered if not _is_report(item))
         by_topic = ((delivery.topic, decoded) for delivery, decoded in requests)
         self._queue.add(self._startup.entries(self._router, by_topic))
+
         for delivery, decoded in self._decode_each(filter(_is_report, buffered)):
             self._handle_report(delivery, decoded)
 
@@ -392,10 +426,12 @@ class Controller:
         return is_newer and (kind is topics.REPORT or self._retention.admit(delivery, decoded))
 
     def _explain_request(self, topic: str, decoded: DecodedMessage) -> None:
-        """Say why a live, hand-written request or withdrawal does less than it seems to."""
-        parsed, request = decoded.parsed_topic, decoded.message
+        """Explain why a live, hand-written request or withdrawal does less than it seems to."""
+        parsed = decoded.parsed_topic
+        request = decoded.message
         if decoded.listed or not is_hand_written(parsed, request):
             return
+
         if request is not None and has_eviction_intent(request):
             self.notices.publish_all(topic, "InvalidValue", describe_unused_terms(request.spec))
             if self._lacks_pod_list(parsed.node) and topic not in self._pod_list_timers:
@@ -418,9 +454,11 @@ class Controller:
             self.notices.publish(topic, "MissingObservation", explain_missing_pod_list(node))
 
     def _explain_report(self, topic: str, decoded: DecodedMessage, state: TargetState) -> None:
-        """Say why an accepted, hand-written report does less than it seems to."""
-        responder, report = decoded.parsed_topic.participant, decoded.message
+        """Explain why an accepted, hand-written report does less than it seems to."""
+        responder = decoded.parsed_topic.participant
+        report = decoded.message
         self.notices.publish_all(topic, "InvalidValue", describe_unused_results(responder, report))
+
         is_repeated = state.run.reports.get(responder) == without_revision(report)
         if is_repeated and not decoded.has_ignored_fields:  # Those have their own notice.
             explanation = explain_repeated_report(report)
@@ -433,12 +471,14 @@ class Controller:
         """
         if decoded.message is None:
             return
+
         parsed = decoded.parsed_topic
         recovered_key = self._startup.key_of_eviction(
             parsed.node, parsed.names["namespace"], parsed.names["name"]
         )
         now = self._context.clock.now()
         disposition, entry = self._router.route_report(delivery.topic, decoded, recovered_key, now)
+
         if disposition is ReportDisposition.ACCEPTED:
             self._queue.add((entry,))
             if not decoded.listed and is_hand_written(parsed, decoded.message):
@@ -457,6 +497,8 @@ class Controller:
         """Recover a retained Eviction or request status that is missing from the journal."""
         if decoded.message is None or topic in self.publisher.published:
             return
+
+        # Subscribers drop older revisions, so this run must publish with a higher epoch.
         self._context.epoch.raise_above(decoded.message.epoch)
         if self._startup.buffering:
             self._startup.recover(topic, decoded)
@@ -473,6 +515,7 @@ class Controller:
         return self._router.validate(rules, parsed, message, self._context.clock.now())
 
     def _serves(self, node: str) -> bool:
+        """Return whether this controller is responsible for a node, and if so, track the node."""
         if not self.served.accepts(node):
             return False
         self._nodes.setdefault(node, self._context.clock.now().boot_seconds)
@@ -528,12 +571,15 @@ class Controller:
     def _step(
         self, key: str, state: TargetState, update: ControllerInput, now: Now
     ) -> tuple[TargetState, Sequence[ControllerEffect]]:
+        """Reconcile one target, and update the indexes that route messages to it."""
         target = parse_key(key)
         rules = self._rules(target.node)
         if rules is None:
             return state, ()
+
         rules = structs.replace(rules, next_number=self._router.index.next_number(target))
         after, effects = reconcile(rules, state, update, now, demo.select_responder(rules))
+
         self._router.index.update(key, state, after)
         self._queue.update_priority(key, after)
         if after == TargetState():
