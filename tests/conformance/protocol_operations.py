@@ -169,7 +169,7 @@ def validate_target(given: Given) -> dict[str, Any]:
 
 
 def compute_eviction_conditions(given: Given) -> dict[str, Any]:
-    verdict = conditions.derive_verdict(
+    verdict = conditions.derive_conditions(
         gone=bool(given["gone"]),
         terminal=bool(given["terminal"]),
         canceled=bool(given["canceled"]),
@@ -231,7 +231,7 @@ def advance_chain(given: Given) -> dict[str, Any]:
     chain, target = _parse_chain(given["targetResponders"]), _parse_target_state(given)
     entries = [decode(item, ResponderStatus) for item in given["responders"] or ()]
     basis = None if pod is None else pod.deletion_time
-    step = responders.progress_chain(chain, entries, target, ORIGIN, basis=basis)
+    step = responders.progress_chain(chain, entries, target, ORIGIN, termination_time=basis)
     deadline = None if step.done else _find_next_deadline(chain, step.chain, entries, target, basis)
     return {
         "targetResponders": msgspec.to_builtins(step.chain),
@@ -272,7 +272,7 @@ def _parse_chain(given: list[Any] | None) -> tuple[TargetResponder, ...]:
 
 
 def _apply_verdict(given: Given, verdict: conditions.DesiredConditions) -> dict[str, Any]:
-    merged, changed = conditions.apply_verdict(
+    merged, changed = conditions.apply_conditions(
         _parse_conditions(given["conditions"]), verdict, ORIGIN
     )
     managed = [conditions.find_condition(merged, kind) for kind in RequestConditionType]

@@ -112,7 +112,7 @@ def test_skip_to_builtin_ends_all_custom_responders(
 def test_ineligible_responder_is_skipped() -> None:
     chain = chain_of(ResponderState.INACTIVE, ResponderState.INACTIVE, ResponderState.INACTIVE)
     step = progress_chain(
-        chain, (), TargetPhase.WANTED, NOW, takes_part=lambda item: item.name != NAMES[0]
+        chain, (), TargetPhase.WANTED, NOW, is_eligible=lambda item: item.name != NAMES[0]
     )
     assert [item.state for item in step.chain] == [
         ResponderState.INACTIVE,

@@ -61,14 +61,20 @@ def test_preview_matches_controllers_chain() -> None:
     (eviction,) = state.evictions
     actual = [(item.name, item.priority) for item in eviction.status.target_responders]
     preview = preview_chain(EVICTD, POD, REGISTRATIONS)
-    assert [(responder.name, responder.priority) for responder in preview.turns] == actual
-    assert {responder.name: responder.terms for responder in preview.turns} == state.run.terms
+    assert [(responder.name, responder.priority) for responder in preview.responders] == actual
+    assert {
+        responder.name: responder.deadlines for responder in preview.responders
+    } == state.run.terms
 
 
 def test_worst_case_sums_custom_responder_deadlines() -> None:
     online = REGISTRATIONS | {"acme.io/drain": Registration(status="ready")}
     preview = preview_chain(EVICTD, POD, online)
-    assert [responder.seconds_max for responder in preview.turns] == [1200 + 30, 60 + 1200, 2400]
+    assert [responder.seconds_max for responder in preview.responders] == [
+        1200 + 30,
+        60 + 1200,
+        2400,
+    ]
     assert preview.unanswered_seconds == 1200 + 60
     assert preview.handover_seconds_max == 1230 + 1260
     assert preview.grace_seconds == 30
@@ -77,23 +83,24 @@ def test_worst_case_sums_custom_responder_deadlines() -> None:
 def test_preview_shows_registration_status() -> None:
     preview = preview_chain(EVICTD, POD, REGISTRATIONS)
     assert [
-        (responder.status, responder.declared, responder.builtin) for responder in preview.turns
+        (responder.status, responder.declared, responder.builtin)
+        for responder in preview.responders
     ] == [
         ("ready", False, False),
         ("lost", True, False),
         (None, False, True),
     ]
-    assert preview.turns[-1].name == DEFAULT_RESPONDER
+    assert preview.responders[-1].name == DEFAULT_RESPONDER
 
 
 def test_stop_begins_immediately_without_custom_responders() -> None:
     preview = preview_chain(EVICTD, Pod(namespace="shop", name="web", uid=UID), {})
-    assert [responder.name for responder in preview.turns] == [DEFAULT_RESPONDER]
+    assert [responder.name for responder in preview.responders] == [DEFAULT_RESPONDER]
     assert (preview.handover_seconds_max, preview.grace_seconds) == (0, None)
 
 
 def test_lost_responders_share_one_short_wait() -> None:
     lost = dict.fromkeys(("acme.io/drain", "acme.io/copy"), Registration(status="lost"))
     preview = preview_chain(EVICTD, POD, lost)
-    assert len(preview.turns) == 3
+    assert len(preview.responders) == 3
     assert (preview.unanswered_seconds, preview.handover_seconds_max) == (10, 10)

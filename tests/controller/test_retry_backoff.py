@@ -19,7 +19,7 @@ from evictd.eviction_requests.conditions import (
     CANCELED,
     EXHAUSTED,
     DesiredConditions,
-    apply_verdict,
+    apply_conditions,
 )
 from evictd.eviction_requests.request_sync import backoff_end
 from evictd_schemas import Eviction, EvictionStatus, Pod
@@ -28,7 +28,7 @@ NOW = datetime(2026, 1, 1, tzinfo=UTC)
 
 
 def finished_eviction(verdict: DesiredConditions, number: int) -> Eviction:
-    conditions, _ = apply_verdict((), verdict, NOW)
+    conditions, _ = apply_conditions((), verdict, NOW)
     return Eviction(status=EvictionStatus(conditions=conditions, round=number))
 
 

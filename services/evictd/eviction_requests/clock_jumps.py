@@ -33,18 +33,21 @@ def compensate_clock_jumps(
     """Record the clock readings, and return the current time with wall clock jumps removed."""
     if state.clock is not None and state.clock.era != rules.era:
         state = _reset_boot_times(state)
+
     skew_seconds = min(_skew_seconds(rules, state.clock, now), _lag_seconds(update, now))
     clock = ClockState(
         era=rules.era, boot_seconds=now.boot_seconds, utc=now.utc, skew_seconds=skew_seconds
     )
-    steady = structs.replace(now, utc=now.utc - timedelta(seconds=skew_seconds))
-    return structs.replace(state, clock=clock), steady
+
+    compensated = structs.replace(now, utc=now.utc - timedelta(seconds=skew_seconds))
+    return structs.replace(state, clock=clock), compensated
 
 
 def adjust_report_times(state: TargetState, update: ControllerInput) -> ControllerInput:
     """Remove wall clock jumps from a report's timestamps. Other inputs are returned unchanged."""
     if not isinstance(update, ReportUpdate) or state.clock is None or not state.clock.skew_seconds:
         return update
+
     back_seconds = -state.clock.skew_seconds
     report = structs.replace(
         update.report,
@@ -61,14 +64,17 @@ def has_plausible_times(eviction: Eviction) -> bool:
 
 
 def _skew_seconds(rules: ControllerRules, clock: ClockState | None, now: Now) -> float:
+    """Return the sum of the wall clock's jumps, including any since the previous step."""
     if clock is None:
         return 0.0
+
     wall_seconds = (now.utc - clock.utc).total_seconds()
     if clock.era != rules.era:  # The downtime is unknown, but it cannot be negative.
         return clock.skew_seconds + min(0.0, wall_seconds)
+
     jump_seconds = wall_seconds - (now.boot_seconds - clock.boot_seconds)
-    small = abs(jump_seconds) <= JUMP_SECONDS
-    return clock.skew_seconds if small else clock.skew_seconds + jump_seconds
+    is_slewing = abs(jump_seconds) <= JUMP_SECONDS
+    return clock.skew_seconds if is_slewing else clock.skew_seconds + jump_seconds
 
 
 def _lag_seconds(update: ControllerInput, now: Now) -> float:

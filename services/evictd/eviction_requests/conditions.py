@@ -1,6 +1,7 @@
 """Read and write the conditions and the requester list in an Eviction's status.
 
 The controller owns two conditions, Failed and TargetEvicted, and copies both to each request.
+Their reasons and messages are upstream's.
 """
 
 from collections.abc import Sequence
@@ -49,7 +50,7 @@ PENDING = DesiredConditions(
 
 
 def failure(cause: ConditionReason, message: str) -> DesiredConditions:
-    """Return a verdict with Failed=True and TargetEvicted=False."""
+    """Return the conditions Failed=True and TargetEvicted=False."""
     return DesiredConditions(
         failed=ConditionStatus.TRUE,
         failed_cause=cause,
@@ -60,7 +61,7 @@ def failure(cause: ConditionReason, message: str) -> DesiredConditions:
 
 
 def success(cause: ConditionReason, message: str) -> DesiredConditions:
-    """Return a verdict with TargetEvicted=True and Failed=False."""
+    """Return the conditions TargetEvicted=True and Failed=False."""
     return DesiredConditions(
         failed=ConditionStatus.FALSE,
         failed_cause=ConditionReason.SUCCEEDED,
@@ -91,32 +92,30 @@ def is_condition_true(conditions: Sequence[Condition], kind: str) -> bool:
 def failure_reason(conditions: Sequence[Condition]) -> str | None:
     """Return the reason of the Failed condition, or None unless its status is True."""
     condition = find_condition(conditions, RequestConditionType.FAILED)
-    return (
-        condition.reason
-        if condition is not None and condition.status == ConditionStatus.TRUE
-        else None
-    )
+    if condition is None or condition.status != ConditionStatus.TRUE:
+        return None
+    return condition.reason
 
 
 def transition_time(conditions: Sequence[Condition], kind: str) -> datetime:
     """Return when a condition last changed status, or `NEVER` if that is unknown."""
     condition = find_condition(conditions, kind)
-    return (
-        NEVER if condition is None or condition.last_transition_time is None else _time(condition)
-    )
+    if condition is None or condition.last_transition_time is None:
+        return NEVER
+    return condition.last_transition_time
 
 
 def is_eviction_finished(conditions: Sequence[Condition]) -> bool:
     """Return whether Failed or TargetEvicted is True. Either is final for an Eviction."""
-    return is_condition_true(conditions, RequestConditionType.FAILED) or is_condition_true(
-        conditions, RequestConditionType.TARGET_EVICTED
-    )
+    has_failed = is_condition_true(conditions, RequestConditionType.FAILED)
+    return has_failed or is_condition_true(conditions, RequestConditionType.TARGET_EVICTED)
 
 
 def is_request_finished(conditions: Sequence[Condition]) -> bool:
     """Return whether a request succeeded, is invalid, has expired or has finished its dry run.
 
     A canceled Eviction or an exhausted responder chain is not final, because it can be retried.
+    Extension: expiration and dry runs.
     """
     final = {ConditionReason.INVALID, ConditionReason.DRY_RUN, ConditionReason.EXPIRED}
     return (
@@ -133,37 +132,38 @@ def set_condition(
     The transition time changes only with the status.
     """
     existing = find_condition(conditions, desired.type)
-    same_status = existing is not None and existing.status == desired.status
-    kept_time = existing.last_transition_time if existing is not None and same_status else None
-    updated = structs.replace(desired, last_transition_time=now if kept_time is None else kept_time)
     if existing is None:
-        return (*conditions, updated), True
+        return (*conditions, structs.replace(desired, last_transition_time=now)), True
+
+    has_same_status = existing.status == desired.status
+    kept_time = existing.last_transition_time if has_same_status else None
+    updated = structs.replace(desired, last_transition_time=kept_time or now)
     merged = tuple(updated if item.type == desired.type else item for item in conditions)
-    changed = (
-        not same_status or existing.reason != updated.reason or existing.message != updated.message
-    )
-    return merged, changed
+
+    has_same_text = existing.reason == desired.reason and existing.message == desired.message
+    return merged, not (has_same_status and has_same_text)
 
 
-def apply_verdict(
-    conditions: Conditions, verdict: DesiredConditions, now: datetime
+def apply_conditions(
+    conditions: Conditions, desired: DesiredConditions, now: datetime
 ) -> tuple[Conditions, bool]:
     """Set Failed, then TargetEvicted, and return whether either changed."""
     failed = Condition(
         type=RequestConditionType.FAILED,
-        status=verdict.failed,
-        reason=verdict.failed_cause,
-        message=verdict.failed_message,
+        status=desired.failed,
+        reason=desired.failed_cause,
+        message=desired.failed_message,
     )
     evicted = Condition(
         type=RequestConditionType.TARGET_EVICTED,
-        status=verdict.evicted,
-        reason=verdict.evicted_cause,
-        message=verdict.evicted_message,
+        status=desired.evicted,
+        reason=desired.evicted_cause,
+        message=desired.evicted_message,
     )
-    first, failed_changed = set_condition(conditions, failed, now)
-    both, evicted_changed = set_condition(first, evicted, now)
-    return both, failed_changed or evicted_changed
+
+    conditions, failed_changed = set_condition(conditions, failed, now)
+    conditions, evicted_changed = set_condition(conditions, evicted, now)
+    return conditions, failed_changed or evicted_changed
 
 
 def copy_condition(
@@ -181,10 +181,14 @@ def copy_condition(
     return set_condition(conditions, structs.replace(condition, last_transition_time=None), now)
 
 
-def derive_verdict(
+def derive_conditions(
     *, gone: bool, terminal: bool, canceled: bool, done: bool, waiting: bool
 ) -> DesiredConditions:
-    """Choose an Eviction's conditions. Success is deferred while `waiting` for a responder."""
+    """Choose an Eviction's conditions. The first case that applies wins.
+
+    `done` means that no further responder can run. Success is deferred while `waiting` for the
+    Active responder's final report.
+    """
     if gone and not waiting:
         return GONE
     if terminal and not waiting:
@@ -192,11 +196,6 @@ def derive_verdict(
     if canceled:
         return CANCELED
     return EXHAUSTED if done else PENDING
-
-
-def _time(condition: Condition) -> datetime:
-    assert condition.last_transition_time is not None  # noqa: S101 - checked by the caller
-    return condition.last_transition_time
 
 
 def has_eviction_intent(request: EvictionRequest) -> bool:
@@ -233,27 +232,32 @@ def merge_requesters(
     requests: Sequence[EvictionRequest],
     limit: int = REQUESTERS_MAX,
 ) -> tuple[tuple[RequesterStatus, ...], bool]:
-    """Return an Eviction's sorted requester list, and whether it gained a name or intent change.
+    """Return an Eviction's `status.requesters`, and whether it gained a name or intent change.
 
-    A requester's intent is Eviction if any of its requests has that intent. `limit` counts
-    requesters, not requests. The evictor is never dropped, because its entry is what lets the
-    Eviction bypass disruption budgets.
+    A requester's intent is Eviction if any of its requests has that intent.
+
+    Unlike upstream, `limit` counts requesters, not requests. The evictor is never dropped, because
+    its entry is what lets the Eviction bypass disruption budgets.
     """
+    # A requester stays listed after its request is deleted. A placeholder without a creation time
+    # represents it, and sorts last.
     previous = {item.name: item.intent for item in known}
     historical = [
         EvictionRequest(spec=EvictionRequestSpec(requester=name, intent=intent))
         for name, intent in previous.items()
     ]
+    candidates = sorted((*requests, *historical), key=request_sort_key)
+
+    # Active requests sort first, so a requester's first request decides its intent.
     intents: dict[str, str] = {}
-    for request in _prioritize_pressure(
-        sorted((*requests, *historical), key=request_sort_key), limit
-    ):
+    for request in _prioritize_pressure(candidates, limit):
         if len(intents) == limit:
             break
         exists = request.metadata.creation_timestamp is not None
-        live = exists and request.metadata.deletion_timestamp is None
-        intent = request.spec.intent if live else Intent.WITHDRAWN
+        is_live = exists and request.metadata.deletion_timestamp is None
+        intent = request.spec.intent if is_live else Intent.WITHDRAWN
         intents.setdefault(request.spec.requester, str(intent))
+
     merged = tuple(RequesterStatus(name=name, intent=intent) for name, intent in intents.items())
     changed = any(previous.get(name) != intent for name, intent in intents.items())
     return merged, changed

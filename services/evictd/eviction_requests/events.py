@@ -2,6 +2,8 @@
 
 Request statuses and Evictions are published as retained messages, and each transition as an event.
 Event IDs are deterministic, so an event that is repeated after a crash keeps its ID.
+
+Extension: upstream writes only the statuses, and emits no events.
 """
 
 from collections.abc import Callable, Iterator
@@ -127,12 +129,14 @@ def effects_of_change(
     """
     if old == new:
         return
+
     already_requested = {
         tracked.status.uid for tracked in old.requests if _has_eviction_intent(tracked)
     }
     for tracked in new.requests:
         if _has_eviction_intent(tracked) and tracked.status.uid not in already_requested:
             yield _requested_event(rules, tracked, now)
+
     yield from _eviction_effects(rules, old, new, now, outlook or add_outlook)
     yield from _request_effects(rules, old, new, now)
     if new.run.stale is not None and new.run.stale != old.run.stale:
@@ -168,6 +172,8 @@ def _request_effects(
         if before is None or before.status != tracked.status:
             yield Publish(topic=status_topic(rules.node, tracked), message=tracked.status)
             yield from _refusal_events(rules, before, tracked, now)
+
+    # The remaining requests have been deleted.
     for tracked in previous.values():
         yield Retract(topic=status_topic(rules.node, tracked))
 
@@ -184,6 +190,8 @@ def _eviction_effects(
         yield from _transition_events(rules, before, eviction, new, now, outlook=outlook)
         if _is_finished(eviction) and (before is None or not _is_finished(before)):
             yield SaveToHistory(eviction=eviction)
+
+    # The remaining Evictions have been collected.
     for eviction in previous.values():
         yield Retract(topic=eviction_topic(rules.node, eviction))
         for topic in _report_topics(rules.node, eviction):
@@ -201,12 +209,15 @@ def _transition_events(
 ) -> Iterator[Emit]:
     if before is not None and not _is_finished(eviction):
         yield from _withdrawal_events(rules, before, eviction, now)
+
+    # An Eviction without earlier responder states has just been given its chain.
     states = {} if before is None else _responder_states(before)
     if not states and target.pod is not None:
         yield from _omission_events(rules, eviction, target.pod, now)
     for name, state in _responder_states(eviction).items():
         if state != states.get(name) and state in RESPONDER_EVENTS:
             yield _responder_event(rules, eviction, name, state, now)
+
     previous = () if before is None else before.status.conditions
     conditions = eviction.status.conditions
     if is_condition_true(conditions, _EVICTED) and not is_condition_true(previous, _EVICTED):
@@ -215,6 +226,7 @@ def _transition_events(
         else:
             data = outlook(_build_evicted(eviction, target), eviction, target)
             yield _eviction_event(rules, eviction, data, now, transition=Evicted.reason)
+
     cause = failure_reason(conditions)
     if cause is not None and failure_reason(previous) is None:
         yield _failed_event(rules, eviction, cause, now)
@@ -237,8 +249,12 @@ def _withdrawal_events(
     rules: ControllerRules, before: Eviction, eviction: Eviction, now: Now
 ) -> Iterator[Emit]:
     """Announce each requester that has withdrawn while another still wants the eviction."""
-    earlier, remaining = _list_active_requesters(before), _list_active_requesters(eviction)
-    for requester in eviction.status.requesters if remaining else ():
+    earlier = _list_active_requesters(before)
+    remaining = _list_active_requesters(eviction)
+    if not remaining:
+        return
+
+    for requester in eviction.status.requesters:
         if requester.intent == Intent.WITHDRAWN and requester.name in earlier:
             others = name_participants(remaining)[:EXPLANATION_LENGTH_MAX]
             data = RequesterWithdrew(
@@ -268,7 +284,8 @@ def _has_eviction_intent(tracked: ReceivedRequest) -> bool:
 
 
 def _requested_event(rules: ControllerRules, tracked: ReceivedRequest, now: Now) -> Emit:
-    spec, metadata = tracked.request.spec, tracked.request.metadata
+    spec = tracked.request.spec
+    metadata = tracked.request.metadata
     annotations = read_annotations(spec.reason)
     data = EvictionRequested(
         message=_describe_request(tracked.request),
@@ -292,8 +309,11 @@ def _requested_event(rules: ControllerRules, tracked: ReceivedRequest, now: Now)
 
 
 def _describe_request(request: EvictionRequest) -> str:
-    spec, subject = request.spec, _subject(request)
-    reason, kind = spec.reason or Reason(), "restart" if spec.restart else "eviction"
+    spec = request.spec
+    subject = _subject(request)
+    reason = spec.reason or Reason()
+    kind = "restart" if spec.restart else "eviction"
+
     if spec.requester in PRESSURE_REQUESTERS:
         action = f"{'Would evict' if spec.dry_run else 'Evicting'} {subject}"
         if pressure := describe_pressure(reason):
@@ -302,6 +322,7 @@ def _describe_request(request: EvictionRequest) -> str:
         action = f"the {requester} requested the {kind} of {subject}"
     else:
         action = f"{requester} requested the {kind} of {subject}"
+
     explanation = reason.message.strip()[:EXPLANATION_LENGTH_MAX]
     return f"{action}: {explanation}" if explanation else action
 
@@ -316,7 +337,9 @@ def _refusal_events(
         return
     if before is not None and failure_reason(before.status.conditions) == cause:
         return
-    metadata, spec = tracked.request.metadata, tracked.request.spec
+
+    metadata = tracked.request.metadata
+    spec = tracked.request.spec
     yield _event(
         rules,
         EvictionFailed(
@@ -334,6 +357,7 @@ def _responder_event(
 ) -> Emit:
     entry = responder_status(eviction.status.responders, name) or ResponderStatus(name=name)
     definition, phrase = RESPONDER_EVENTS[state]
+
     shown = name_participant(name)
     message = f"{shown} {phrase.format(unfinished=classify_unfinished(entry))} {_subject(eviction)}"
     if entry.interrupted_reason is not None:
@@ -341,6 +365,7 @@ def _responder_event(
     if entry.failed:
         error = responders.responder_error(entry)[:EXPLANATION_LENGTH_MAX]
         message = f"{shown} failed for {_subject(eviction)}: {error}"
+
     data = definition(
         message=message,
         responder=name,
@@ -354,21 +379,27 @@ def _responder_event(
 
 def _build_evicted(eviction: Eviction, target: TargetState) -> Evicted:
     """Build the `Evicted` event, emitted once per Eviction when its target has terminated."""
-    status, pod = eviction.status, eviction.spec.target.pod
+    status = eviction.status
+    pod = eviction.spec.target.pod
     assert pod is not None  # noqa: S101 - only a pod target can be evicted
     workload = target.departed or target.pod
+    service = "" if workload is None else service_key(workload)
+
     gone_time = transition_time(status.conditions, _EVICTED)
     duration = gone_time - (eviction.metadata.creation_timestamp or gone_time)
-    requesters = _list_active_requesters(eviction)
-    restarting, warnings = is_restarting(status), list_warnings(status)
+
     unabridged = read_annotations(status.reason)
     own_reason, explanation = _split_reason(eviction)
     annotations = read_annotations(own_reason)
-    message = _describe_eviction(eviction, requesters, is_restart=restarting)
-    listed = [item for item in warnings if item.kind is not WarningKind.OOM_KILLED]
-    details = f" ({'; '.join(map(str, listed))})" if listed else ""
 
-    service = "" if workload is None else service_key(workload)
+    requesters = _list_active_requesters(eviction)
+    restarting = is_restarting(status)
+    message = _describe_eviction(eviction, requesters, is_restart=restarting)
+
+    # The message itself already mentions an OOM kill.
+    warnings = list_warnings(status)
+    unmentioned = [item for item in warnings if item.kind is not WarningKind.OOM_KILLED]
+    details = f" ({'; '.join(map(str, unmentioned))})" if unmentioned else ""
 
     def list_responders(kind: WarningKind) -> tuple[str, ...]:
         return tuple(item.responder for item in warnings if item.kind is kind and item.responder)
@@ -421,9 +452,10 @@ def add_outlook(event: Evicted, eviction: Eviction, target: TargetState) -> Evic
 
 
 def _was_stopped_by_evictd(eviction: Eviction, workload: Pod) -> bool:
-    """The built-in responder reports nothing if the target has exited before its activation.
+    """Return whether the built-in responder stopped the workload.
 
-    Under pressure, its report may only be late.
+    It reports nothing if the target has exited before its activation. Under pressure, its report
+    may only be late.
     """
     status = eviction.status
     entry = responder_status(status.responders, DEFAULT_RESPONDER)
@@ -442,6 +474,7 @@ def _describe_own_exit(eviction: Eviction, workload: Pod, successor: Pod | None)
     entry = responder_status(eviction.status.responders, DEFAULT_RESPONDER)
     if entry is None:
         return ""
+
     is_running = successor is not None and successor.uid != workload.uid and is_active(successor)
     is_unreported = entry.start_time is not None and entry.completion_time is None
     has_ended_first = entry.skips_restore and (entry.oom_killed or is_running)
@@ -457,9 +490,10 @@ def _process_evicted_event(
     reason = eviction.status.reason or Reason()
     annotations = read_annotations(truncate_annotations(reason, EXPLANATION_LENGTH_MAX))
     growth = annotations.growth_text or _subject(eviction)
-    shortage = "" if reason.signal == PSI_STARVED else ", and memory ran low"
+    pressure = "" if reason.signal == PSI_STARVED else ", and memory ran low"
+
     data = ProcessEvicted(
-        message=f"{growth}{shortage}; only that process was ended",
+        message=f"{growth}{pressure}; only that process was ended",
         node=rules.node,
         eviction=eviction.metadata.name,
         target=_subject(eviction),
@@ -491,14 +525,17 @@ def _describe_eviction(eviction: Eviction, requesters: list[str], *, is_restart:
     reason, explanation = _split_reason(eviction)
     annotations = read_annotations(reason)
     note = f', with the reason "{explanation}"' if explanation else ""
+
     is_oom_killed = was_oom_killed(eviction)
     if text := describe_evicted(
         subject, reason, is_restart=is_restart, is_oom_killed=is_oom_killed
     ):
         return text
+
     action = f"{'Restarting' if is_restart else 'Evicted'} {subject}"
     if is_oom_killed:
         action = f"The kernel's OOM killer ended {subject} during its eviction"
+
     if reason.signal == RESTART_SIGNAL and annotations.growth_text:
         clauses = (annotations.growth_text, annotations.note)
         return f"{action}: {'; '.join(filter(None, clauses))}"
@@ -516,6 +553,7 @@ def _failed_event(rules: ControllerRules, eviction: Eviction, cause: str, now: N
         entry = responder_status(eviction.status.responders, DEFAULT_RESPONDER)
         if entry is not None and entry.setback is not None and entry.message:
             message += f"; it was blocked: {entry.message[:EXPLANATION_LENGTH_MAX]}"
+
     data = find_failure_event(cause)(
         message=message,
         cause=cause,
@@ -532,6 +570,7 @@ def _stale_events(rules: ControllerRules, state: TargetState, now: Now) -> Itera
     )
     if eviction is None or state.run.stale is None:
         return
+
     name, last = state.run.stale
     data = ResponderStale(
         message=f"{name_participant(name)} has sent no heartbeat since {last:%Y-%m-%dT%H:%M:%SZ}",
@@ -576,8 +615,11 @@ def _eviction_event(
         dry_run=eviction.status.dry_run,
         drain=drain.reason if drain else None,
     )
-    about, subject = eviction.metadata.uid, _subject(eviction)
-    return _event(rules, data, now, about=about, transition=transition, subject=subject)
+
+    subject = _subject(eviction)
+    return _event(
+        rules, data, now, about=eviction.metadata.uid, transition=transition, subject=subject
+    )
 
 
 def _event(

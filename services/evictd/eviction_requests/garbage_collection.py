@@ -1,5 +1,9 @@
 """Delete Evictions that are orphaned, expired or beyond the per-target history limit.
 
+Upstream leaves this to the Kubernetes garbage collector, which follows owner references. Unlike
+upstream, evictd keeps an orphan for a while so that subscribers see its result, and limits the
+number and age of finished Evictions.
+
 Requests are never deleted here; only their requester may do that. A request that outlives its
 Eviction keeps its final status.
 """
@@ -32,29 +36,30 @@ _EVICTED = RequestConditionType.TARGET_EVICTED
 def collect_garbage(rules: ControllerRules, state: TargetState, now: Now) -> TargetState:
     """Remove the target's orphaned, expired and surplus Evictions from its state."""
     policy = rules.policy
+
+    # Note when each Eviction lost its last owner. One that has a new owner is no longer an orphan.
     orphans = {item.metadata.uid for item in state.evictions if _is_orphaned(policy, state, item)}
-    orphaned_since = state.orphaned
-    for uid in [*orphaned_since.moments]:
-        orphaned_since = orphaned_since if uid in orphans else orphaned_since.clear(uid)
+    orphaned = state.orphaned
+    for uid in state.orphaned.moments.keys() - orphans:
+        orphaned = orphaned.clear(uid)
     for uid in orphans:
-        orphaned_since = (
-            orphaned_since
-            if orphaned_since.get(uid) is not None
-            else orphaned_since.put(uid, protocol_time(now))
-        )
-    deletions = deletion_times(policy, structs.replace(state, orphaned=orphaned_since))
+        if orphaned.get(uid) is None:
+            orphaned = orphaned.put(uid, protocol_time(now))
+
+    deletions = deletion_times(policy, structs.replace(state, orphaned=orphaned))
     to_delete = {uid for uid, time in deletions if now.utc >= time}
     to_delete.update(_surplus_uids(policy, state))
     to_delete.update(uid for uid, time in expiry_times(policy, state) if now.utc >= time)
-    for uid in to_delete:
-        orphaned_since = orphaned_since.clear(uid)
-    if not to_delete and orphaned_since == state.orphaned:
+    if not to_delete and orphaned == state.orphaned:
         return state
-    kept = tuple(item for item in state.evictions if item.metadata.uid not in to_delete)
+
+    # Delete the Evictions together with the times that are stored for them.
     ended = state.ended
     for uid in to_delete:
+        orphaned = orphaned.clear(uid)
         ended = ended.clear(uid)
-    return structs.replace(state, evictions=kept, orphaned=orphaned_since, ended=ended)
+    kept = tuple(item for item in state.evictions if item.metadata.uid not in to_delete)
+    return structs.replace(state, evictions=kept, orphaned=orphaned, ended=ended)
 
 
 def deletion_times(policy: Policy, state: TargetState) -> Iterator[tuple[str, datetime]]:
@@ -63,11 +68,14 @@ def deletion_times(policy: Policy, state: TargetState) -> Iterator[tuple[str, da
     While its target runs, a canceled one is kept for as long as a responder may undo its work.
     """
     for item in state.evictions:
-        if (since := state.orphaned.get(item.metadata.uid)) is not None:
-            is_canceled = failure_reason(item.status.conditions) == ConditionReason.CANCELED
-            restore_seconds = state.run.restore_seconds if is_canceled and not state.over else 0.0
-            seconds = max(policy.collection_seconds, min(restore_seconds, SUCCESS_KEPT_SECONDS))
-            yield item.metadata.uid, since + timedelta(seconds=seconds)
+        since = state.orphaned.get(item.metadata.uid)
+        if since is None:
+            continue
+
+        is_canceled = failure_reason(item.status.conditions) == ConditionReason.CANCELED
+        restore_seconds = state.run.restore_seconds if is_canceled and not state.over else 0.0
+        seconds = max(policy.collection_seconds, min(restore_seconds, SUCCESS_KEPT_SECONDS))
+        yield item.metadata.uid, since + timedelta(seconds=seconds)
 
 
 def expiry_times(policy: Policy, state: TargetState) -> Iterator[tuple[str, datetime]]:
@@ -106,14 +114,10 @@ def _surplus_uids(policy: Policy, state: TargetState) -> Iterator[str]:
     """
     if policy.finished_kept_max is None:
         return
+
     for is_dry in (False, True):
-        finished = sorted(
-            (
-                item
-                for item in evictions_of_kind(state, is_dry=is_dry)
-                if is_eviction_finished(item.status.conditions)
-            ),
-            key=lambda item: natural_sort_key(item.metadata.name),
-        )
+        evictions = evictions_of_kind(state, is_dry=is_dry)
+        finished = [item for item in evictions if is_eviction_finished(item.status.conditions)]
+        finished.sort(key=lambda item: natural_sort_key(item.metadata.name))
         for item in finished[: -policy.finished_kept_max]:
             yield item.metadata.uid

@@ -1,6 +1,7 @@
 """Compute responder deadlines and the next time that a target must be reconciled.
 
-Deadlines derive from stored timestamps, so a controller restart does not reset them.
+Deadlines derive from stored timestamps, so a controller restart does not reset them. As upstream,
+heartbeats can extend an activation without limit, and `expectedCompletionTime` decides nothing.
 """
 
 from collections.abc import Iterator
@@ -55,21 +56,26 @@ def effective_deadline(
     The published deadline applies unless a newer heartbeat has not been published yet.
     """
     heartbeat = state.run.signs.get(entry.name)
-    unpublished = heartbeat is not None and heartbeat != entry.heartbeat_time
-    if unpublished:
+    is_unpublished = heartbeat is not None and heartbeat != entry.heartbeat_time
+    if is_unpublished:
         entry = structs.replace(entry, heartbeat_time=heartbeat)
+
     is_dry = eviction.status.dry_run
-    limit = activation_deadline(entry, responder_deadlines(state, entry.name), is_dry=is_dry)
-    if entry.deadline_time is not None and not unpublished:
-        limit = structs.replace(limit, time=entry.deadline_time)
-    enforced_from = enforcement_start(rules, now)
+    deadline = activation_deadline(entry, responder_deadlines(state, entry.name), is_dry=is_dry)
+    if entry.deadline_time is not None and not is_unpublished:
+        deadline = structs.replace(deadline, time=entry.deadline_time)
+
+    # Unlike upstream, heartbeats pass through the controller. Those that were sent during its own
+    # outage get time to arrive.
     is_builtin_dry_run = is_dry and entry.name == DEFAULT_RESPONDER
-    if limit.time is not None and not is_builtin_dry_run:
-        limit = structs.replace(limit, time=max(limit.time, enforced_from))
-    lost = reconnect_deadline(rules, state, entry.name, now)
-    if lost is None or limit.time is None or lost >= limit.time:
-        return limit
-    return Deadline(time=lost, cause=InterruptionReason.RESPONDER_LOST)
+    if deadline.time is not None and not is_builtin_dry_run:
+        deadline = structs.replace(deadline, time=max(deadline.time, enforcement_start(rules, now)))
+
+    # Extension: a responder's MQTT last will ends its activation before that deadline.
+    reconnect_time = reconnect_deadline(rules, state, entry.name, now)
+    if reconnect_time is None or deadline.time is None or reconnect_time >= deadline.time:
+        return deadline
+    return Deadline(time=reconnect_time, cause=InterruptionReason.RESPONDER_LOST)
 
 
 def reconnect_deadline(
@@ -93,14 +99,15 @@ def is_lost(rules: ControllerRules, state: TargetState, now: Now, name: str) -> 
 def target_termination_time(state: TargetState, eviction: Eviction) -> datetime | None:
     """Return when the target terminated: the pod's own timestamp, or else when that was first seen.
 
-    A deletion timestamp includes the grace period, so it is capped at one grace period after the
-    termination was seen.
+    A deletion timestamp includes the grace period, so it can be far in the future. Unlike upstream,
+    it is capped at one grace period after the termination was seen.
     """
     seen = state.ended.get(eviction.metadata.uid)
     pod = None if targets.is_gone(eviction.spec.target, state.pod) else state.pod
     reported = targets.terminal_time(pod)
     if pod is None or reported is None or state.gone:
         return seen
+
     pod_grace_seconds = pod.termination_grace_period_seconds
     grace_seconds = max(
         DEFAULT_GRACE_SECONDS if pod_grace_seconds is None else pod_grace_seconds,
@@ -131,9 +138,12 @@ def enforcement_start(rules: ControllerRules, now: Now) -> datetime:
 
 
 def _wake_times(rules: ControllerRules, state: TargetState, now: Now) -> Iterator[datetime]:
+    # A SoftWithDeadline request becomes Hard.
     for tracked in with_eviction_intent(state.requests):
         if tracked.deadline_time is not None:
             yield tracked.deadline_time
+
+    # A running Eviction reaches a deadline, or the backoff after a failed one ends.
     for is_dry in (False, True):
         current = find_running(evictions_of_kind(state, is_dry=is_dry))
         if current is not None:
@@ -142,6 +152,8 @@ def _wake_times(rules: ControllerRules, state: TargetState, now: Now) -> Iterato
             last, may_create = select_relevant_eviction(evictions_of_kind(state, is_dry=is_dry))
             if last is not None and may_create:
                 yield backoff_end(rules.policy, last)
+
+    # A finished Eviction is collected.
     yield from (time for _, time in deletion_times(rules.policy, state))
     yield from (time for _, time in expiry_times(rules.policy, state))
 
@@ -151,18 +163,21 @@ def _running_wake_times(
 ) -> Iterator[datetime]:
     if state.run.finish is not None and not state.run.finish.seen:
         yield state.run.finish.time + timedelta(seconds=CONFIRMATION_TIMEOUT_SECONDS)
+
     entry = active_responder_status(eviction.status)
     if entry is None:
         return
     publish_time = next_flush_time(rules.policy, state, eviction)
     if publish_time is not None:
         yield publish_time
+
     if state.over:
         time = final_report_deadline(entry, target_termination_time(state, eviction))
     else:
         time = effective_deadline(rules, state, eviction, now, entry).time
     if time is not None:
         yield time
+
     stale = stale_time(state, entry)
     if stale is not None:
         yield stale

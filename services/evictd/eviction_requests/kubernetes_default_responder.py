@@ -1,5 +1,8 @@
 """The sync logic of Kubernetes' default responder, which calls a pod's `/eviction` subresource.
 
+Upstream also calls it the imperative eviction responder. The built-in responder uses this logic for
+Kubernetes pods, in `responder.builtin.policy.pod_eviction`.
+
 The attempt count is stored in the status message, so it survives a restart. The caller keeps the
 time of the last rejected call in memory, per pod UID. Messages match upstream exactly, including
 the repeated "been".
@@ -54,10 +57,8 @@ class SyncResult(Struct, frozen=True, kw_only=True):
 def is_assigned(eviction: Eviction) -> bool:
     """Whether the Eviction targets a pod and is labelled for the default responder."""
     role = eviction.metadata.labels.get(DEFAULT_RESPONDER)
-    return eviction.spec.target.pod is not None and role in {
-        ParticipantRole.RESPONDER,
-        ParticipantRole.BOTH,
-    }
+    is_responder = role in {ParticipantRole.RESPONDER, ParticipantRole.BOTH}
+    return is_responder and eviction.spec.target.pod is not None
 
 
 def parse_attempts(message: str) -> int:
@@ -77,16 +78,22 @@ def sync_eviction(
     entry = _active_entry(eviction)
     if entry is None:
         return SyncResult()
+
+    # The pod has terminated: complete.
     name = _quoted_pod_name(eviction)
     if (detail := _describe_termination(eviction, pod)) is not None:
         done = structs.replace(entry, expected_completion_time=now, completion_time=now)
         return _build_result(entry, done, f"{name} pod {detail}", now, None)
     assert pod is not None  # noqa: S101 - a missing pod was handled above
+
+    # The pod is terminating: only send heartbeats.
     if pod.deletion_time is not None:
         expected = structs.replace(entry, expected_completion_time=max(pod.deletion_time, now))
         by = f" {SUBRESOURCE}" if SUBRESOURCE in entry.message else ""
         detail = f"has been been marked for deletion{by} and is being terminated gracefully"
         return _build_result(entry, expected, f"{name} pod {detail}", now, HEARTBEAT_SECONDS)
+
+    # The pod is running: call the API, unless the backoff after a refusal still lasts.
     remaining = _remaining_backoff_seconds(parse_attempts(entry.message), last_attempt, now)
     if remaining > 0:
         return _build_result(entry, entry, entry.message, now, remaining)
@@ -98,10 +105,13 @@ def handle_response(eviction: Eviction, response: EvictionResponse, now: datetim
     entry = _active_entry(eviction)
     if entry is None:
         return SyncResult()
+
     name = _quoted_pod_name(eviction)
     if response.accepted:
         detail = f"has been been marked for deletion {SUBRESOURCE} and will be terminated"
         return _build_result(entry, entry, f"{name} pod {detail} gracefully", now, None)
+
+    # Every refusal is retried, whatever its status code.
     recorded = parse_attempts(entry.message)
     pause = doubled_seconds(PAUSE_BASE_SECONDS, PAUSE_MAX_SECONDS, recorded)
     failed = f"deletion {SUBRESOURCE} failed (attempts={recorded + 1}): {response.error}"
@@ -154,6 +164,7 @@ def _build_result(
     delay = None if requeue_seconds is None else min(requeue_seconds, HEARTBEAT_SECONDS)
     cut = topics.truncate(message, MESSAGE_LENGTH_MAX)
     changed = structs.replace(changed, message=cut)
+
     if changed == entry and not _is_heartbeat_stale(entry, now):
         return SyncResult(requeue_seconds=delay)
     return SyncResult(write=structs.replace(changed, heartbeat_time=now), requeue_seconds=delay)

@@ -23,6 +23,8 @@ def compute_labels(
     """
     if responders is None:
         responders = [name for name, role in labels.items() if role in _RESPONDER_ROLES]
+
+    # A withdrawn or deleting request keeps its label for as long as it exists.
     requesting = {request.spec.requester: str(ParticipantRole.REQUESTER) for request in requests}
     responding = {
         name: str(ParticipantRole.BOTH if name in requesting else ParticipantRole.RESPONDER)
@@ -56,12 +58,13 @@ def merge_owner_references(
 ) -> tuple[OwnerReference, ...]:
     """Add an owner reference for each request that is not being deleted.
 
-    With `keep`, references are never removed, as in Kubernetes. Otherwise references to deleted
+    With `keep`, references are never removed, as upstream. Otherwise references to deleted
     requests are removed as long as another request exists.
     """
     live = {request.metadata.uid for request in requests}
     if not keep and live:
         existing = [owner for owner in existing if owner.uid in live]
+
     known = {owner.uid for owner in existing}
     new = [
         owner_reference(request)
@@ -76,7 +79,10 @@ def _is_former_requester(name: str, role: str, computed: Mapping[str, str]) -> b
 
 
 def eviction_name(pod_name: str, number: int) -> str:
-    """Return `pod-<number>-<pod name>`, truncated to 253 bytes, without a trailing dash or dot."""
+    """Return `pod-<number>-<pod name>`, truncated to 253 bytes.
+
+    Unlike upstream, a trailing dash or dot is removed, since it would make the name invalid.
+    """
     return topics.truncate(f"pod-{number}-{pod_name}").rstrip("-.")
 
 

@@ -57,6 +57,7 @@ def _list_unfinished_responders(status: EvictionStatus) -> Iterator[EvictionWarn
     unfinished = {ResponderState.INTERRUPTED}
     if is_condition_true(status.conditions, RequestConditionType.TARGET_EVICTED):
         unfinished.add(ResponderState.INACTIVE)
+
     for entry in status.responders:
         if entry.failed:
             yield EvictionWarning(WarningKind.FAILED, entry.name, responder_error(entry))
@@ -68,7 +69,7 @@ def _list_unfinished_responders(status: EvictionStatus) -> Iterator[EvictionWarn
 
 
 def classify_unfinished(entry: ResponderStatus) -> WarningKind:
-    """A responder that has never reported has not begun, even if it was Active."""
+    """Return SKIPPED for a responder that never reported, even if it was Active."""
     return WarningKind.INTERRUPTED if entry.heartbeat_time else WarningKind.SKIPPED
 
 

@@ -1,4 +1,9 @@
-"""Merge the Active responder's progress reports into the Eviction's status."""
+"""Merge the Active responder's progress reports into the Eviction's status.
+
+Upstream, a responder writes its own entry of `status.responders`, and the API server validates the
+write. Here, it publishes a report on its own topic, and the controller applies the same rules while
+copying it: only the Active responder's entry changes, and its times never move backward.
+"""
 
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -34,7 +39,7 @@ DEADLINE_MARGIN = timedelta(seconds=1)
 class ReportDisposition(StrEnum):
     """Whether the controller applies a responder's report, drops it silently or rejects it."""
 
-    ACCEPTED = "taken"
+    ACCEPTED = "accepted"
     IGNORED = "ignored"
     REJECTED = "rejected"
 
@@ -51,16 +56,18 @@ def classify_report(state: TargetState, update: ReportUpdate, now: Now) -> Repor
         return ReportDisposition.IGNORED if update.listed else ReportDisposition.REJECTED
     if update.report.eviction_uid != eviction.metadata.uid:
         return ReportDisposition.IGNORED
+
     current = active_responder(eviction.status.target_responders)
     if current is not None and current.name == update.responder:
         return ReportDisposition.ACCEPTED
     if _confirms_oom_kill(eviction, update):
         return ReportDisposition.IGNORED if current is None else ReportDisposition.ACCEPTED
+
+    # A responder cannot know that its activation has just ended, so a late report is not an error.
     deactivated_at = _deactivation_time(state, eviction, update.responder)
-    late = deactivated_at is not None and now.utc - deactivated_at <= timedelta(
-        seconds=LATE_REPORT_SECONDS
-    )
-    return ReportDisposition.IGNORED if late or update.listed else ReportDisposition.REJECTED
+    tolerance = timedelta(seconds=LATE_REPORT_SECONDS)
+    is_late = deactivated_at is not None and now.utc - deactivated_at <= tolerance
+    return ReportDisposition.IGNORED if is_late or update.listed else ReportDisposition.REJECTED
 
 
 def apply_report(policy: Policy, state: TargetState, update: ReportUpdate, now: Now) -> TargetState:
@@ -68,6 +75,9 @@ def apply_report(policy: Policy, state: TargetState, update: ReportUpdate, now: 
     eviction = find_eviction(state, update.namespace, update.name)
     if eviction is None or classify_report(state, update, now) is not ReportDisposition.ACCEPTED:
         return state
+
+    # The kernel can kill the target while another responder is Active, so this is recorded even if
+    # the built-in responder has not started.
     entry = responder_status(eviction.status.responders, update.responder)
     if entry is not None and _confirms_oom_kill(eviction, update):
         entry = structs.replace(entry, oom_killed=True, skips_restore=update.report.skips_restore)
@@ -75,15 +85,18 @@ def apply_report(policy: Policy, state: TargetState, update: ReportUpdate, now: 
         state = with_eviction(state, eviction)
     if future_time_fields(update.report, now) or entry is None or entry.start_time is None:
         return state
+
+    # MQTT can deliver a report twice, and a repetition must not count as a heartbeat.
     run = state.run if state.run.eviction_uid == eviction.metadata.uid else ChainState()
     report = without_revision(update.report)
     if run.reports.get(entry.name) == report:
         return state
+
     run = structs.replace(
         run,
         eviction_uid=eviction.metadata.uid,
         reports={**run.reports, entry.name: report},
-        signs=_update_heartbeats(run, entry, report, now, listed=update.listed),
+        signs=_update_heartbeats(run, entry, report, now, is_retained=update.listed),
     )
     gone = _confirms_target_gone(eviction, entry.name, report)
     state = structs.replace(state, run=run, reported_gone=state.reported_gone or gone)
@@ -102,8 +115,10 @@ def flush_report(policy: Policy, state: TargetState, eviction: Eviction, now: No
 
 def publish_report(state: TargetState, eviction: Eviction, now: Now) -> TargetState:
     """Copy the Active responder's pending report to the Eviction's status, due or not."""
-    entry, run = active_responder_status(eviction.status), state.run
+    run = state.run
+    entry = active_responder_status(eviction.status)
     assert entry is not None  # noqa: S101 - only the Active responder has a pending report
+
     updated = _merge_report(eviction, entry, run, protocol_time(now))
     times = {**run.merged_times, entry.name: protocol_time(now)}
     state = structs.replace(state, run=structs.replace(run, merged_times=times))
@@ -146,11 +161,15 @@ def _due_time(
     updated = _merge_report(eviction, entry, state.run, start)
     if updated == entry:
         return None
+
+    # The first report, a completion and a point of no return are published at once.
     completed = updated.completion_time != entry.completion_time
     urgent = completed or updated.point_of_no_return != entry.point_of_no_return
     last = state.run.merged_times.get(entry.name)
     if urgent or last is None:
         return start
+
+    # Routine progress waits, but the published deadline must not seem to pass meanwhile.
     due = last + timedelta(seconds=policy.report_pause_seconds)
     if entry.deadline_time is None:
         return due
@@ -165,32 +184,40 @@ def _merge_report(
     Heartbeat and completion times never move backward or into the future. Completion cannot be
     undone. Only the built-in responder can retract its point of no return, after a refused stop.
     """
-    report, start = run.reports[entry.name], entry.start_time or now
+    report = run.reports[entry.name]
+    start = entry.start_time or now
     heartbeat = run.signs.get(entry.name, entry.heartbeat_time)
+    is_target_gone = _confirms_target_gone(eviction, entry.name, report)
+
     expected = report.expected_completion_time
+    if expected is not None:
+        expected = max(start, truncate_to_second(in_utc(expected)))
     completion = entry.completion_time or _clamp_time(report.completion_time, start, now)
-    if completion is None and _confirms_target_gone(eviction, entry.name, report):
+    if completion is None and is_target_gone:
         completion = now
+
     will_retry = entry.name == DEFAULT_RESPONDER and report.setback is not None
+    stays_committed = entry.point_of_no_return and not will_retry
     updated = structs.replace(
         entry,
         heartbeat_time=heartbeat,
-        expected_completion_time=expected and max(start, truncate_to_second(in_utc(expected))),
+        expected_completion_time=expected,
         completion_time=completion,
         message=report.message,
-        point_of_no_return=report.point_of_no_return
-        or (entry.point_of_no_return and not will_retry),
+        point_of_no_return=report.point_of_no_return or stays_committed,
         setback=_retry_status_in_utc(report),
         failed=report.failed and completion is not None,
-        restarting=report.restarting and _confirms_target_gone(eviction, entry.name, report),
-        killed=report.killed and _confirms_target_gone(eviction, entry.name, report),
-        skips_restore=report.skips_restore and _confirms_target_gone(eviction, entry.name, report),
+        restarting=report.restarting and is_target_gone,
+        killed=report.killed and is_target_gone,
+        skips_restore=report.skips_restore and is_target_gone,
     )
     if heartbeat == entry.heartbeat_time:
         return updated
-    terms = run.terms.get(entry.name, DEFAULT_DEADLINES)
-    limit = activation_deadline(updated, terms, is_dry=eviction.status.dry_run)
-    return structs.replace(updated, deadline_time=limit.time)
+
+    # A new heartbeat extends the deadline.
+    deadlines = run.terms.get(entry.name, DEFAULT_DEADLINES)
+    deadline = activation_deadline(updated, deadlines, is_dry=eviction.status.dry_run)
+    return structs.replace(updated, deadline_time=deadline.time)
 
 
 def _retry_status_in_utc(report: Report) -> RetryableFailure | None:
@@ -201,16 +228,18 @@ def _retry_status_in_utc(report: Report) -> RetryableFailure | None:
 
 
 def _update_heartbeats(
-    run: ChainState, entry: ResponderStatus, report: Report, now: Now, *, listed: bool
+    run: ChainState, entry: ResponderStatus, report: Report, now: Now, *, is_retained: bool
 ) -> dict[str, datetime]:
     """Return each responder's last heartbeat time, updated from a new progress report.
 
     Without `heartbeatTime`, the arrival time is used, unless the report is a retained message.
     """
-    start, moment = entry.start_time or now.utc, protocol_time(now)
-    heartbeat = _clamp_time(report.heartbeat_time, start, moment)
-    if heartbeat is None and not listed:
-        heartbeat = max(start, moment)
+    start = entry.start_time or now.utc
+    arrival = protocol_time(now)
+    heartbeat = _clamp_time(report.heartbeat_time, start, arrival)
+    if heartbeat is None and not is_retained:
+        heartbeat = max(start, arrival)
+
     candidates = (run.signs.get(entry.name), entry.heartbeat_time, heartbeat)
     latest = max((time for time in candidates if time is not None), default=None)
     return run.signs if latest is None else {**run.signs, entry.name: latest}
@@ -235,9 +264,11 @@ def _clamp_time(time: datetime | None, start: datetime, now: datetime) -> dateti
 
 
 def _deactivation_time(state: TargetState, eviction: Eviction, responder: str) -> datetime | None:
+    """Return when a responder stopped being Active, or else when its Eviction finished."""
     entry = responder_status(eviction.status.responders, responder)
     if entry is None or entry.start_time is None:
         return None
+
     run = state.run
     if run.eviction_uid == eviction.metadata.uid and responder in run.left_times:
         return run.left_times[responder]

@@ -1,4 +1,8 @@
-"""Reconcile one workload's EvictionRequests and Evictions after a message or timer, without I/O."""
+"""Reconcile one workload's EvictionRequests and Evictions after a message or timer, without I/O.
+
+Upstream has three work queues: for requests, for Evictions and for their metadata. Their syncs wake
+each other through the API server. Here, one call repeats all three until nothing changes.
+"""
 
 from collections.abc import Iterator
 from typing import Protocol
@@ -56,7 +60,7 @@ def reconcile(
     """Update one workload's EvictionRequests and Evictions after a message or a timer.
 
     Return the new state and the actions for the caller to perform, such as publishing MQTT messages
-    and setting a timer.
+    and setting a timer. `simulated` is None on a real node.
     """
     # 1. Remove wall clock jumps from the current time and from the input.
     state, now = compensate_clock_jumps(rules, state, update, now)
@@ -76,16 +80,7 @@ def reconcile(
     outlook = None if simulated is None else simulated.add_outlook
     for _ in range(SYNCS_MAX):
         before = state
-        state = expire_requests(rules, collect_garbage(rules, state, now), now)
-        state = confirm_absence(rules, state, now)
-        if simulated is not None:
-            state = simulated.stop(rules, state, now)
-        for request in state.requests:
-            state = sync_request(rules, state, request, now)
-        for uid in [eviction.metadata.uid for eviction in state.evictions]:
-            state = sync_eviction(rules, state, get_eviction(state, uid), now)
-            state = sync_metadata(rules, state, get_eviction(state, uid))
-            state = mark_stale_responder(rules, state, get_eviction(state, uid), now)
+        state = _sync_once(rules, state, now, simulated)
         effects += effects_of_change(rules, published, state, now, outlook)
         published = state
         if state == before:
@@ -99,11 +94,35 @@ def reconcile(
     return state, (*effects, *_timer(rules, state, now))
 
 
+def _sync_once(
+    rules: ControllerRules, state: TargetState, now: Now, simulated: SimulatedResponder | None
+) -> TargetState:
+    """Apply what has become due, then sync each request and each Eviction."""
+    state = collect_garbage(rules, state, now)
+    state = expire_requests(rules, state, now)
+    state = confirm_absence(rules, state, now)
+    if simulated is not None:
+        state = simulated.stop(rules, state, now)
+
+    # Requests come first, so that an Eviction is synced in the pass that creates it.
+    for request in state.requests:
+        state = sync_request(rules, state, request, now)
+
+    # Each step replaces the Eviction, so the next one looks it up again.
+    for uid in [eviction.metadata.uid for eviction in state.evictions]:
+        state = sync_eviction(rules, state, get_eviction(state, uid), now)
+        state = sync_metadata(rules, state, get_eviction(state, uid))
+        state = mark_stale_responder(rules, state, get_eviction(state, uid), now)
+    return state
+
+
 def _timer(rules: ControllerRules, state: TargetState, now: Now) -> Iterator[WakeAt]:
+    """Yield the timer for the target's earliest deadline, like upstream's delayed requeue."""
     times = (
         next_reconcile_time(rules, state, now),
         next_expiration_time(rules, state, now),
         next_absence_time(rules, state, now),
     )
-    if (time := min(filter(None, times), default=None)) is not None:
-        yield WakeAt(boot_seconds=now.boot_seconds + (time - now.utc).total_seconds())
+    earliest = min(filter(None, times), default=None)
+    if earliest is not None:
+        yield WakeAt(boot_seconds=now.boot_seconds + (earliest - now.utc).total_seconds())

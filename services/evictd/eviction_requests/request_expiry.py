@@ -1,7 +1,8 @@
 """Expire the requests whose `expirationTime` has passed.
 
-An expired request counts as withdrawn. Unlike a deadline, the time is the requester's, so it is
-compared with the wall clock as it is, including its jumps.
+Extension: an upstream request lasts until its requester withdraws it. An expired request counts as
+withdrawn. Unlike a deadline, the time is the requester's, so it is compared with the wall clock as
+it is, including its jumps.
 """
 
 from collections.abc import Iterator
@@ -39,9 +40,11 @@ def expire_requests(rules: ControllerRules, state: TargetState, now: Now) -> Tar
 def next_expiration_time(rules: ControllerRules, state: TargetState, now: Now) -> datetime | None:
     """Return when the target's next request or its Eviction expires, if any does."""
     times = [time for _, time in _list_expiring(rules, state, now)]
+
     running = find_running(evictions_of_kind(state, is_dry=False))
-    if running is not None and (time := _eviction_expiry(rules, state, running, now)) is not None:
-        times += [time] if time > now.utc else []
+    eviction_expiry = None if running is None else _eviction_expiry(rules, state, running, now)
+    if eviction_expiry is not None and eviction_expiry > now.utc:
+        times.append(eviction_expiry)
     return min(times, default=None)
 
 
@@ -57,7 +60,9 @@ def _eviction_expiry(
     rules: ControllerRules, state: TargetState, eviction: Eviction, now: Now
 ) -> datetime | None:
     expiration = eviction.status.expiration_time
-    return expiration and _effective_time(rules, state, eviction, expiration, now)
+    if expiration is None:
+        return None
+    return _effective_time(rules, state, eviction, expiration, now)
 
 
 def _has_expired_status(tracked: ReceivedRequest) -> bool:
@@ -86,13 +91,14 @@ def _effective_time(
     expiration: datetime,
     now: Now,
 ) -> datetime:
-    """Return when an expiration takes effect, on the target's steady clock.
+    """Return when an expiration takes effect, on the target's clock, which has no jumps.
 
     The built-in responder checks the time itself, so its report is awaited: a request whose
     workload is being stopped must not be reported as expired.
     """
     skew_seconds = 0.0 if state.clock is None else state.clock.skew_seconds
     time = add_seconds(in_utc(expiration), -skew_seconds)
+
     active = None if eviction is None else active_responder_status(eviction.status)
     if active is not None and active.name == DEFAULT_RESPONDER:
         return max(add_seconds(time, REPORT_DELAY_SECONDS), enforcement_start(rules, now))

@@ -1,8 +1,10 @@
-"""Sync one EvictionRequest.
+"""Sync one EvictionRequest, as upstream's request queue does.
 
-A sync checks whether the request can be served, creates an Eviction if one is due and copies that
-Eviction's conditions to the request's status. If a responder chain ends without evicting the
-target, the next round starts after an exponential backoff.
+A sync checks whether the request can be served (upstream's early validation), creates an Eviction
+if one is due, and copies the conditions of the relevant Eviction to the request's status.
+
+Unlike upstream, which retries at once and forever, evictd waits for an exponential backoff after a
+responder chain has ended without evicting the target.
 """
 
 import re
@@ -40,7 +42,7 @@ from evictd.eviction_requests.conditions import (
     PENDING,
     Conditions,
     DesiredConditions,
-    apply_verdict,
+    apply_conditions,
     copy_condition,
     failure,
     failure_reason,
@@ -94,6 +96,44 @@ SCHEDULING_GROUP_UNSUPPORTED = (
 REAL_EVICTION_RUNNING = "a real Eviction is running"
 
 
+def sync_request(
+    rules: ControllerRules, state: TargetState, tracked: ReceivedRequest, now: Now
+) -> TargetState:
+    """Create an Eviction for a request if one is due, and update the request's status."""
+    # 1. A final status stands until the spec changes. Unlike upstream, a success stands even then.
+    if is_settled(tracked):
+        return state
+    if rules.policy.keeps_success and is_condition_true(tracked.status.conditions, _EVICTED):
+        return _acknowledge_generation(state, tracked)
+    if tracked.expired:
+        return _sync_expired_request(state, tracked, now)
+
+    # 2. Check the target.
+    acceptance = check_acceptance(rules, state, tracked)
+    if acceptance.outcome is not AcceptanceOutcome.ACCEPTED:
+        return _with_conditions(state, tracked, _unaccepted_conditions(acceptance), None, now)
+
+    # 3. Extension: a dry run never runs beside a real Eviction. It fails, or waits if that Eviction
+    # is about to be canceled.
+    is_dry = is_dry_run(rules, tracked.request)
+    real = find_running(evictions_of_kind(state, is_dry=False))
+    if is_dry and real is not None:
+        real_requests = with_eviction_intent(participating_requests(rules, state, is_dry=False))
+        desired = PENDING
+        if real_requests or is_past_point_of_no_return(real.status):
+            desired = failure(ConditionReason.DRY_RUN, REAL_EVICTION_RUNNING)
+        return _with_conditions(state, tracked, desired, None, now)
+
+    # 4. Create an Eviction, unless one is running or has succeeded.
+    relevant, may_create = select_relevant_eviction(evictions_of_kind(state, is_dry=is_dry))
+    if may_create and _is_eviction_due(rules, state, tracked, relevant, now):
+        state = with_eviction(state, _create_eviction(rules, state, tracked, relevant, now))
+        relevant, _ = select_relevant_eviction(evictions_of_kind(state, is_dry=is_dry))
+
+    # 5. Show its conditions on the request.
+    return _copy_eviction_conditions(state, tracked, relevant, now)
+
+
 def select_relevant_eviction(evictions: Sequence[Eviction]) -> tuple[Eviction | None, bool]:
     """Return the Eviction that a request's status reflects, and whether a new one may be created.
 
@@ -104,9 +144,11 @@ def select_relevant_eviction(evictions: Sequence[Eviction]) -> tuple[Eviction | 
     succeeded = [item for item in evictions if is_condition_true(item.status.conditions, _EVICTED)]
     if succeeded:
         return max(succeeded, key=lambda item: _transition_sort_key(item, _EVICTED)), False
+
     running = [item for item in evictions if not is_eviction_finished(item.status.conditions)]
     if running:
         return min(running, key=_creation_sort_key), False
+
     failed = max(
         evictions,
         key=lambda item: _transition_sort_key(item, RequestConditionType.FAILED),
@@ -144,9 +186,9 @@ def check_request_target(
         return NOT_FOUND
     if not has_evictions and pod is not None and pod.uid != target.pod.uid:
         return f"Target pod UID mismatch: expected {target.pod.uid}, got {pod.uid}."
-    return (
-        SCHEDULING_GROUP_UNSUPPORTED if targets.in_scheduling_group(policy, target, pod) else None
-    )
+    if targets.in_scheduling_group(policy, target, pod):
+        return SCHEDULING_GROUP_UNSUPPORTED
+    return None
 
 
 def check_eviction_target(
@@ -157,17 +199,22 @@ def check_eviction_target(
         return UNSUPPORTED
     if duplicate:
         return DUPLICATE
-    return (
-        SCHEDULING_GROUP_UNSUPPORTED if targets.in_scheduling_group(policy, target, pod) else None
-    )
+    if targets.in_scheduling_group(policy, target, pod):
+        return SCHEDULING_GROUP_UNSUPPORTED
+    return None
 
 
 def _check_protection(
     policy: Policy, pod: Pod | None, spec: EvictionRequestSpec, hard_requesters: tuple[str, ...]
 ) -> str | None:
-    """Return why the pod may not be evicted, or not with so short a grace period; else None."""
+    """Return why the pod may not be evicted, or not with so short a grace period; else None.
+
+    Unlike upstream, where the right to create a request is the right to delete any pod of the
+    namespace, evictd checks each target.
+    """
     if not policy.refuses_protected_targets or pod is None:
         return None
+
     name = qualified_name(pod)
     if is_process(pod) and spec.requester != NODE_PRESSURE:
         kind = "host" if is_host_process(pod) else "single"
@@ -180,13 +227,13 @@ def _check_protection(
         return f"{name} is exempt from eviction: {pod.protected_reason}."
     if is_protected_from(pod, (spec.requester,), spec.reason):
         return f"{name} is protected by a label or setting and is never evicted."
-    pod_grace, requested_grace = pod.termination_grace_period_seconds, spec.grace_period_seconds
-    if (
-        pod_grace is None
-        or requested_grace is None
-        or requested_grace >= pod_grace
-        or spec.requester in hard_requesters
-    ):
+
+    # Only a requester that may send Hard requests may also shorten the grace period.
+    pod_grace = pod.termination_grace_period_seconds
+    requested_grace = spec.grace_period_seconds
+    if pod_grace is None or requested_grace is None:
+        return None
+    if requested_grace >= pod_grace or spec.requester in hard_requesters:
         return None
     return (
         f"{name} has a grace period of {pod_grace} s; "
@@ -196,9 +243,12 @@ def _check_protection(
 
 def _check_restart(pod: Pod | None, spec: EvictionRequestSpec) -> str | None:
     """Return why a requested restart would leave the pod stopped, or None."""
-    if pod is None or not spec.restart or (why := explain_unrestartable(pod)) is None:
+    if pod is None or not spec.restart:
         return None
-    return f"{qualified_name(pod)} cannot be restarted, because {why}."
+    obstacle = explain_unrestartable(pod)
+    if obstacle is None:
+        return None
+    return f"{qualified_name(pod)} cannot be restarted, because {obstacle}."
 
 
 def check_request_terms(
@@ -228,25 +278,28 @@ def check_acceptance(
 ) -> Acceptance:
     """Decide whether to accept an EvictionRequest, refuse it or wait for the node's next pod list.
 
-    A request is refused for a missing pod only once a newer or final pod list lacks it.
+    Unlike upstream, a request is refused for a missing pod only once a newer or final pod list
+    lacks it, because the request can arrive before the sample that lists a new pod.
     """
     target = tracked.request.spec.target
     evictions = evictions_of_kind(state, is_dry=is_dry_run(rules, tracked.request))
     has_evictions = bool(evictions)
-    unknown = _needs_first_observation(rules, state, evictions) or not (
-        has_evictions or _is_presence_known(rules, state, tracked)
-    )
-    if target.pod is not None and unknown:
+
+    is_known = has_evictions or _is_presence_known(rules, state, tracked)
+    must_wait = not is_known or _needs_first_observation(rules, state, evictions)
+    if target.pod is not None and must_wait:
         return Acceptance(outcome=AcceptanceOutcome.AWAITING, message=describe_wait(rules))
+
+    # Upstream's checks come first. evictd's own apply only while the target exists.
     pod = state.pod
     problem = check_request_target(rules.policy, target, pod, has_evictions=has_evictions)
     if problem == NOT_FOUND:
         listed = describe_listed_pods(rules, tracked.request.metadata.namespace)
         problem = f"{problem} {listed}".rstrip()
     elif problem is None and not targets.is_gone(target, pod):
-        problem = check_request_terms(
-            rules.policy, pod, tracked.request.spec, rules.hard_requesters
-        )
+        spec = tracked.request.spec
+        problem = check_request_terms(rules.policy, pod, spec, rules.hard_requesters)
+
     if problem is not None:
         return Acceptance(outcome=AcceptanceOutcome.REFUSED, message=problem)
     return Acceptance(outcome=AcceptanceOutcome.ACCEPTED)
@@ -255,9 +308,8 @@ def check_acceptance(
 def is_settled(tracked: ReceivedRequest) -> bool:
     """Return whether a request has a final status. Only a change to its spec reopens it."""
     status = tracked.status
-    return (
-        is_request_finished(status.conditions) and status.observed_generation == status.generation
-    )
+    is_current = status.observed_generation == status.generation
+    return is_current and is_request_finished(status.conditions)
 
 
 def awaits_observation(state: TargetState) -> bool:
@@ -316,6 +368,7 @@ def backoff_end(policy: Policy, failed: Eviction) -> datetime:
     ended = transition_time(conditions, RequestConditionType.FAILED)
     if failure_reason(conditions) != ConditionReason.NO_FURTHER_RESPONDER:
         return ended
+
     seconds = doubled_seconds(
         policy.round_pause_seconds, policy.round_pause_seconds_max, failed.status.round
     )
@@ -344,38 +397,6 @@ def _is_presence_known(
     return present or (tracked.evidence and state.absent)
 
 
-def sync_request(
-    rules: ControllerRules, state: TargetState, tracked: ReceivedRequest, now: Now
-) -> TargetState:
-    """Create an Eviction for a request if one is due, and update the request's status."""
-    if is_settled(tracked):
-        return state
-    if rules.policy.keeps_success and is_condition_true(
-        tracked.status.conditions, RequestConditionType.TARGET_EVICTED
-    ):
-        return _acknowledge_generation(state, tracked)
-    if tracked.expired:
-        return _sync_expired_request(state, tracked, now)
-    is_dry = is_dry_run(rules, tracked.request)
-    result = check_acceptance(rules, state, tracked)
-    if result.outcome is not AcceptanceOutcome.ACCEPTED:
-        return _with_verdict(state, tracked, _unaccepted_verdict(result), None, now)
-    real = find_running(evictions_of_kind(state, is_dry=False))
-    if is_dry and real is not None:
-        real_continues = with_eviction_intent(
-            participating_requests(rules, state, is_dry=False)
-        ) or is_past_point_of_no_return(real.status)
-        verdict = (
-            failure(ConditionReason.DRY_RUN, REAL_EVICTION_RUNNING) if real_continues else PENDING
-        )
-        return _with_verdict(state, tracked, verdict, None, now)
-    last, may_create = select_relevant_eviction(evictions_of_kind(state, is_dry=is_dry))
-    if may_create and _is_eviction_due(rules, state, tracked, last, now):
-        state = with_eviction(state, _create_eviction(rules, state, tracked, last, now))
-        last, _ = select_relevant_eviction(evictions_of_kind(state, is_dry=is_dry))
-    return _copy_eviction_conditions(state, tracked, last, now)
-
-
 def _sync_expired_request(state: TargetState, tracked: ReceivedRequest, now: Now) -> TargetState:
     """Give an expired request its final status, unless its eviction can no longer be canceled."""
     own = find_own_eviction(state, tracked)
@@ -384,12 +405,13 @@ def _sync_expired_request(state: TargetState, tracked: ReceivedRequest, now: Now
         is_irrevocable = is_running and (state.over or is_active_responder_committed(own.status))
         if is_irrevocable or is_condition_true(own.status.conditions, _EVICTED):
             return _copy_eviction_conditions(state, tracked, own, now)
+
     time = format_time(tracked.request.spec.expiration_time or now.utc)
     message = f"The request expired at {time} on the node's clock, before the workload was stopped."
-    return _with_verdict(state, tracked, failure(ConditionReason.EXPIRED, message), own, now)
+    return _with_conditions(state, tracked, failure(ConditionReason.EXPIRED, message), own, now)
 
 
-def _unaccepted_verdict(result: Acceptance) -> DesiredConditions:
+def _unaccepted_conditions(result: Acceptance) -> DesiredConditions:
     if result.outcome is AcceptanceOutcome.REFUSED:
         return failure(ConditionReason.INVALID, result.message)
     return structs.replace(PENDING, failed_message=result.message, evicted_message=result.message)
@@ -407,17 +429,17 @@ def _is_eviction_due(
     A dry run does not start while a real Eviction is due.
     """
     is_dry = is_dry_run(rules, tracked.request)
-    dry_run_finished = (
-        last is not None and failure_reason(last.status.conditions) == ConditionReason.DRY_RUN
-    )
-    active_requests = [
-        item
-        for item in with_eviction_intent(participating_requests(rules, state, is_dry=is_dry))
-        if not (is_dry and (is_settled(item) or (dry_run_finished and _was_served_by(item, last))))
-    ]
-    if not active_requests or (is_dry and is_real_eviction_due(rules, state, now)):
+    requests = with_eviction_intent(participating_requests(rules, state, is_dry=is_dry))
+
+    # A dry run leaves its target running, so each generation of a request gets only one.
+    if is_dry:
+        requests = tuple(item for item in requests if not is_settled(item))
+        if last is not None and failure_reason(last.status.conditions) == ConditionReason.DRY_RUN:
+            requests = tuple(item for item in requests if not _was_served_by(item, last))
+
+    if not requests or (is_dry and is_real_eviction_due(rules, state, now)):
         return False
-    return not _is_in_backoff(rules, state, active_requests, last, now)
+    return not _is_in_backoff(rules, state, requests, last, now)
 
 
 def _create_eviction(
@@ -431,8 +453,11 @@ def _create_eviction(
     request = tracked.request
     pod = request.spec.target.pod
     pod_name = pod.name if pod is not None else ""
+
+    # Instances with the same name share a counter. `rules` has that of the other instances.
     number = next_number(pod_name, [item.metadata.name for item in state.evictions])
     name = eviction_name(pod_name, max(rules.next_number, number))
+
     namespace = request.metadata.namespace
     topic = topics.EVICTION.at(rules.node, namespace=namespace, name=name)
     metadata = Metadata(
@@ -456,6 +481,7 @@ def generate_uid(topic: str, now: Now) -> str:
 
 
 def _next_round(last: Eviction | None) -> int:
+    """Count the chains that have ended without evicting the target, which sets the backoff."""
     if last is None:
         return 0
     exhausted = failure_reason(last.status.conditions) == ConditionReason.NO_FURTHER_RESPONDER
@@ -473,14 +499,14 @@ def _copy_eviction_conditions(
     return _with_status(state, tracked, conditions, last, now)
 
 
-def _with_verdict(
+def _with_conditions(
     state: TargetState,
     tracked: ReceivedRequest,
-    verdict: DesiredConditions,
+    desired: DesiredConditions,
     last: Eviction | None,
     now: Now,
 ) -> TargetState:
-    conditions, _ = apply_verdict(tracked.status.conditions, verdict, protocol_time(now))
+    conditions, _ = apply_conditions(tracked.status.conditions, desired, protocol_time(now))
     return _with_status(state, tracked, conditions, last, now)
 
 
@@ -503,6 +529,7 @@ def _with_status(
         reference = ObjectReference(
             namespace=metadata.namespace, name=metadata.name, uid=metadata.uid
         )
+
     status = structs.replace(
         tracked.status,
         conditions=conditions,

@@ -28,7 +28,7 @@ class PlannedResponder(Struct, frozen=True, kw_only=True):
 
     name: str
     priority: int
-    terms: ResponderDeadlines
+    deadlines: ResponderDeadlines
     declared: bool
     status: str | None
 
@@ -47,13 +47,13 @@ class PlannedResponder(Struct, frozen=True, kw_only=True):
 
         There is no limit for a responder that keeps sending heartbeats.
         """
-        return self.terms.start_seconds + self.terms.heartbeat_seconds
+        return self.deadlines.start_seconds + self.deadlines.heartbeat_seconds
 
 
 class ChainPreview(Struct, frozen=True, kw_only=True):
     """A pod's responders in activation order, and its grace period (None if unknown)."""
 
-    turns: tuple[PlannedResponder, ...]
+    responders: tuple[PlannedResponder, ...]
     grace_seconds: float | None
     omitted: tuple[str, ...] = ()
     """The responders that select the pod, but exceed the limit of a chain."""
@@ -61,7 +61,7 @@ class ChainPreview(Struct, frozen=True, kw_only=True):
     @property
     def unanswered_seconds(self) -> float:
         """The delay before the workload is stopped if no custom responder ever reports."""
-        return self._add_waits(lambda responder: responder.terms.start_seconds)
+        return self._add_waits(lambda responder: responder.deadlines.start_seconds)
 
     @property
     def handover_seconds_max(self) -> float:
@@ -74,7 +74,7 @@ class ChainPreview(Struct, frozen=True, kw_only=True):
     def _add_waits(self, seconds_of: Callable[[PlannedResponder], float]) -> float:
         """Add up the custom responders' times. That of a lost one has begun already."""
         total = 0.0
-        for responder in self.turns:
+        for responder in self.responders:
             if responder.is_lost:
                 total = max(total, RECONNECT_TIMEOUT_SECONDS)
             elif not responder.builtin:
@@ -88,14 +88,16 @@ def preview_chain(
     """Return the responder chain that a soft Eviction of this pod would use."""
     target = Target(pod=PodTarget(name=pod.name, uid=pod.uid))
     chain, _ = build_chain(policy, (), target, pod, registrations)
+
     declared = {item.name: item for item in pod.eviction_responders}
     planned = tuple(
         _plan_responder(item, declared.get(item.name), registrations.get(item.name))
         for item in sort_chain(chain)
     )
+
     grace = pod.termination_grace_period_seconds
     return ChainPreview(
-        turns=planned,
+        responders=planned,
         grace_seconds=None if grace is None else float(grace),
         omitted=list_omitted(chain, pod, registrations),
     )
@@ -107,7 +109,7 @@ def _plan_responder(
     return PlannedResponder(
         name=item.name,
         priority=item.priority or 0,
-        terms=resolve_deadlines(declared, registered),
+        deadlines=resolve_deadlines(declared, registered),
         declared=declared is not None,
         status=None if registered is None else registered.status,
     )

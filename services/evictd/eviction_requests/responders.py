@@ -1,7 +1,8 @@
 """Build an Eviction's responder chain and advance its state machine.
 
-Responders run one at a time, highest priority first, and the built-in responder runs last.
-`TRANSITIONS` gives the Active responder's next state.
+The chain is `status.targetResponders`. Responders run one at a time, highest priority first, and
+the built-in responder (upstream's default responder) runs last. `progress_chain` is upstream's
+responder progression, and `TRANSITIONS` gives the Active responder's next state.
 
 The Kubernetes API has no failed responder state. A responder that ends with an error is Completed,
 so that the next one takes over, and its status entry has `failed` set.
@@ -82,22 +83,30 @@ def build_chain(
     """Return an Eviction's responder chain, and whether it was just built.
 
     An existing chain never changes. A new one has the pod's declared responders, then matching
-    registered responders, then the built-in responder. A lost responder is included, so that it
-    can reconnect in time, or else is reported as skipped.
+    registered responders, then the built-in responder.
+
+    Extension: upstream knows only declared responders. A registered one that is lost is included,
+    so that it can reconnect in time, or else is reported as skipped.
     """
     if existing:
         return existing, False
+
     declared = targets.declared_responders(policy, target, pod)
     if not declared:
         return (), False
     assert pod is not None  # noqa: S101 - a missing pod declares no responders
+
+    # Registered responders get the places that the declared ones leave.
     *custom, default = declared
     matching = _matching_responders(pod, {item.name for item in custom}, registered or {})
-    members = [*custom, *matching[: RESPONDERS_MAX - 1 - len(custom)], default]
-    return tuple(
+    free_places = RESPONDERS_MAX - 1 - len(custom)
+    members = [*custom, *matching[:free_places], default]
+
+    chain = tuple(
         TargetResponder(name=item.name, priority=item.priority, state=ResponderState.INACTIVE)
         for item in members
-    ), True
+    )
+    return chain, True
 
 
 def list_omitted(chain: Chain, pod: Pod, registered: Mapping[str, Registration]) -> tuple[str, ...]:
@@ -136,7 +145,10 @@ def active_responder_status(status: EvictionStatus) -> ResponderStatus | None:
 
 
 def is_past_point_of_no_return(status: EvictionStatus) -> bool:
-    """Return whether the Eviction continues even if all requests are withdrawn."""
+    """Return whether the Eviction continues even if all requests are withdrawn.
+
+    Extension: upstream's responders cannot refuse a cancellation.
+    """
     return is_active_responder_committed(status) or is_chain_committed(status)
 
 
@@ -165,15 +177,15 @@ def handles_pod(registration: Registration, pod: Pod) -> bool:
 def selects_pod(registration: Registration, pod: Pod) -> bool:
     """Return whether a responder's namespaces and selector match the pod.
 
-    None handles a single process of a workload, because it would drain the whole workload.
+    No responder handles a single process of a workload, because it would drain the whole workload.
     """
     if is_workload_process(pod):
         return False
     if registration.namespaces and pod.namespace not in registration.namespaces:
         return False
-    required_labels = (
-        registration.selector.match_labels if registration.selector is not None else {}
-    )
+
+    selector = registration.selector
+    required_labels = {} if selector is None else selector.match_labels
     return all(pod.labels.get(label) == value for label, value in required_labels.items())
 
 
@@ -188,6 +200,8 @@ def _matching_responders(
         and registration.status != PresenceStatus.DISCONNECTED
         and selects_pod(registration, pod)
     ]
+
+    # If the chain has too few places, lost responders are the first to be omitted.
     lost = {name for name, item in registrations.items() if item.status == PresenceStatus.LOST}
     return sorted(matching, key=lambda item: (item.name in lost, -(item.priority or 0), item.name))
 
@@ -227,7 +241,10 @@ TRANSITIONS: Mapping[tuple[TargetPhase, ResponderActivity], ResponderState] = {
 
 
 class ResponderDeadlines(Struct, frozen=True, kw_only=True):
-    """The seconds allowed until a responder's first heartbeat, and between later heartbeats."""
+    """The seconds allowed until a responder's first heartbeat, and between later heartbeats.
+
+    Unlike upstream, where both are fixed at 20 minutes, each responder can set them.
+    """
 
     start_seconds: float = DEFAULT_DEADLINE_SECONDS
     heartbeat_seconds: float = DEFAULT_DEADLINE_SECONDS
@@ -264,38 +281,42 @@ class ChainStep(Struct, frozen=True, kw_only=True):
 
 
 def heartbeat_deadline(
-    entry: ResponderStatus, terms: ResponderDeadlines = DEFAULT_DEADLINES
+    entry: ResponderStatus, deadlines: ResponderDeadlines = DEFAULT_DEADLINES
 ) -> Deadline:
     """Return a responder's deadline, measured from its last heartbeat or else from its start."""
     if entry.heartbeat_time is not None:
-        return Deadline(time=entry.heartbeat_time + timedelta(seconds=terms.heartbeat_seconds))
+        return Deadline(time=entry.heartbeat_time + timedelta(seconds=deadlines.heartbeat_seconds))
+
     if entry.start_time is None:
         return Deadline(time=None, cause=InterruptionReason.START_DEADLINE)
-    time = entry.start_time + timedelta(seconds=terms.start_seconds)
+    time = entry.start_time + timedelta(seconds=deadlines.start_seconds)
     return Deadline(time=time, cause=InterruptionReason.START_DEADLINE)
 
 
 def activation_deadline(
-    entry: ResponderStatus, terms: ResponderDeadlines, *, is_dry: bool
+    entry: ResponderStatus, deadlines: ResponderDeadlines, *, is_dry: bool
 ) -> Deadline:
     """Return the heartbeat deadline, capped for the built-in responder during a dry run."""
-    deadline = heartbeat_deadline(entry, terms)
+    deadline = heartbeat_deadline(entry, deadlines)
     if not is_dry or entry.name != DEFAULT_RESPONDER:
         return deadline
     if deadline.time is None or entry.start_time is None:
         return deadline
+
     latest = entry.start_time + timedelta(seconds=DRY_RUN_TIMEOUT_SECONDS)
     return structs.replace(deadline, time=min(deadline.time, latest))
 
 
-def final_report_deadline(entry: ResponderStatus | None, basis: datetime | None) -> datetime | None:
-    """Return when to stop waiting for a responder's report after the target terminated at `basis`.
+def final_report_deadline(
+    entry: ResponderStatus | None, termination_time: datetime | None
+) -> datetime | None:
+    """Return when to stop waiting for a responder's report after the target has terminated.
 
-    None means that there is nothing to wait for.
+    This is upstream's completion deferral. None means that there is nothing to wait for.
     """
-    if entry is None or entry.completion_time is not None or basis is None:
+    if entry is None or entry.completion_time is not None or termination_time is None:
         return None
-    return add_seconds(basis, REPORT_GRACE_SECONDS)
+    return add_seconds(termination_time, REPORT_GRACE_SECONDS)
 
 
 def progress_chain(
@@ -304,9 +325,9 @@ def progress_chain(
     target: TargetPhase,
     now: datetime,
     *,
-    basis: datetime | None = None,
-    limit_of: DeadlineFunction = heartbeat_deadline,
-    takes_part: Callable[[TargetResponder], bool] = lambda _: True,
+    termination_time: datetime | None = None,
+    deadline_of: DeadlineFunction = heartbeat_deadline,
+    is_eligible: Callable[[TargetResponder], bool] = lambda _: True,
     is_lost: Callable[[str], bool] = lambda _: False,
     activates_next: bool = True,
 ) -> ChainStep:
@@ -314,40 +335,45 @@ def progress_chain(
 
     A newly activated responder is not checked until the next step.
 
-    - `basis`: when the target terminated.
-    - `limit_of`: returns a responder's deadline.
-    - `takes_part`: whether a responder may be activated.
+    - `termination_time`: when the target terminated.
+    - `deadline_of`: returns a responder's deadline.
+    - `is_eligible`: whether a responder may be activated; in a dry run, not all may.
     - `is_lost`: whether a responder is disconnected; it is skipped within this step.
     - `activates_next`: whether to activate the next responder when the current one finishes.
     """
-    eligible = [item for item in chain if item.state == ResponderState.ACTIVE or takes_part(item)]
+    # The chain is done only in the step after its last responder has finished. As upstream,
+    # NoFurtherResponder is therefore a status write of its own.
+    eligible = [item for item in chain if item.state == ResponderState.ACTIVE or is_eligible(item)]
     if not eligible or eligible[-1].state in FINAL_STATES:
         return ChainStep(chain=chain, done=True)
+
+    # Start the chain, unless the target has already ended or nothing requests its eviction.
+    is_wanted = target is TargetPhase.WANTED
     current = active_responder(chain)
     if current is None:
-        waiting = eligible if target is TargetPhase.WANTED else ()
-        return _activate_next(chain, waiting, is_lost)
+        return _activate_next(chain, eligible if is_wanted else (), is_lost)
+
+    # Decide whether the Active responder continues.
     entry = responder_status(entries, current.name) or ResponderStatus(name=current.name)
-    activity, deadline = _classify_activity(entry, target, now, basis, limit_of)
+    activity, deadline = _classify_activity(entry, target, now, termination_time, deadline_of)
     state = TRANSITIONS[target, activity]
     if state is ResponderState.ACTIVE:
         return ChainStep(chain=chain)
+
+    # End its activation, and activate its successor in the same status write.
     updated = _with_state(chain, current.name, state)
-    interruption = (
-        deadline.cause
-        if target is TargetPhase.WANTED and activity is ResponderActivity.SILENT
-        else None
-    )
-    followed = target is TargetPhase.WANTED and activates_next
-    waiting = eligible[eligible.index(current) + 1 :] if followed else ()
-    step = _activate_next(updated, waiting, is_lost)
-    return structs.replace(step, interruption=interruption)
+    successors = eligible[eligible.index(current) + 1 :] if is_wanted and activates_next else ()
+    step = _activate_next(updated, successors, is_lost)
+
+    has_missed_deadline = is_wanted and activity is ResponderActivity.SILENT
+    return structs.replace(step, interruption=deadline.cause if has_missed_deadline else None)
 
 
 def skip_to_builtin(chain: Chain, entries: Sequence[ResponderStatus]) -> ChainStep | None:
     """End all custom responders and activate the built-in responder in one step.
 
-    Return None if the built-in responder has already been activated.
+    Return None if the built-in responder has already been activated. Extension: this serves Hard
+    requests, and upstream has no request types.
     """
     if not chain or chain[-1].state != ResponderState.INACTIVE:
         return None
@@ -369,15 +395,19 @@ def _classify_activity(
     entry: ResponderStatus,
     target: TargetPhase,
     now: datetime,
-    basis: datetime | None,
-    limit_of: DeadlineFunction,
+    termination_time: datetime | None,
+    deadline_of: DeadlineFunction,
 ) -> tuple[ResponderActivity, Deadline]:
     if entry.completion_time is not None:
         return ResponderActivity.COMPLETED, Deadline(time=None)
+
+    # Once the target has ended, only the short wait for a final report remains.
     if target is TargetPhase.ENDED:
-        deadline = Deadline(time=final_report_deadline(entry, basis) or now)
+        deadline = Deadline(time=final_report_deadline(entry, termination_time) or now)
     else:
-        deadline = limit_of(entry)
+        deadline = deadline_of(entry)
+
+    # As upstream, a deadline is missed as soon as it is reached.
     silent = deadline.time is not None and now >= deadline.time
     return (ResponderActivity.SILENT if silent else ResponderActivity.WORKING), deadline
 
@@ -393,6 +423,7 @@ def _activate_next(
     for name in skipped:
         chain = _with_state(chain, name, ResponderState.INTERRUPTED)
     step = ChainStep(chain=chain, skipped=frozenset(skipped))
+
     chosen = next(iter(inactive[len(skipped) :]), None)
     if chosen is None:
         return step

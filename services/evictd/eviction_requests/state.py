@@ -86,7 +86,7 @@ class RequestUnconfirmed(Struct, frozen=True, kw_only=True, tag="Unconfirmed"):
 class ReportUpdate(Struct, frozen=True, kw_only=True, tag="Reported"):
     """A responder's progress report.
 
-    `listed` means it arrived as a retained message on subscribe.
+    `listed` means that it arrived as a retained message on subscribe.
     """
 
     namespace: str
@@ -220,6 +220,7 @@ class TargetState(Struct, frozen=True, kw_only=True):
     - `reported_gone`: the built-in responder confirmed that it terminated.
     - `ended`: when the termination was first seen, by Eviction UID.
     - `orphaned`: when each Eviction lost its last owning request.
+    - `run`: the bookkeeping for the latest responder chain.
     """
 
     requests: tuple[ReceivedRequest, ...] = ()
@@ -264,7 +265,11 @@ def is_refused(tracked: ReceivedRequest) -> bool:
 def participating_requests(
     rules: ControllerRules, state: TargetState, *, is_dry: bool
 ) -> tuple[ReceivedRequest, ...]:
-    """Return the requests, also withdrawn ones, that count toward a dry-run or real Eviction."""
+    """Return the requests, also withdrawn ones, that count toward a dry-run or real Eviction.
+
+    Unlike upstream, a refused request does not count. Its terms would otherwise apply to the
+    Eviction of a valid request.
+    """
     return tuple(
         tracked
         for tracked in state.requests

@@ -1,6 +1,7 @@
 """Record a request, pod observation or responder message in the controller's per-workload state.
 
-This module only stores what arrived. `reconcile` then creates and advances the Evictions.
+This module only stores what arrived. It assigns UIDs and generations, which upstream is the work of
+the API server. `reconcile` then creates and advances the Evictions.
 """
 
 from datetime import datetime
@@ -43,11 +44,8 @@ def apply_input(
     """Record a request, pod observation or responder message in a workload's eviction state."""
     match update:
         case RequestUpdate():
-            return _apply_observation(
-                rules,
-                with_request(state, _track_request(rules, state, update, now)),
-                update.sighted,
-            )
+            state = with_request(state, _track_request(rules, state, update, now))
+            return _apply_observation(rules, state, update.sighted)
         case RequestDeleted(requester=requester, namespace=namespace, name=name):
             return _remove_request(state, (requester, namespace, name))
         case RequestUnconfirmed(requester=requester, namespace=namespace, name=name):
@@ -84,6 +82,7 @@ def _apply_recovered(
     for eviction in update.evictions:
         if eviction.metadata.uid not in known:
             state = with_eviction(state, eviction)
+
     for request in update.requests:
         state = apply_input(rules, state, request, now)
     return _apply_observation(rules, state, update.sighted)
@@ -92,19 +91,16 @@ def _apply_recovered(
 def _track_request(
     rules: ControllerRules, state: TargetState, update: RequestUpdate, now: Now
 ) -> ReceivedRequest:
-    previous = next(
-        (
-            tracked
-            for tracked in state.requests
-            if tracked.topic_levels == (update.requester, update.namespace, update.name)
-        ),
-        None,
-    )
+    """Return the stored form of a published request. A changed spec is a new generation."""
+    levels = (update.requester, update.namespace, update.name)
+    previous = next((tracked for tracked in state.requests if tracked.topic_levels == levels), None)
     if previous is None:
         return _track_new_request(rules, state, update, now)
+
     request = _with_controller_metadata(update, previous.status)
     if request.spec == previous.request.spec:
         return structs.replace(previous, request=request, unconfirmed=False)
+
     status = structs.replace(previous.status, generation=previous.status.generation + 1)
     return ReceivedRequest(
         request=_with_controller_metadata(update, status),
@@ -127,6 +123,7 @@ def _track_new_request(
         creation_timestamp=protocol_time(now),
     )
     request = _with_controller_metadata(update, status)
+
     deadline_time = _request_deadline(request, None, status.creation_timestamp)
     current = find_running(evictions_of_kind(state, is_dry=is_dry_run(rules, request)))
     published_deadline = None if current is None else current.status.deadline_time
@@ -134,6 +131,7 @@ def _track_new_request(
         # The deadline may have been added after the request was created. After a journal loss, only
         # the published Eviction records that.
         deadline_time = max(deadline_time, published_deadline)
+
     return ReceivedRequest(
         request=request,
         status=status,
@@ -194,6 +192,7 @@ def _apply_observation(
     """
     if update is None:
         return state
+
     conclusive = update.live and update.complete
     if targets.is_gone(target_of(state), update.pod):
         if not conclusive:
@@ -217,6 +216,7 @@ def _mark_observed(rules: ControllerRules, state: TargetState, observed_at: Mome
         else tracked
         for tracked in state.requests
     )
+
     run = state.run
     if run.finish is not None and _is_observed_after(rules, observed_at, run.finish.boot_seconds):
         run = structs.replace(run, finish=structs.replace(run.finish, seen=True))
@@ -241,5 +241,6 @@ def _apply_registration(state: TargetState, update: RegistrationUpdate, now: Now
         times.setdefault(update.responder, protocol_time(now))
     elif status == PresenceStatus.READY:
         times.pop(update.responder, None)
+
     run: ChainState = structs.replace(state.run, lost_times=times)
     return structs.replace(state, run=run)

@@ -1,4 +1,7 @@
-"""Inspect an Eviction's target pod: whether it exists, when it terminated and what it declares."""
+"""Inspect an Eviction's target pod: whether it exists, when it terminated and what it declares.
+
+Upstream calls these facts the target info.
+"""
 
 from datetime import datetime
 
@@ -23,7 +26,8 @@ def is_terminal(pod: Pod | None) -> bool:
 def resolve_pod(policy: Policy, target: Target, pod: Pod | None) -> Pod | None:
     """Return the pod if it is the target.
 
-    Kubernetes also accepts a replacement with the same name.
+    Unlike upstream, evictd's policy does not accept a replacement with the same name, whose
+    responders know nothing of the target.
     """
     if target.pod is None or pod is None:
         return None
@@ -70,7 +74,10 @@ def declared_responders(
 
 
 class TerminalTimes(Struct, frozen=True, kw_only=True):
-    """An immutable map from Eviction UID (`holder`) to a time, such as its target's exit."""
+    """An immutable map from Eviction UID (`holder`) to a time, such as its target's exit.
+
+    This is upstream's terminal time cache. Unlike upstream, it is stored, and survives a restart.
+    """
 
     moments: dict[str, datetime] = {}
 

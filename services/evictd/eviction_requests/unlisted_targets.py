@@ -1,5 +1,6 @@
 """Answer a request whose target is not in the node's latest pod list.
 
+Upstream looks the pod up, and fails the request at once. evictd knows pods only from observations.
 A collector's next sample shows whether such a pod exists. A node whose observations are published
 by hand may never send another one, so there the latest list decides after a short wait.
 """
@@ -71,8 +72,9 @@ def _list_waiting(
     for tracked in state.requests:
         target = tracked.request.spec.target
         if not tracked.evidence and targets.is_gone(target, _find_target(rules, tracked)):
-            waited = now.boot_seconds - tracked.received_boot_seconds  # negative after a reboot
-            yield tracked, 0 if waited < 0 else round(OBSERVATION_DELAY_SECONDS - waited, 3)
+            waited = now.boot_seconds - tracked.received_boot_seconds
+            has_rebooted = waited < 0
+            yield tracked, 0 if has_rebooted else round(OBSERVATION_DELAY_SECONDS - waited, 3)
 
 
 def _find_target(rules: ControllerRules, tracked: ReceivedRequest) -> Pod | None:

@@ -1,6 +1,11 @@
 """Validate requests, Evictions, reports and registrations.
 
-Each function yields every problem that it finds, with its error kind and field path.
+This is the admission that the API server performs upstream. Each function yields every problem that
+it finds, with its error kind and field path. The responders that a pod declares are checked with
+its observation, in `core.validation.declared_responders`.
+
+Unlike upstream, a name may be any valid topic level, because container and unit names need not be
+DNS names. No status is validated, because only the controller writes one.
 """
 
 from collections.abc import Iterator
@@ -120,10 +125,12 @@ def _extension_problems(
     yield from enum_problems("spec.type", new.type, RequestType)
     if new.type not in set(RequestType):
         return
+
     kind = RequestType(new.type)
     if old is not None and kind.strictness < RequestType(old.type).strictness:
         change = f"cannot change from {old.type} to the less strict type {new.type}"
         yield forbidden("spec.type", f"{change}; {fields.REPLACE_REQUEST}")
+
     if new.deadline_seconds is None:
         if kind is RequestType.SOFT_WITH_DEADLINE:
             yield required("spec.deadlineSeconds")
@@ -132,6 +139,7 @@ def _extension_problems(
             "spec.deadlineSeconds",
             f"must be greater than 0 and at most {DEADLINE_SECONDS_MAX} seconds",
         )
+
     yield from _reason_problems(new.reason)
     grace = new.grace_period_seconds
     if grace is not None and not 0 <= grace <= GRACE_SECONDS_MAX:
@@ -161,9 +169,12 @@ def published_request_problems(
         yield invalid("apiVersion", f"must be {API_VERSION}")
     if request.kind != "EvictionRequest":
         yield invalid("kind", "must be EvictionRequest")
+
+    # The broker authorizes by topic, so a payload may not claim another identity.
     yield from _topic_mismatch_problems("metadata.namespace", request.metadata.namespace, namespace)
     yield from _topic_mismatch_problems("metadata.name", request.metadata.name, name)
     yield from _topic_mismatch_problems("spec.requester", request.spec.requester, requester)
+
     named = structs.replace(request, metadata=Metadata(namespace=namespace, name=name))
     yield from _problems_with_remedies(rules, named, previous)
     if request.spec.type == RequestType.HARD and requester not in rules.hard_requesters:
@@ -176,10 +187,12 @@ def _problems_with_remedies(
     rules: ControllerRules, request: EvictionRequest, previous: EvictionRequest | None
 ) -> Iterator[Problem]:
     """Validate a request, and say how to complete it or to withdraw the previous one."""
-    spec, pod = request.spec, request.spec.target.pod
+    spec = request.spec
+    pod = spec.target.pod
     is_withdrawal = spec.intent == Intent.WITHDRAWN
     is_partial = pod is None or not (pod.name and pod.uid and spec.requester)
     is_patch = is_partial and (is_withdrawal or previous is not None)
+
     problems = request_problems(rules.policy, request, None if is_partial else previous)
     for index, problem in enumerate(problems):
         reason = problem.reason
@@ -204,14 +217,17 @@ def report_problems(
     """Validate a responder's report. Its timestamps may be ahead only by plausible clock skew."""
     for problem in fields.uid_problems("evictionUid", report.eviction_uid):
         yield structs.replace(problem, reason=f"{problem.reason}; {fields.EVICTION_UID_LOCATION}")
-    if eviction and (pod := eviction.spec.target.pod) and report.eviction_uid == pod.uid:
+    pod = None if eviction is None else eviction.spec.target.pod
+    if eviction is not None and pod is not None and report.eviction_uid == pod.uid:
         reason = f"this is the pod's UID; use the Eviction's metadata.uid, {eviction.metadata.uid}"
         yield invalid("evictionUid", reason)
+
     for field in future_time_fields(report, now):
         yield invalid(field, f"must not be more than {CLOCK_SKEW_SECONDS_MAX:g} s in the future")
     expected = report.expected_completion_time
     if expected is not None and expected - now.utc > EXPECTED_MAX:
         yield invalid("expectedCompletionTime", "must not be more than ten years in the future")
+
     if len(report.message) > MESSAGE_LENGTH_MAX:
         yield too_long("message", len(report.message), MESSAGE_LENGTH_MAX)
     if report.setback is not None:
@@ -225,11 +241,13 @@ def registration_problems(responder: str, registration: Registration) -> Iterato
         yield not_supported("status", registration.status, PresenceStatus)
     if registration.priority is not None:
         yield from priority_problems("priority", registration.priority, PRIORITY_MIN)
+
     if len(registration.namespaces) > NAMESPACES_MAX:
         yield too_many("namespaces", len(registration.namespaces), NAMESPACES_MAX)
     labels = registration.selector.match_labels if registration.selector is not None else {}
     if len(labels) > NAMESPACES_MAX:
         yield too_many("selector.matchLabels", len(labels), NAMESPACES_MAX)
+
     yield from duration_problems("startDeadlineSeconds", registration.start_deadline_seconds)
     yield from duration_problems(
         "heartbeatDeadlineSeconds", registration.heartbeat_deadline_seconds

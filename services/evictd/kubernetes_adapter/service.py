@@ -27,7 +27,7 @@ from evictd.eviction_requests.conditions import (
     CANCELED,
     GONE,
     DesiredConditions,
-    apply_verdict,
+    apply_conditions,
     failure,
 )
 from evictd.eviction_requests.metadata import merge_labels
@@ -296,7 +296,7 @@ class Adapter:
         """Give a request its conditions without the controller."""
         self._withdraw(lambda other: other == name)
         now = truncate_to_second(datetime.now(UTC))
-        conditions, _ = apply_verdict(resources.read_conditions(resource), verdict, now)
+        conditions, _ = apply_conditions(resources.read_conditions(resource), verdict, now)
         status = resources.build_request_status(resource, conditions)
         await self._write_status(REQUESTS, resource, status)
 

@@ -134,7 +134,7 @@ class Previewer:
         plan = build_plan(self.cache, node, pod, self.rules.budgets)
         if refusal := next((refusal for _, refusal in plan.budgets if refusal), None):
             yield f"The stop waits until a disruption budget allows it: {refusal}."
-        if responders := [item.name for item in plan.chain.turns if not item.builtin]:
+        if responders := [item.name for item in plan.chain.responders if not item.builtin]:
             yield f"Before the stop, evictd waits for {join_names(responders)}."
 
     def _describe_stop(self, pod: Pod, *, restart: bool) -> Iterator[str]:

@@ -84,16 +84,19 @@ def format_plan(plan: EvictionPlan) -> Iterator[str]:
     yield ""
     yield from format_table(
         PLAN_COLUMNS,
-        [_build_cells(position, responder) for position, responder in enumerate(chain.turns, 1)],
+        [
+            _build_cells(position, responder)
+            for position, responder in enumerate(chain.responders, 1)
+        ],
     )
     yield ""
     if chain.omitted:
         yield f"{describe_omitted(chain.omitted, qualified_name(pod))}."
-    lost = [responder.name for responder in chain.turns if responder.is_lost]
+    lost = [responder.name for responder in chain.responders if responder.is_lost]
     wait = format_duration(RECONNECT_TIMEOUT_SECONDS)
     for name in lost:
         yield f"{name} has lost its connection, and is skipped once it has been away for {wait}."
-    if len(chain.turns) > len(lost) + 1:
+    if len(chain.responders) > len(lost) + 1:
         unanswered, worst = chain.unanswered_seconds, chain.handover_seconds_max
         yield f"If no responder starts, the stop begins after {format_duration(unanswered)}."
         yield (
@@ -155,8 +158,8 @@ def _build_cells(position: int, responder: PlannedResponder) -> tuple[str, ...]:
         responder.name,
         str(responder.priority),
         source,
-        format_duration(responder.terms.start_seconds),
-        format_duration(responder.terms.heartbeat_seconds),
+        format_duration(responder.deadlines.start_seconds),
+        format_duration(responder.deadlines.heartbeat_seconds),
     )
 
 
@@ -181,12 +184,12 @@ def build_plan_document(plan: EvictionPlan) -> dict[str, Any]:
                 "registration": responder.status,
                 "startDeadlineSeconds": None
                 if responder.builtin
-                else responder.terms.start_seconds,
+                else responder.deadlines.start_seconds,
                 "heartbeatDeadlineSeconds": None
                 if responder.builtin
-                else responder.terms.heartbeat_seconds,
+                else responder.deadlines.heartbeat_seconds,
             }
-            for responder in chain.turns
+            for responder in chain.responders
         ],
         "omitted": list(chain.omitted),
         "unansweredSeconds": chain.unanswered_seconds,
