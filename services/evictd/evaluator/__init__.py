@@ -2,5 +2,6 @@
 
 `service` connects it to the bus, and `step.evaluate` handles each input. The rules themselves are
 in `evictd.eviction_manager.evaluation`. After a restart, `restart_recovery` rebuilds the state from
-the retained Pressure. `ignored_input` reports the parts of a message that have no effect.
+the retained Pressure. `ignored_input` reports the parts of a message that have no effect, and
+`demo` completes the observations of demo nodes.
 """

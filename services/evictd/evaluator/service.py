@@ -1,24 +1,20 @@
 """The evaluator worker: queue MQTT messages, run the step function and publish its effects."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from typing import Any
 
 import msgspec
 
-from evictd.core.demo.samples import drop_stopped_pods
 from evictd.core.effects import BusEffect, BusEffects, Tick
-from evictd.core.events.envelope import read_data
 from evictd.core.events.evictions import Evicted
 from evictd.core.observations import (
-    check_collector_conflict,
     merge_observation,
     observation_problems,
 )
 from evictd.core.time import Now
 from evictd.core.validation.decoding import Decoded
-from evictd.core.validation.hand_published_samples import complete
 from evictd.core.validation.problem import Problem
+from evictd.evaluator.demo import DemoNodes
 from evictd.evaluator.ignored_input import explain_ignored_input
 from evictd.evaluator.step import evaluate, forget_node, is_node_expired
 from evictd.eviction_manager.evaluation.state import (
@@ -59,11 +55,7 @@ class Evaluator:
         self._nodes: set[str] = {context.node}
         self.served = ServedNodes(context.node, context.rules, self._nodes)
         self._observations: dict[str, Observation] = {}
-        self._running: dict[str, set[str]] = {}
-        """By node, the UIDs of pods in hand-written observations that have not been evicted since.
-        """
-        self._stopped: dict[str, set[str]] = {}
-        """By demo node, the UIDs of the pods that were evicted since they were last listed."""
+        self._demo = DemoNodes(self._observations)
 
     @property
     def filters(self) -> Sequence[str]:
@@ -104,9 +96,7 @@ class Evaluator:
         elif parsed_topic.kind is topics.OBSERVATION:
             self._observe(parsed_topic.node, decoded)
         elif parsed_topic.kind is topics.EVENT and decoded.message is not None:
-            data = read_data(decoded.message)
-            if isinstance(data, Evicted) and data.pod is not None:
-                self._record_stop(parsed_topic.node, data.pod.uid, is_simulated=data.simulated)
+            self._demo.record_event(parsed_topic.node, decoded.message)
         elif parsed_topic.kind is topics.PRESSURE:
             self._recover(parsed_topic, decoded)
         elif parsed_topic.kind is topics.ORDER_STATUS and decoded.message is not None:
@@ -119,18 +109,8 @@ class Evaluator:
         Each was already handled on arrival, and missing ones are republished.
         """
 
-    def _record_stop(self, node: str, uid: str, *, is_simulated: bool) -> None:
-        self._running.get(node, set()).discard(uid)
-        view = self._observations.get(node)
-        if is_simulated and view and any(pod.uid == uid for pod in view.pods or ()):
-            self._stopped.setdefault(node, set()).add(uid)
-
     def _complete(self, decoded: Decoded) -> Decoded:
-        node = decoded.message.node
-        previous, now = self._observations.get(node), self._context.clock.now().utc
-        problems = (*decoded.problems, *check_collector_conflict(decoded.message, previous))
-        observation = complete(decoded, previous, self._running.get(node, ()), now)
-        return replace(decoded, message=observation, problems=problems)
+        return self._demo.complete(decoded, self._context.clock.now().utc)
 
     def _republish(self, topic: str, decoded: DecodedMessage) -> None:
         """Republish a hand-written observation with omitted fields filled in, for all workers."""
@@ -140,16 +120,8 @@ class Evaluator:
             )
             self.notices.publish(topic, "RetainedShorthand", explanation)
             return
-        observation: Observation = decoded.message
-        node = observation.node
-        stopped = self._stopped.pop(node, ())
-        observation = drop_stopped_pods(self._observations.get(node), observation, stopped)
-        running = self._running.setdefault(node, set())
-        running |= {pod.uid for pod in observation.pods or ()}
-        running &= {
-            pod.uid
-            for pod in merge_observation(self._observations.get(node), observation).pods or ()
-        }
+
+        observation = self._demo.accept(decoded.message)
         payload = msgspec.json.encode(observation)
         self._context.bus.relay(topic, payload, retain=observation.pods is not None)
 
@@ -161,7 +133,7 @@ class Evaluator:
                     self.notices.publish(topics.OBSERVATION.at(node), cause, text, variant=text)
             self._observations[node] = merge_observation(previous, decoded.message)
             if decoded.message.pods is not None and not decoded.listed:
-                self._stopped.pop(node, None)
+                self._demo.record_listing(node)
             update = ObservationUpdate(observation=decoded.message, listed=decoded.listed)
             self._context.inbox.feed(node, update)
         elif node != self._context.node:
@@ -201,8 +173,7 @@ class Evaluator:
 
     def _forget(self, node: str) -> None:
         self._observations.pop(node, None)
-        self._running.pop(node, None)
-        self._stopped.pop(node, None)
+        self._demo.forget(node)
         self._nodes.discard(node)
         self.publisher.published.pop(topics.PRESSURE.at(node), None)
 
