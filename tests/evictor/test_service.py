@@ -304,10 +304,10 @@ def test_pressure_from_before_an_exit_is_not_paired_with_the_newer_pod_list() ->
         observation(3),
         observation(4, pods=[]),
     ):
-        joiner.add_observation(msgspec.json.decode(payload, type=Observation), listed=False)
+        joiner.add_observation(msgspec.json.decode(payload, type=Observation), is_retained=False)
     stale, current = (msgspec.json.decode(pressure(number), type=Pressure) for number in (1, 2))
-    assert joiner.add_pressure(stale, listed=False) is None
-    assert joiner.add_pressure(current, listed=False) is not None
+    assert joiner.add_pressure(stale, is_retained=False) is None
+    assert joiner.add_pressure(current, is_retained=False) is not None
 
 
 class SilentLink:

@@ -50,10 +50,12 @@ class Evaluator:
             Role.EVALUATOR, self.publisher, context.clock, self._validate, self._complete
         )
         self.decoder.notices = self.notices
+
         self.states: dict[str, EvaluatorState] = {}
         """The evaluator state of each node, exposed for status displays."""
         self._nodes: set[str] = {context.node}
         self.served = ServedNodes(context.node, context.rules, self._nodes)
+
         self._observations: dict[str, Observation] = {}
         self._demo = DemoNodes(self._observations)
 
@@ -91,6 +93,7 @@ class Evaluator:
         decoded = self.decoder.open(delivery)
         if decoded is None:
             return
+
         if decoded.is_shorthand:
             self._republish(delivery.topic, decoded)
         elif parsed_topic.kind is topics.OBSERVATION:
@@ -126,19 +129,24 @@ class Evaluator:
         self._context.bus.relay(topic, payload, retain=observation.pods is not None)
 
     def _observe(self, node: str, decoded: DecodedMessage) -> None:
-        if decoded.message is not None:
-            previous = self._observations.get(node)
-            if not decoded.listed and (rules := self._context.rules(node)) is not None:
-                for cause, text in explain_ignored_input(rules, decoded.message, previous):
-                    self.notices.publish(topics.OBSERVATION.at(node), cause, text, variant=text)
-            self._observations[node] = merge_observation(previous, decoded.message)
-            if decoded.message.pods is not None and not decoded.listed:
-                self._demo.record_listing(node)
-            update = ObservationUpdate(observation=decoded.message, listed=decoded.listed)
-            self._context.inbox.feed(node, update)
-        elif node != self._context.node:
-            self._forget(node)
-            self._context.inbox.feed(node, NodeRemoved())
+        if decoded.message is None:
+            if node != self._context.node:
+                self._forget(node)
+                self._context.inbox.feed(node, NodeRemoved())
+            return
+
+        # A retained observation was published earlier, and has had its notices.
+        is_retained = decoded.listed
+        previous = self._observations.get(node)
+        if not is_retained and (rules := self._context.rules(node)) is not None:
+            for cause, text in explain_ignored_input(rules, decoded.message, previous):
+                self.notices.publish(topics.OBSERVATION.at(node), cause, text, variant=text)
+
+        self._observations[node] = merge_observation(previous, decoded.message)
+        if decoded.message.pods is not None and not is_retained:
+            self._demo.record_listing(node)
+        update = ObservationUpdate(observation=decoded.message, listed=is_retained)
+        self._context.inbox.feed(node, update)
 
     def _recover(self, parsed_topic: ParsedTopic[Any], decoded: DecodedMessage) -> None:
         """Recover state from a previous run's retained Pressure message.

@@ -118,10 +118,12 @@ def _handle_tick(state: EvaluatorState, now: Now) -> tuple[EvaluatorState, BusEf
         return state, ()
     if not _is_stale(state, now) or state.stale:
         return state, (WakeAt(boot_seconds=_wake_boot_seconds(state, now)),)
+
     new_state = structs.replace(state, stale=True)
     wake = WakeAt(boot_seconds=_wake_boot_seconds(new_state, now))
     if state.pressure is None:
         return new_state, (wake,)
+
     pressure = mark_stale(state.pressure, now)
     new_state = structs.replace(
         new_state, pressure=pressure, conditions=record_conditions(state, pressure)

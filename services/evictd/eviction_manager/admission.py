@@ -15,8 +15,12 @@ def is_admitted(conditions: Collection[ConditionType], pod: Pod) -> bool:
     """Return whether the kubelet's eviction manager would `Admit` a pod under these conditions."""
     if not conditions or is_critical(pod):
         return True
+
+    # Disk or PID pressure rejects every other pod.
     if set(conditions) != {ConditionType.MEMORY}:
         return False
+
+    # Memory pressure alone rejects only a BestEffort pod that does not tolerate it.
     return qos_class(pod) != BEST_EFFORT or any(map(_tolerates_memory_taint, pod.tolerations))
 
 

@@ -42,17 +42,17 @@ def assign_verdicts(
     would otherwise run out of the resource. Rows after the first `described_max` get no description
     of their usage. The `admitted` UIDs count as candidates, whatever their settings.
     """
-    return tuple(
-        _build_row(
-            rules,
-            signal,
-            entry,
-            (None if entry.pod.uid in admitted else find_exemption(rules, entry.pod))
-            or _assess_candidate(state, entry.pod, hard=hard, retry_failed=retry_failed, now=now),
-            is_described=described_max is None or index < described_max,
+    rows = []
+    for index, entry in enumerate(entries):
+        pod = entry.pod
+        exemption = None if pod.uid in admitted else find_exemption(rules, pod)
+        assessment = exemption or _assess_candidate(
+            state, pod, hard=hard, retry_failed=retry_failed, now=now
         )
-        for index, entry in enumerate(entries)
-    )
+
+        is_described = described_max is None or index < described_max
+        rows.append(_build_row(rules, signal, entry, assessment, is_described=is_described))
+    return tuple(rows)
 
 
 def mark_victim(ranking: Sequence[RankedPod], uid: str | None) -> tuple[RankedPod, ...]:
@@ -93,14 +93,17 @@ def _build_row(
 ) -> RankedPod:
     verdict, why = assessment
     obstacle = why
+
     code = ""
     if verdict is Verdict.PROTECTED and not entry.pod.protected:
         is_automatic = classify(rules, entry.pod).is_automatic
         code = VerdictCode.AUTOMATIC if is_automatic else VerdictCode.NOT_OPTED_IN
+
     if is_described:
         is_eligible = verdict in ELIGIBLE_VERDICTS
         ignored = _describe_ignored_budgets(rules, entry.pod) if is_eligible else ""
         why = "; ".join(filter(None, (why, describe_rank(rules, signal, entry), ignored)))
+
     return RankedPod(
         pod=pod_reference(entry.pod),
         verdict=verdict,
@@ -122,16 +125,16 @@ def _assess_candidate(
     hold = state.hold(pod, hard=hard, now=now)
     if hold is not None:
         return Verdict.HELD, f"held {format_hold_expiry(hold)}"
-    failure = (
-        find_failure(state.evictions.failures, pod, now, hard=hard)
-        if state.evictions.failures
-        else None
-    )
+
+    failures = state.evictions.failures
+    failure = find_failure(failures, pod, now, hard=hard) if failures else None
     if failure is not None:
         if retry_failed and _can_retry(state, pod, failure, now):
             why = failure.told.why
             return Verdict.CANDIDATE, f"eligible as a last resort, although {why}"
         return Verdict.FAILED, describe_failure(failure, now)
+
+    # As in the kubelet, a terminating pod stays eligible, so a soft eviction can become hard.
     is_requested = state.evictions.requests and any(
         request.pod.uid == pod.uid for request in state.evictions.requests
     )
@@ -165,11 +168,13 @@ def _describe_usage(rules: Rules, signal: str, entry: RankingEntry) -> str:
     if entry.usage is None:
         last = rules.profile.priority_first
         return f"has no usage statistics, so it ranks {'last' if last else 'first'}"
+
     used = format_with_unit(signal, entry.usage)
     if entry.request is None:
         return f"has {used} processes"
     if not entry.request:
         return f"uses {used} with no request"
+
     requested = format_with_unit(signal, entry.request)
     if entry.exceeds:
         over = format_with_unit(signal, entry.usage - entry.request)

@@ -55,6 +55,9 @@ def publish_decision(
 
     Returns the evictor's state with that message stored, and the effect that publishes it.
     """
+    reason += describe_mode_fallback(rules, state) + describe_memory_views(rules, update, signal)
+    active_requests = (request for request in state.evictions.requests if not request.withdrawn)
+
     decision = Decision(
         node=rules.node,
         time=now.utc,
@@ -67,18 +70,15 @@ def publish_decision(
         action=action,
         signal=signal,
         hard=is_hard,
-        reason=reason
-        + describe_mode_fallback(rules, state)
-        + describe_memory_views(rules, update, signal),
+        reason=reason,
         ranking=tuple(ranking[:ROWS_MAX]),
         ranking_total=len(ranking),
-        eviction_requests=tuple(
-            request.name for request in state.evictions.requests if not request.withdrawn
-        ),
+        eviction_requests=tuple(request.name for request in active_requests),
         order=order,
         shortfall=shortfall,
         reclaims=tuple(state.reclaims.outcomes.values()),
     )
+
     publish = Publish(topic=topics.DECISION.at(rules.node), message=decision)
     return structs.replace(state, decision=decision), publish
 
@@ -93,6 +93,7 @@ def describe_memory_views(rules: Rules, update: PressureUpdate, signal: str | No
     reading = update.observation.signals.get(MEMORY_AVAILABLE)
     if reading is None or len(set(reading.views.values())) != 2:
         return ""
+
     view = rules.profile.memory_view
     if view == "mem_available":
         return ""
@@ -101,6 +102,7 @@ def describe_memory_views(rules: Rules, update: PressureUpdate, signal: str | No
         f"{format_rounded(MEMORY_AVAILABLE, amount)} ({name})"
         for name, amount in sorted(reading.views.items(), key=lambda item: item[1] != effective)
     ]
+
     text = f"; {MEMORY_AVAILABLE} is taken as {texts[0]}, not {texts[1]}"
     cache = reading.views.get("mem_available", 0) - reading.views.get("working_set", 0)
     return f"{text}: {format_rounded(MEMORY_AVAILABLE, cache)} is file cache" if cache > 0 else text
@@ -108,6 +110,7 @@ def describe_memory_views(rules: Rules, update: PressureUpdate, signal: str | No
 
 def describe_idle_reason(pressure: Pressure) -> str:
     """Explain why no eviction threshold requires action in this pass."""
+    # A threshold is met, but is not due or has been acted on.
     met = [threshold for threshold in pressure.thresholds if threshold.met]
     for threshold in met:
         if not threshold.due and threshold.first_observed and pressure.observed:
@@ -117,6 +120,8 @@ def describe_idle_reason(pressure: Pressure) -> str:
             return f"{describe_breach(threshold)} for {_describe_grace_progress(threshold, since)}"
     if met:
         return f"{describe_breach(met[0])}; waiting for newer statistics"
+
+    # No threshold is met.
     conditions = active_conditions(pressure)
     if conditions:
         return f"{' and '.join(conditions)} until the transition period has passed"

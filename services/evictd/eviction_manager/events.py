@@ -96,6 +96,7 @@ def threshold_met(
     transition = _deduplication_key(rules, update, threshold)
     if state.breaches.announced.get(key) == transition:
         return state, ()
+
     data = _add_threshold(
         EvictionThresholdMet(message=_describe_attempt(rules, threshold)), threshold
     )
@@ -131,6 +132,7 @@ def would_evict(
     key = f"{threshold.signal}/{threshold_kind(threshold)}/victim"
     if any(pod.uid == state.breaches.announced.get(key) for pod in running):
         return state, ()
+
     names = ", ".join(map(qualified_name, unit[:CONSUMERS_MAX]))
     if len(unit) > CONSUMERS_MAX:
         names += f" and {len(unit) - CONSUMERS_MAX} more"
@@ -140,6 +142,7 @@ def would_evict(
         note = annotations.note
         clauses = (describe_cause_first(cause, threshold), f"{names} would be evicted", note)
         message = "; ".join(filter(None, clauses))
+
     data = WouldEvict(
         message=message,
         pod=pod_reference(unit[0]),
@@ -162,6 +165,7 @@ def reclaim_finished(
     if rules.simulated:
         summary += " (simulated on a demo node)"
     advice = AFTER_TRUNCATION if has_truncated(outcome.steps) else ""
+
     data = ReclaimFinished(
         message=summary + advice,
         signal=signal,
@@ -203,6 +207,8 @@ def nothing_left_to_evict(
         RankedConsumer(pod=qualified_name(row.pod), usage=row.usage, verdict=row.verdict)
         for row in largest
     )
+
+    # The kubelet only logs this case. The host's wording begins with the cause.
     message = f"{describe_breach(threshold)}, and {why}"
     is_host_disk = rules.profile.plain_words and resource_of(threshold.signal) in DISK_RESOURCES
     if shortfall is not None and shortfall.cause is not None and shortfall.rule == Rule.EXEMPT:
@@ -212,10 +218,12 @@ def nothing_left_to_evict(
         message = f"{why}; {describe_breach(threshold)}"
     if is_host_disk:
         message += f". {INSPECT_ADVICE}"
+
     held = [qualified_name(row.pod) for row in ranking if row.verdict == Verdict.HELD]
     details = structs.replace(details, why=why, held=tuple(held[:CONSUMERS_MAX]))
     if held and rules.profile.plain_words:
         message += f". A hold covers {', '.join(details.held)}; see `evictd status`"
+
     data = _add_threshold(structs.replace(details, message=message, consumers=consumers), threshold)
     transition = f"{threshold.signal}|{update.pressure.epoch}|{update.pressure.sequence}"
     return build_event(rules, now, data, transition=transition)

@@ -102,7 +102,8 @@ def _find_limit_violations(context: PassContext, state: ManagerState) -> tuple[L
     """Find evictable pods that exceed a storage limit and have no eviction request for it yet."""
     if not context.rules.local_storage_capacity_isolation:
         return ()
-    rules, now = context.rules, context.now
+    rules = context.rules
+    now = context.now
     requested = {
         request.pod.uid for request in state.evictions.requests if request.resource is None
     }
@@ -119,12 +120,14 @@ def _evict_limit_violators(
     context: PassContext, state: State, violations: Sequence[LimitViolation]
 ) -> Step[State]:
     """Request a hard eviction of every pod that exceeds one of its local storage limits."""
+    # Unlike node pressure, limits evict any number of pods in one pass.
     effects: list[BusEffect] = []
     if context.rules.mode is not Mode.OBSERVE:
         for violation in violations:
             request = build_limit_request(context.rules, violation, context.now)
             state = state.with_request(request)
             effects.append(publish_request(request))
+
     state, publish = decision_message.publish_decision(
         context.rules,
         state,
@@ -151,30 +154,29 @@ def _violation_row(violation: LimitViolation) -> RankedPod:
 def _report_idle(context: PassContext, state: State, select: Select) -> Step[State]:
     """Publish a Decision message that explains why nothing needs to be evicted right now."""
     pressure = context.update.pressure
-    busy = active_conditions(pressure) or any(
-        not request.withdrawn for request in state.evictions.requests
-    )
-    choice = VictimChoice()
+    requests = [request for request in state.evictions.requests if not request.withdrawn]
+    is_busy = active_conditions(pressure) or requests
+
+    # A threshold that is met but not due already shows the victim that it would have.
     met = acting_threshold(sort_by_urgency(item for item in pressure.thresholds if item.met))
-    if met is not None and context.rankable:
-        choice = select(met)
+    choice = select(met) if met is not None and context.rankable else VictimChoice()
+
     reason = decision_message.describe_idle_reason(pressure)
     if met is not None and met.lead_seconds is not None:
         cause = choice.cause or "usage is growing"
         reason = f"{describe_breach(met)}: {cause}; waiting, since the growth may still fit"
-    restarts = (
-        item
-        for item in state.evictions.requests
-        if item.signal == RESTART_SIGNAL and not item.withdrawn
+    restarted = sorted(
+        qualified_name(item.pod) for item in requests if item.signal == RESTART_SIGNAL
     )
-    if names := sorted(qualified_name(item.pod) for item in restarts):
-        reason += f"; restartAbove is exceeded by {', '.join(names[: events.CONSUMERS_MAX])}"
+    if restarted:
+        reason += f"; restartAbove is exceeded by {', '.join(restarted[: events.CONSUMERS_MAX])}"
+
     state, publish = decision_message.publish_decision(
         context.rules,
         state,
         context.update,
         context.now,
-        action=Action.WAIT if busy else Action.NONE,
+        action=Action.WAIT if is_busy else Action.NONE,
         reason=reason,
         signal=None if met is None else met.signal,
         is_hard=None if met is None else is_hard_threshold(met),
@@ -259,10 +261,9 @@ def _find_postponement(
     """
     if not context.rankable:
         return "cannot rank pods: a split image file system requires its feature gate"
-    delay_seconds = (
-        state.breaches.postponed_until_boot_seconds.get(threshold.signal, 0.0)
-        - context.now.boot_seconds
-    )
+
+    postponed_until = state.breaches.postponed_until_boot_seconds.get(threshold.signal, 0.0)
+    delay_seconds = postponed_until - context.now.boot_seconds
     if delay_seconds > 0:
         return f"{describe_breach(threshold)} when act mode began: acting in {delay_seconds:.0f} s"
     return None
@@ -325,12 +326,15 @@ def list_due_reclaim_steps(
     signal = threshold.signal
     if rules.mode is not Mode.ACT and reclaim.has_dry_run_result(state.reclaims.outcomes, signal):
         return ()
-    if (attempt := state.reclaims.attempts.get(signal)) is not None:
+
+    # The kubelet reclaims in every pass, so its profile records no attempts.
+    attempt = state.reclaims.attempts.get(signal)
+    if attempt is not None:
         choice = select(threshold)
-        available = threshold.available or 0
         is_final = bool(choice.unit) or is_unreported(
             state, signal, policy.explain_no_victim(context, state, threshold, choice)
         )
+        available = threshold.available or 0
         if not reclaim.is_repeat_due(rules, attempt, available, context.now, is_final=is_final):
             return ()
     return policy.list_reclaim_steps(context, signal)

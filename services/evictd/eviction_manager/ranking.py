@@ -77,6 +77,7 @@ def build_entry(
     ):
         request = 0 if resource is Resource.INODES else effective_request(pod, STORAGE)
         return RankingEntry(pod=pod, priority=priority(pod), request=request)
+
     match resource:
         case Resource.MEMORY:
             return _build_memory_entry(pod, absent_is_zero=not profile.priority_first)
@@ -98,6 +99,7 @@ def _build_memory_entry(pod: Pod, *, absent_is_zero: bool) -> RankingEntry:
     request = effective_request(pod, MEMORY)
     if pod.stats is None or (pod.stats.memory is None and not absent_is_zero):
         return RankingEntry(pod=pod, priority=priority(pod), request=request)
+
     used = pods.memory_bytes(pod.stats)
     return RankingEntry(
         pod=pod,
@@ -114,6 +116,7 @@ def _build_disk_entry(pod: Pod, parts: Collection[DiskPart]) -> RankingEntry:
     request = effective_request(pod, STORAGE)
     if pod.stats is None:
         return RankingEntry(pod=pod, priority=priority(pod), request=request)
+
     used = pods.disk_bytes(pod, pod.stats, parts)
     return RankingEntry(
         pod=pod,
@@ -134,6 +137,7 @@ def _build_inode_entry(pod: Pod, parts: Collection[DiskPart], *, minus_bytes: bo
     """
     if pod.stats is None:
         return RankingEntry(pod=pod, priority=priority(pod), request=0)
+
     used = pods.disk_inodes(pod, pod.stats, parts)
     return RankingEntry(
         pod=pod,
@@ -184,8 +188,13 @@ def by_start_time(entry: RankingEntry) -> Key:
 
 def comparators(profile: Profile, resource: Resource) -> tuple[Comparator, ...]:
     """Return the ranking's sort keys for a profile and resource. Later keys only break ties."""
+    # On a host, few workloads have requests, so the operator's priority decides first.
     if profile.priority_first:
         return (by_priority, by_having_statistics, by_exceeding, by_freed, by_start_time)
+
+    # `rankPIDPressure`. PIDs cannot be requested.
     if resource is Resource.PIDS:
         return (by_priority, by_count)
+
+    # `rankMemoryPressure` and `rankDiskPressureFunc`.
     return (by_exceeding, by_priority, by_excess)

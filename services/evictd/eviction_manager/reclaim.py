@@ -53,12 +53,15 @@ def steps_for(rules: Rules, layout: Layout, signal: str) -> tuple[str, ...]:
     In the host profile, a step runs only for the disk and the resource that it frees. Data whose
     place is unknown is taken to be on imagefs or containerfs.
     """
-    if rules.reclaim_steps is None:
+    if rules.reclaim_steps is None:  # the kubelet's `buildSignalToNodeReclaimFuncs`
         return reclaim_steps(layout).get(signal, ())
-    layers, logs = (
-        {name} if name else {IMAGEFS, CONTAINERFS} for name in (layout.layers_on, layout.logs_on)
-    )
+
+    unknown = {IMAGEFS, CONTAINERFS}
+    layers = {layout.layers_on} if layout.layers_on else unknown
+    logs = {layout.logs_on} if layout.logs_on else unknown
     images = layers | {find_image_disk(layout)}
+
+    # The file systems that each step frees. A truncated log keeps its inode.
     freed = {
         DEAD_CONTAINERS: layers | logs,
         TRUNCATE_LOGS: set() if resource_of(signal) is Resource.INODES else logs,
@@ -170,6 +173,8 @@ def is_sampled_after(reclaiming: PendingReclaim, update: PressureUpdate) -> bool
         return False
     if update.pressure.sequence <= reclaiming.sequence:
         return False
+
+    # Without comparable times, a later sequence number has to suffice.
     finished = outcome.finished
     observed = update.pressure.observed
     if finished is None or observed is None or not is_same_boot(finished, observed):

@@ -63,9 +63,11 @@ def handle_order_status(
         return state, ()
     if reclaiming.outcome is not None or not reclaim.is_order_done(status):
         return state, ()
+
     state, dropped = cancel_dry_run(rules, state)
     if dropped:
         return state, dropped
+
     deadline = now.boot_seconds + reclaim.RECHECK_SECONDS
     earlier = state.reclaims.outcomes.get(reclaiming.signal)
     reclaiming = structs.replace(
@@ -77,6 +79,8 @@ def handle_order_status(
     state = _record_order_result(
         policy, rules, state.with_reclaims(pending=reclaiming), status, now
     )
+
+    # A dry run or a failure has freed nothing, so there is nothing to check.
     latest = reclaiming.latest
     if status.state != OrderState.FINISHED:
         state, effects = _resume_eviction(policy, rules, state, reclaiming, latest, now=now)
@@ -84,6 +88,8 @@ def handle_order_status(
             return state, effects
         event = events.reclaim_previewed(rules, reclaiming.signal, status, now)
         return state, (event, *effects)
+
+    # The sample that shows the result may have overtaken the status.
     if latest is not None and reclaim.is_sampled_after(reclaiming, latest):
         return _recheck_thresholds(policy, rules, state, reclaiming, latest, now=now)
     return state, (WakeAt(boot_seconds=deadline),)
@@ -96,9 +102,11 @@ def handle_tick(policy: PassPolicy[State], rules: Rules, state: State, now: Now)
         return state, ()
     if now.boot_seconds < reclaiming.deadline_boot_seconds:
         return state, (WakeAt(boot_seconds=reclaiming.deadline_boot_seconds),)
+
     state, dropped = cancel_dry_run(rules, state)
     if dropped:
         return state, dropped
+
     if reclaiming.outcome is None:
         why = f"no responder answered within {reclaim.RECLAIM_SECONDS:g} s"
         state = _store_outcome(state, reclaiming, now, error=why)
@@ -122,6 +130,7 @@ def _synchronize_during_reclaim(
     context = build_context(
         rules, update, state.last_pass.layout or Layout(), state.last_pass.statistics_times, now
     )
+
     urgent = tuple(
         threshold
         for threshold in context.fresh
@@ -129,6 +138,8 @@ def _synchronize_during_reclaim(
     )
     if acting_threshold(urgent) is None:
         return state, ()
+
+    # Only these signals' statistics count as used.
     times = observation_times(update.pressure)
     used = {item.signal: times[item.signal] for item in urgent if item.signal in times}
     state = state.with_last_pass(statistics_times={**state.last_pass.statistics_times, **used})
@@ -152,6 +163,7 @@ def _recheck_thresholds(
             rules, reclaiming.signal, reclaiming.outcome, enough=enough, now=now
         )
         effects = (event,)
+
     state, more = _resume_eviction(policy, rules, state, reclaiming, update, now=now)
     return state, (*effects, *more)
 
@@ -171,12 +183,15 @@ def _resume_eviction(
     """
     state = _record_attempt(rules, state, reclaiming, newest, now).with_reclaims(pending=None)
     retraction = (reclaim.retract_order(rules),)
+
     if newest is not None and reclaim.is_pressure_resolved(rules, reclaiming.signal, newest):
         reason = f"reclaim resolved the pressure on {reclaiming.signal}"
         state, publish = decision_message.publish_decision(
             rules, state, newest, now, action=Action.WAIT, reason=reason, signal=reclaiming.signal
         )
         return state, (*retraction, publish)
+
+    # After a restart, the suspended pass is unknown, and only the newest sample is left.
     interrupted = reclaiming.given or newest
     fresh = reclaiming.fresh
     if newest is not None and rules.profile.recheck_revises_state:
@@ -184,6 +199,7 @@ def _resume_eviction(
         fresh = ()
     if interrupted is None:
         return state, retraction
+
     due = (item for item in interrupted.pressure.thresholds if item.due)
     context = PassContext(
         rules=rules,
@@ -193,6 +209,7 @@ def _resume_eviction(
         fresh=fresh or sort_by_urgency(due),
         now=now,
     )
+
     threshold = acting_threshold(item for item in context.fresh if item.signal == reclaiming.signal)
     if threshold is None:
         return state, retraction
@@ -226,11 +243,13 @@ def _record_attempt(
     """Note when a reclaim ended, unless the profile reclaims on every pass, as the kubelet does."""
     if rules.reclaims_like_kubelet or reclaiming.dry_run:
         return state
+
     signal = reclaiming.signal
     seconds = now.boot_seconds
     if reclaiming.outcome and reclaim.has_removed(reclaiming.outcome.steps):
         removals = {**state.reclaims.removal_boot_seconds, signal: seconds}
         state = state.with_reclaims(removal_boot_seconds=removals)
+
     before = next((item.available or 0 for item in reclaiming.fresh if item.signal == signal), 0)
     attempts = state.reclaims.attempts
     attempts = {**attempts, signal: reclaim.note_attempt(attempts.get(signal), before, now)}
@@ -255,4 +274,5 @@ def _store_outcome(
         steps=steps,
         error=error,
     )
+
     return state.with_reclaims(outcomes={**state.reclaims.outcomes, reclaiming.signal: outcome})

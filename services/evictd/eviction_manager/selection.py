@@ -104,6 +104,7 @@ def name_protected(subject: Subject, selection: VictimChoice) -> VictimChoice:
     names = [qualified_name(row.pod) for row in before if row.pod.uid in protected]
     if not names or not selection.unit:
         return selection
+
     shown = ", ".join(names[:PROTECTED_NAMES_MAX])
     more = len(names) - PROTECTED_NAMES_MAX
     skipped = f"protected workloads skipped: {shown}" + (f" and {more} more" if more > 0 else "")
@@ -115,6 +116,8 @@ def explain(subject: Subject, selection: VictimChoice, why: str = "") -> NoVicti
     if not selection.ranking:
         why = "there is no pod to evict"
     why = why or "no workload is eligible for eviction"
+
+    # On a low disk, the operator may be able to release what the reclaim had to keep.
     signal = subject.threshold.signal
     reclaimed = subject.state.reclaims.outcomes
     outcomes = map(reclaimed.get, (signal, *signals_on_same_disk(subject.context.layout, signal)))

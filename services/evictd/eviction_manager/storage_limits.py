@@ -60,6 +60,7 @@ def _check_empty_dir_limits(pod: Pod) -> LimitViolation | None:
     """
     entries = () if pod.stats is None else pod.stats.volume
     used_bytes = {entry.name: entry.used_bytes for entry in entries}
+
     for volume in pod.volumes:
         limit = volume.size_limit or 0
         used = used_bytes.get(volume.name)
@@ -76,6 +77,7 @@ def _check_pod_limit(pod: Pod) -> LimitViolation | None:
     used = 0 if storage is None else storage.used_bytes or 0
     if limit is None or used <= limit:
         return None
+
     message = (
         "Pod ephemeral local storage usage exceeds the total limit of containers "
         f"{format_bytes(limit)}. "

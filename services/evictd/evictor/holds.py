@@ -48,10 +48,12 @@ class HoldKeeper:
         self._context = context
         self._store = store
         self._apply = apply
+
         self._accepted: dict[str, AcceptedHolds] = {}
         self._broker_lists: dict[str, AcceptedHolds] = {}
         self._broker_commands: dict[str, dict[str, OperatorCommand | None]] = {}
         """By node and name, what the current snapshot has on each hold's topic."""
+
         self._repaired_seconds: dict[str, float] = {}
         self._is_loaded = False
         self._has_snapshot = False
@@ -72,17 +74,23 @@ class HoldKeeper:
         reason = self._store.explain_unstored(node, name, holds.get(name))
         if reason and name not in holds and len(holds) >= HOLDS_MAX:
             reason = f"{node} already has {HOLDS_MAX} holds"
-        return reason and f"the hold is not stored and may not survive a restart: {reason}"
+
+        if not reason:
+            return ""
+        return f"the hold is not stored and may not survive a restart: {reason}"
 
     async def load(self) -> None:
         """Put the stored holds in force, without waiting for the broker."""
         self._accepted = await self._store.load()
         self._is_loaded = True
+
         for node, accepted in self._accepted.items():
             commands = self._broker_commands.setdefault(node, {})
             for name, hold in accepted.holds.items():
                 if commands.setdefault(name, None) is None and self._is_storable(hold):
                     self._apply(node, build_topic(node, name), hold)
+
+        # The broker was faster than the disk.
         if self._has_snapshot:
             self.reconcile(())
 
@@ -100,7 +108,11 @@ class HoldKeeper:
             self._apply(node, topic, command)  # such a name could not be read back
             return
         holds = self._get_accepted(node).holds
-        if decoded.listed or not self._is_loaded:
+
+        # A retained command that differs from an accepted hold may be what a broker has restored
+        # from an older state. It waits for `reconcile`, which can tell.
+        is_retained = decoded.listed
+        if is_retained or not self._is_loaded:
             commands = self._broker_commands.setdefault(node, {})
             is_new = self._is_storable(command) and len(commands) < 2 * HOLDS_MAX
             if is_new or name in holds or name in commands:
@@ -108,13 +120,17 @@ class HoldKeeper:
             if name not in holds:
                 self._apply(node, topic, command)
             return
+
+        # A live command is the operator's latest word.
         self._broker_commands.get(node, {}).pop(name, None)
         self._apply(node, topic, command)
+
         # This connection cannot tell whether a message was retained, which a hold must be.
         changes_hold = name in holds if command is None else self._is_storable(command)
         is_repairing = anyio.current_time() < self._repaired_seconds.get(topic, float("-inf"))
         if is_repairing or (changes_hold and is_hand_written(decoded.parsed_topic, command)):
             self._publish(topic, command)
+
         if name in holds or self._is_storable(command):
             self._accept(node, {name: command})
 
@@ -127,33 +143,44 @@ class HoldKeeper:
         self._has_snapshot = True
         if not self._is_loaded:
             return
-        commands, self._broker_commands = self._broker_commands, {}
-        lists, self._broker_lists = self._broker_lists, {}
+
+        # Take what this snapshot has delivered, so that the next one starts empty.
+        commands = self._broker_commands
+        lists = self._broker_lists
+        self._broker_commands = {}
+        self._broker_lists = {}
+
         now_seconds = anyio.current_time()
         self._repaired_seconds = {
             topic: end for topic, end in self._repaired_seconds.items() if end > now_seconds
         }
+
         for node in {*self._accepted, *commands, *lists}:
             if self._context.rules(node) is None:
                 continue
             retained = commands.get(node, {})
             names = {*retained, *self._get_accepted(node).holds}
             lost = dict.fromkeys(name for name in names if build_topic(node, name) in lost_topics)
-            listed = None if topics.HOLDS.at(node) in lost_topics else lists.get(node)
-            self._merge(node, retained | lost, listed or AcceptedHolds())
+            broker_list = None if topics.HOLDS.at(node) in lost_topics else lists.get(node)
+            self._merge(node, retained | lost, broker_list or AcceptedHolds())
 
     def _merge(
-        self, node: str, commands: dict[str, OperatorCommand | None], listed: AcceptedHolds
+        self, node: str, commands: dict[str, OperatorCommand | None], broker_list: AcceptedHolds
     ) -> None:
         accepted = self._get_accepted(node)
         changes: dict[str, OperatorCommand | None] = {}
         for name, command in commands.items():
             topic = build_topic(node, name)
             hold = accepted.holds.get(name)
-            if listed.revision >= accepted.revision or command != listed.holds.get(name):
+
+            # The broker's copy counts if its list is current, or if an operator has changed it.
+            is_changed_by_operator = command != broker_list.holds.get(name)
+            if broker_list.revision >= accepted.revision or is_changed_by_operator:
                 changes[name] = command
                 self._apply(node, topic, command)
                 continue
+
+            # Otherwise the broker has lost data, and the accepted hold counts.
             hold = hold if self._is_storable(hold) else None
             self._apply(node, topic, hold)
             if hold != command:
@@ -161,25 +188,28 @@ class HoldKeeper:
                 log.warning(f"the broker has lost data; {action}", topic=topic)
                 self._repaired_seconds[topic] = anyio.current_time() + REPAIR_SECONDS
                 self._publish(topic, hold)
-        self._accept(node, changes, listed)
+        self._accept(node, changes, broker_list)
 
     def _accept(
         self,
         node: str,
         changes: dict[str, OperatorCommand | None],
-        listed: AcceptedHolds | None = None,
+        broker_list: AcceptedHolds | None = None,
     ) -> None:
-        """Store and publish a node's holds if they have changed, or differ from `listed`."""
+        """Store and publish a node's holds if they have changed, or differ from `broker_list`."""
         before = self._get_accepted(node)
         merged = {**before.holds, **changes}
         active = [(name, hold) for name, hold in merged.items() if hold and self._is_storable(hold)]
         holds = dict(active[:HOLDS_MAX])
-        if holds == before.holds and listed in (None, before):
+        if holds == before.holds and broker_list in (None, before):
             return
-        revision = max(before.revision, 0 if listed is None else listed.revision) + 1
+
+        # The revision must exceed the broker's too, which a lost disk may have left higher.
+        revision = max(before.revision, 0 if broker_list is None else broker_list.revision) + 1
         accepted = AcceptedHolds(revision=revision, holds=holds)
         self._accepted.pop(node, None)
         self._accepted = keep_newest({**self._accepted, node: accepted}, ENTRIES_MAX)
+
         self._store.save(self._accepted)
         self._publish(topics.HOLDS.at(node), accepted)
 

@@ -48,16 +48,22 @@ def run_phases(
     """
     context, state = _observe(rules, before, update, layout, now)
     state, withdrawals = _reconcile(context, state)
+
     state, leak_warnings = _measure(context, state)
     state, futile_stops = check_beneficiaries(context, state)
+
     state, evictions = _select(context, state)
     state = _steer(context, state, before)
+
     state, disk_warnings = warn_of_disks(context, state)
     state, limit_warnings = check_own_limits(context, state)
+
     state, restores = _restore(context, state)
     state, accelerations = check_acceleration(context, state)
     if not _has_requested(state, before):  # A request does not wait for this.
         state = update_concerns(context, state)
+
+    # Requests are published first, since they are urgent.
     warnings = (*futile_stops, *accelerations, *leak_warnings, *disk_warnings, *limit_warnings)
     return state, (*withdrawals, *evictions, *restores, *warnings)
 
@@ -68,6 +74,7 @@ def _observe(
     """Record the sample's time and disk usage, and determine the workloads and mode of the pass."""
     state, update = evicted_instances.exclude(configured, state, update)
     rules = effective_rules(configured, state, update)
+
     if _is_entering_act_mode(configured, state):
         until = now.boot_seconds + rules.profile.hard_grace_seconds
         due = {item.signal: until for item in update.pressure.thresholds if item.due}
@@ -121,7 +128,10 @@ def _record_disk_growth(
 
 def _measure(context: PassContext, state: EvictorState) -> Step:
     """Record usage in the history, verify what earlier evictions freed, and warn of leaks."""
-    rules, update, now = context.rules, context.update, context.now
+    rules = context.rules
+    update = context.update
+    now = context.now
+
     state = verification.update_reliefs(state, recording.observe(rules, state, update))
     state = update_disk_trends(context, state)
     return check_for_leaks(rules, age_plans(state, now), update, now)
@@ -129,7 +139,10 @@ def _measure(context: PassContext, state: EvictorState) -> Step:
 
 def _select(context: PassContext, state: EvictorState) -> Step:
     """Request evictions: fallbacks, the rest of a group, restarts, and one pressure victim."""
-    rules, update, now = context.rules, context.update, context.now
+    rules = context.rules
+    update = context.update
+    now = context.now
+
     state, fallbacks = check_attempts(context, state)
     state, followers = evict_followers(rules, state, update, now)
     state, restarts = check_restart_levels(context, verification.track_requests(state))
@@ -165,6 +178,7 @@ def build_restore_context(
         for request in state.evictions.requests
         if not request.withdrawn and (request.following or not request.gone)
     )
+
     return RestoreContext(
         rules=rules,
         restores=state.restores,

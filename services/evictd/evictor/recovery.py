@@ -44,6 +44,7 @@ def attach_state(
     decision = state.decision
     if decision is None or not any(_is_decision(effect) for effect in effects):
         return state, effects
+
     stored = _with_persistent_state(rules, state, decision, now)
 
     def complete(message: Decision) -> Decision:
@@ -85,6 +86,12 @@ def _with_persistent_state(
     A restarted evictor reads them back. Each list is limited to its newest `ROWS_MAX` entries.
     """
     restores = state.restores
+    stuck = tuple(item.reported for item in state.own_limits.values() if item.reported)
+    raised_levels = {
+        uid: item.raised_level for uid, item in state.restart_excesses.items() if item.raised_level
+    }
+    steered = state.steering.steered if state.last_pass.is_configured_to_act else ()
+
     return structs.replace(
         export_records(decision, restores.records, ROWS_MAX, now),
         absent=tuple(
@@ -102,22 +109,9 @@ def _with_persistent_state(
         process_evictions=state.victims.processes,
         forecasts=state.forecasts.published,
         concerns=state.concerns,
-        stuck=tuple(item.reported for item in state.own_limits.values() if item.reported)[
-            :ROWS_MAX
-        ],
-        raised_restart_levels=keep_newest(
-            {
-                uid: item.raised_level
-                for uid, item in state.restart_excesses.items()
-                if item.raised_level
-            },
-            ROWS_MAX,
-        ),
-        steered=tuple(
-            build_cause(cause.pod, cause.growth)
-            for cause in state.steering.steered
-            if state.last_pass.is_configured_to_act
-        ),
+        stuck=stuck[:ROWS_MAX],
+        raised_restart_levels=keep_newest(raised_levels, ROWS_MAX),
+        steered=tuple(build_cause(cause.pod, cause.growth) for cause in steered),
         wishes=operator_commands.list_answers(state),
     )
 
@@ -130,6 +124,7 @@ def _export_stopped(rules: Rules, restores: RestoreState, name: str) -> PendingR
     pause = max(back_off_of(rules, restores, name), back_off_seconds(stopped.attempts))
     if pause and not workload.failures:
         times.append(add_seconds(stopped.time, pause))
+
     return PendingRestore(
         pod=instance_reference(name, stopped.uid),
         why=workload.why,
@@ -143,11 +138,13 @@ def _export_stopped(rules: Rules, restores: RestoreState, name: str) -> PendingR
 
 def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, now: Now) -> Step:
     """Rebuild the evictor's state from its retained requests and last Decision."""
+    # The requests come first, since they may be newer than the Decision.
     known = {adopted.topic for adopted in state.evictions.requests}
     parsed = [recover_request(retained, now) for retained in snapshot.requests]
     adopted = tuple(item for item in parsed if item is not None and item.topic not in known)
     state = state.with_evictions(requests=(*state.evictions.requests, *adopted))
     state, unwanted = retract_matching(state, lambda item: is_from_other_mode(rules, item))
+
     decision = snapshot.decision
     disk_victims = {
         **_disk_victims_from_requests(rules, state),
@@ -155,10 +152,12 @@ def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, n
         **state.disk.stopped_writers,
     }
     state = state.with_disk(stopped_writers=disk_victims)
+
     if decision is None:
         return state, unwanted
     if state.decision is None:
         state = _resume_pass(state, decision, now)
+
     state = recover_own_limits(state, decision.stuck[:ROWS_MAX], now)
     earlier = decision.concerns or ()
     state = structs.replace(state, concerns=continue_concerns(earlier, (*state.concerns, *earlier)))
@@ -167,6 +166,7 @@ def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, n
     if rules.profile.failed_victim_moves_on:
         victims = {**recover_victims(state.restores, now), **state.victims.recent}
         state = state.with_victims(recent=victims)
+
     if state.reclaims.pending is not None:
         effects = (*effects, WakeAt(boot_seconds=state.reclaims.pending.deadline_boot_seconds))
     return state, (*unwanted, *effects)
@@ -221,6 +221,7 @@ def _resume_pass(state: EvictorState, decision: Decision, now: Now) -> EvictorSt
             sequence=decision.sequence,
             deadline_boot_seconds=now.boot_seconds + reclaim.RECLAIM_SECONDS,
         )
+
     return (
         structs.replace(state, decision=decision)
         .with_last_pass(statistics_times=decision.judged)

@@ -106,13 +106,13 @@ def is_status_update(update: EvictorInput) -> bool:
 @dataclass(frozen=True, kw_only=True)
 class _MergedObservation:
     view: Observation
-    listed: bool
+    is_retained: bool
 
 
 @dataclass(frozen=True, kw_only=True)
 class _PendingPressure:
     pressure: Pressure
-    listed: bool
+    is_retained: bool
 
 
 def _active_uids(observation: Observation) -> set[str]:
@@ -139,19 +139,21 @@ class PressureJoiner:
         """The node's latest known signals and pods, merged across observations; None at first."""
         return None if self._observed is None else self._observed.view
 
-    def add_observation(self, observation: Observation, *, listed: bool) -> PressureUpdate | None:
+    def add_observation(
+        self, observation: Observation, *, is_retained: bool
+    ) -> PressureUpdate | None:
         """Store new node statistics; return them with any threshold results that awaited them."""
         view = merge_observation(self.view, observation)
         if self._exit_sequence is not None:  # a new collector may start at a lower sequence
             self._exit_sequence = min(self._exit_sequence, sequence_of(view))
         elif self.view is not None and _active_uids(self.view) - _active_uids(view):
             self._exit_sequence = sequence_of(view)
-        self._observed = _MergedObservation(view=view, listed=listed)
+        self._observed = _MergedObservation(view=view, is_retained=is_retained)
         return self._pop_ready()
 
-    def add_pressure(self, pressure: Pressure, *, listed: bool) -> PressureUpdate | None:
+    def add_pressure(self, pressure: Pressure, *, is_retained: bool) -> PressureUpdate | None:
         """Store threshold results; return them with their node statistics if those have arrived."""
-        self._waiting = _PendingPressure(pressure=pressure, listed=listed)
+        self._waiting = _PendingPressure(pressure=pressure, is_retained=is_retained)
         return self._pop_ready()
 
     def _pop_ready(self) -> PressureUpdate | None:
@@ -161,14 +163,16 @@ class PressureJoiner:
             return None
         if sequence_of(observed.view) < waiting.pressure.sequence:
             return None
+
         self._waiting = None
         if self._exit_sequence is not None and waiting.pressure.sequence < self._exit_sequence:
             return None
         self._exit_sequence = None
+
         return PressureUpdate(
             pressure=waiting.pressure,
             observation=observed.view,
-            listed=observed.listed or waiting.listed,
+            listed=observed.is_retained or waiting.is_retained,
         )
 
 
@@ -224,18 +228,22 @@ class Evictor:
         self.publisher = Publisher(context.bus, context.epoch, self, context.inbox.wake_at)
         self.decoder = MessageDecoder(Role.EVICTOR, self.publisher, context.clock, self._validate)
         self.decoder.notices = Notices(context.node, Role.EVICTOR, self.publisher, context.clock)
+
         self.plans: dict[str, EvictorState] = {}
         """The evictor's current state for each node, exposed for inspection."""
         self._pairings: dict[str, PressureJoiner] = {}
         self.served = ServedNodes(context.node, context.rules, self._pairings)
+
         self._recoveries: dict[str, Recovery] = {}
         self._snapshot_count = 0
         self._outages = WorkerOutages(is_standalone=context.is_standalone)
         self._registration_budget = ByteBudget(REGISTRATION_BYTES_MAX)
+
         self._usage_path = usage_path
         self._holds_path = holds_path
         self._hold_store = HoldStore(holds_path, context.run_blocking)
         self._holds = HoldKeeper(context, self._hold_store, self._feed_command)
+
         self._handlers: Mapping[Topic[Any], MessageHandler] = {
             topics.OBSERVATION: self._handle_observation,
             topics.PRESSURE: self._handle_pressure,
@@ -342,6 +350,7 @@ class Evictor:
                 warning="; ".join(filter(None, (data.warning, warning))),
             )
             event = structs.replace(event, data=encode_data(data))
+
         self.publisher.emit(effect.topic, event)
 
     def problems(self) -> Sequence[str]:
@@ -363,6 +372,7 @@ class Evictor:
             return
         if parsed.kind is topics.REGISTRATION and not self._admit_registration(delivery):
             return  # The controller reports that it is over the limit.
+
         handler = self._handlers.get(parsed.kind)
         decoded = None if handler is None else self.decoder.open(delivery)
         if handler is not None and decoded is not None:
@@ -377,8 +387,10 @@ class Evictor:
         self._snapshot_count += 1
         if self._snapshot_count == 1:
             self._recover_superseded(listing.superseded)
+
         self._holds.reconcile(listing.unconfirmed)
         self._outages.record_reconnect(listing.unconfirmed, self._context.clock.now().boot_seconds)
+
         for node, recovery in self._recoveries.items():
             for slot, update in recovery.complete():
                 self._feed(node, update, (self._snapshot_count, slot))
@@ -389,14 +401,16 @@ class Evictor:
         if decoded.message is not None:
             pairing = self._pairings.setdefault(node, PressureJoiner())
             self._feed_if_ready(
-                node, pairing.add_observation(decoded.message, listed=decoded.listed)
+                node, pairing.add_observation(decoded.message, is_retained=decoded.listed)
             )
 
     def _handle_pressure(self, _topic: str, decoded: DecodedMessage) -> None:
         node = decoded.parsed_topic.node
         if decoded.message is not None:
             pairing = self._pairings.setdefault(node, PressureJoiner())
-            self._feed_if_ready(node, pairing.add_pressure(decoded.message, listed=decoded.listed))
+            self._feed_if_ready(
+                node, pairing.add_pressure(decoded.message, is_retained=decoded.listed)
+            )
         elif node != self._context.node:  # the evaluator has expired a remote node
             self._pairings.pop(node, None)
             self._feed(node, NodeRemoved())
@@ -488,6 +502,7 @@ class Evictor:
             is_connected = self._context.is_connected()
             outage = self._outages.last_outage(now.boot_seconds, is_connected=is_connected)
             update = structs.replace(update, outage_boot_seconds=outage)
+
         if rules is None:
             return EvictorState(), ()
         state, effects = decide(rules, state, update, now)

@@ -49,11 +49,9 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
     layout = resolve_layout(state, update)
     if layout is None and rules.profile.verifies_readings:
         layout = Layout()  # An unreadable file system must not disable the other signals.
-    if (
-        update.listed
-        or layout is None
-        or pressure_sort_key(update.pressure) <= state.last_pass.pressure_key
-    ):
+
+    is_repeated = pressure_sort_key(update.pressure) <= state.last_pass.pressure_key
+    if update.listed or is_repeated or layout is None:
         return state, ()
     if is_superseded(rules, update) or evicted_instances.is_outdated(rules, state, update, now):
         return state, ()
@@ -173,6 +171,7 @@ def _apply_commands(
         rules, restores, operator_commands.restore_overrides(state, now), now
     )
     state = structs.replace(state, restores=restores)
+
     observed = isinstance(update, PressureUpdate) and not update.listed
     state, answers = operator_commands.update_answers(rules, state, now, observed=observed)
     return state, (*forget_effects, *cancellations, *answers)
@@ -190,6 +189,7 @@ def _remove_node(rules: Rules, state: EvictorState) -> Step:
         *restore_orders.retract_pending_order(rules, restores),
         *restore_orders.retract_forget_order(rules, restores),
     )
+
     return EvictorState(), (
         *requests,
         *order,

@@ -57,17 +57,21 @@ def _advance(mark: LowWaterMark | None, available: Number, now: Moment) -> LowWa
     current = Sample(at=now, available=available)
     if mark is None or available > mark.latest.available * RECOVERY_RATIO:
         return LowWaterMark(latest=current, checkpoints=((current,),) * len(SPACINGS_SECONDS))
+
     low = Sample(at=now, available=min(available, mark.latest.available))
-    rate, latest_rate, checkpoints = 0.0, 0.0, []
+    rate = latest_rate = 0.0
+    checkpoints = []
     for spacing, series in zip(SPACINGS_SECONDS, mark.checkpoints, strict=True):
         is_complete = elapsed_seconds(series[-1].at, now) >= spacing
         earlier = (series if is_complete else series[:-1])[-INTERVALS:]
         checkpoints.append((*earlier, low) if is_complete else series)
+
         if earlier and spacing == SPACINGS_SECONDS[0]:
             latest_rate = _slowest_decline((earlier[-1], current), spacing)
         if len(earlier) == INTERVALS:
             # Ending on the current value lets a recovery cancel the decline at once.
             rate = max(rate, _slowest_decline((*earlier, current), spacing))
+
     decline = Decline(
         low=low.available,
         per_second=rate,

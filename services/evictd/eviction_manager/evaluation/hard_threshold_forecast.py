@@ -63,6 +63,7 @@ def extend_history(
     """Add the current readings to the sample history. Pass an empty one after a gap or reboot."""
     configured = tuple(thresholds)
     hard = {threshold.signal for threshold in configured if threshold.hard}
+
     return {
         threshold.signal: _append_sample(
             history.get(threshold.signal, ()), readings[threshold.signal], now
@@ -77,11 +78,13 @@ def decline_per_second(samples: tuple[Sample, ...]) -> float | None:
 
     None unless it fell in both.
     """
+    # A newest sample that is too close to count can only show a recovery.
     intervals = list(pairwise(samples))
     if intervals and _interval_seconds(intervals[-1]) < INTERVAL_SECONDS_MIN:
         before, newest = intervals.pop()
         if newest.available > before.available:
             return None
+
     if len(intervals) < TREND_INTERVALS:
         return None
     slower = min(
@@ -109,9 +112,12 @@ def forecast_hard_breach(
     rate = decline_per_second(samples)
     if soft.hard or rate is None:
         return None
-    reading, limit_seconds = readings[soft.signal], remaining_seconds
+
+    reading = readings[soft.signal]
+    limit_seconds = remaining_seconds
     if soft.is_forecast and remaining_seconds > 0:
         limit_seconds = max(remaining_seconds, soft.wait_seconds - remaining_seconds)
+
     forecasts = (
         Forecast(
             hard=threshold,
@@ -139,6 +145,8 @@ def _measure_headroom(
     for threshold in thresholds:
         if not threshold.hard or threshold.signal != soft.signal:
             continue
+
+        # Ask whether the threshold would be met just below its own quantity.
         quantity = float(comparator.absolute(threshold.value, reading.capacity))
         below = structs.replace(reading, available=quantity - 1)
         if comparator.meets(threshold, {**readings, threshold.signal: below}, reclaim=False):

@@ -92,13 +92,12 @@ def note_reclaim(rules: Rules, state: EvaluatorState, status: OrderStatus) -> Ev
 
     Does nothing if an observation taken after the cleanup has already arrived.
     """
-    if (
-        rules.profile.recheck_revises_state
-        or status.state != OrderState.FINISHED
-        or not status.steps
-    ):
+    if rules.profile.recheck_revises_state:
+        return state  # Every sample is then evaluated in full.
+    if status.state != OrderState.FINISHED or not status.steps or status.finished is None:
         return state
-    if status.finished is None or state.pressure is None or state.last is None:
+
+    if state.pressure is None or state.last is None:
         return state
     if _is_earlier(status.finished, observation_moment(state.last)):
         return state

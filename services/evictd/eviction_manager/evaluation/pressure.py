@@ -73,25 +73,27 @@ def build_pressure(
     statuses = tuple(
         _build_threshold_status(comparator, evaluation, item) for item in evaluation.thresholds
     )
+
+    time = in_utc(observation.time)
+    conditions = tuple(
+        _build_condition(
+            kind, rules, state=state, evaluation=evaluation, statuses=statuses, time=time
+        )
+        for kind in ConditionType
+    )
+
+    # The kubelet samples every 10 s. A pass that was deferred needs its second sample at once.
+    delay_seconds: float | None = MINIMUM_INTERVAL_SECONDS
+    if not evaluation.observe_only:
+        delay_seconds = next_observation_seconds(state, observation, statuses)
+
     return Pressure(
         node=rules.node,
         time=now.utc,
         sequence=sequence_of(observation),
-        conditions=tuple(
-            _build_condition(
-                kind,
-                rules,
-                state=state,
-                evaluation=evaluation,
-                statuses=statuses,
-                time=in_utc(observation.time),
-            )
-            for kind in ConditionType
-        ),
+        conditions=conditions,
         thresholds=statuses,
-        next_observation_seconds=MINIMUM_INTERVAL_SECONDS
-        if evaluation.observe_only
-        else next_observation_seconds(state, observation, statuses),
+        next_observation_seconds=delay_seconds,
         observed=observation_moment(observation),
         interval_seconds=observation.interval_seconds,
     )
@@ -101,23 +103,20 @@ def mark_stale(pressure: Pressure, now: Now) -> Pressure:
     """Copy a Pressure message with every condition set to Unknown because observations stopped."""
     interval_seconds = pressure.interval_seconds or 0
     message = f"no observation for more than {GAP_INTERVALS} intervals of {interval_seconds:g} s"
-    return structs.replace(
-        pressure,
-        time=now.utc,
-        conditions=tuple(
-            NodeCondition(
-                type=condition.type,
-                status=ConditionStatus.UNKNOWN,
-                reason=ObservationStale.reason,
-                message=message,
-                last_transition_time=condition.last_transition_time
-                if condition.status == ConditionStatus.UNKNOWN
-                else now.utc,
-                last_observed=condition.last_observed,
-            )
-            for condition in pressure.conditions
-        ),
-    )
+
+    def mark_unknown(condition: NodeCondition) -> NodeCondition:
+        was_unknown = condition.status == ConditionStatus.UNKNOWN
+        return NodeCondition(
+            type=condition.type,
+            status=ConditionStatus.UNKNOWN,
+            reason=ObservationStale.reason,
+            message=message,
+            last_transition_time=condition.last_transition_time if was_unknown else now.utc,
+            last_observed=condition.last_observed,
+        )
+
+    conditions = tuple(map(mark_unknown, pressure.conditions))
+    return structs.replace(pressure, time=now.utc, conditions=conditions)
 
 
 def record_conditions(
@@ -128,11 +127,13 @@ def record_conditions(
     for condition in pressure.conditions:
         if condition.type not in CONDITION_EVENTS:
             continue  # A retained message from another publisher may have unknown types.
+
         kind = ConditionType(condition.type)
         earlier = state.conditions.get(kind)
         under_pressure = condition.status == ConditionStatus.TRUE
         if condition.status == ConditionStatus.UNKNOWN:
             under_pressure = earlier is not None and earlier.pressure
+
         conditions[kind] = ConditionMemory(
             status=condition.status, since=condition.last_transition_time, pressure=under_pressure
         )
@@ -147,14 +148,14 @@ def condition_events(state: EvaluatorState, pressure: Pressure) -> Iterator[Emit
     for condition in pressure.conditions:
         kind = ConditionType(condition.type)
         earlier = state.conditions.get(kind)
-        before = earlier is not None and earlier.pressure
-        if (
-            condition.status == ConditionStatus.UNKNOWN
-            or (condition.status == ConditionStatus.TRUE) is before
-        ):
+        had_pressure = earlier is not None and earlier.pressure
+        has_pressure = condition.status == ConditionStatus.TRUE
+        if condition.status == ConditionStatus.UNKNOWN or has_pressure is had_pressure:
             continue
+
         insufficient, sufficient = CONDITION_EVENTS[kind]
-        data = (sufficient if before else insufficient)(
+        event_type = insufficient if has_pressure else sufficient
+        data = event_type(
             message=condition.message or f"no {RESOURCE_NAMES[kind]} threshold is met any more",
             condition=condition.type,
             thresholds=tuple(_list_readings(pressure, kind)),
@@ -176,6 +177,7 @@ def stale_event(pressure: Pressure) -> Emit:
         sequence=pressure.sequence,
         interval_seconds=pressure.interval_seconds,
     )
+
     return emit(
         data,
         node=pressure.node,
@@ -206,6 +208,7 @@ def _build_condition(
     status, reason, message = _describe_condition(rules, evaluation, statuses, kind)
     earlier = state.conditions.get(kind)
     unchanged = earlier is not None and earlier.status == status
+
     return NodeCondition(
         type=kind,
         status=status,
@@ -222,22 +225,19 @@ def _describe_condition(
     """Return the status, reason and message of one node condition."""
     insufficient, sufficient = CONDITION_EVENTS[kind]
     if kind in evaluation.reported:
-        return (
-            ConditionStatus.TRUE,
-            insufficient.reason,
-            _describe_first_breach(evaluation, statuses, kind)
-            or _describe_transition_period(rules, kind),
-        )
+        breach = _describe_first_breach(evaluation, statuses, kind)
+        message = breach or _describe_transition_period(rules, kind)
+        return ConditionStatus.TRUE, insufficient.reason, message
+
+    # Without a usable reading, the kubelet would report the absence of pressure.
     for status in statuses:
         if status.signal in evaluation.evidence.impossible and condition_of(status.signal) is kind:
             message = f"{status.signal} is ignored: it must be between 0 and a positive capacity"
             return ConditionStatus.UNKNOWN, INVALID_READING, message
-    seen = any(condition_of(signal) is kind for signal in evaluation.readings)
-    return (
-        (ConditionStatus.FALSE, sufficient.reason, "")
-        if seen
-        else (ConditionStatus.UNKNOWN, NO_OBSERVATION, "")
-    )
+    if not any(condition_of(signal) is kind for signal in evaluation.readings):
+        return ConditionStatus.UNKNOWN, NO_OBSERVATION, ""
+
+    return ConditionStatus.FALSE, sufficient.reason, ""
 
 
 def _describe_first_breach(
@@ -251,6 +251,7 @@ def _describe_first_breach(
     ]
     if met and all(key in evaluation.subsided for key, _ in met):
         return f"{_describe_met_threshold(met[0][1])}, but the stalls have subsided"
+
     for key, status in met:
         # With a lead time, the evictor decides when to evict, and the grace period does not.
         if (forecast := evaluation.forecasts.get(key)) is not None and status.lead_seconds is None:
@@ -293,6 +294,7 @@ def _build_threshold_status(
     key = threshold_key(threshold)
     reading = evaluation.readings.get(threshold.signal)
     due = key in evaluation.due
+
     return ThresholdStatus(
         signal=threshold.signal,
         operator=threshold.operator,
@@ -330,17 +332,18 @@ def _build_terms(
     if not parts:
         return None
     current = evaluation.current_readings or evaluation.readings
-    return tuple(
-        ThresholdTerm(
+
+    def build_term(part: Part) -> ThresholdTerm:
+        reading = evaluation.readings.get(part.signal)
+        is_met = comparator.part_met(part, evaluation.readings)
+        return ThresholdTerm(
             signal=part.signal,
             value=value_text(part.value, part.signal),
-            available=None
-            if (reading := evaluation.readings.get(part.signal)) is None
-            else reading.available,
-            met=(met := comparator.part_met(part, evaluation.readings)),
-            subsided=met and not comparator.part_met(part, current),
+            available=None if reading is None else reading.available,
+            met=is_met,
+            subsided=is_met and not comparator.part_met(part, current),
             within_seconds=part.within_seconds,
-            quantity=_resolve_quantity(comparator, part, evaluation.readings.get(part.signal)),
+            quantity=_resolve_quantity(comparator, part, reading),
         )
-        for part in parts
-    )
+
+    return tuple(map(build_term, parts))

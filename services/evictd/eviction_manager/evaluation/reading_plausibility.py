@@ -49,16 +49,22 @@ def gather_evidence(
     """
     if not rules.profile.verifies_readings:
         return earlier
+
+    impossible = tuple(
+        signal
+        for signal, reading in observation.signals.items()
+        if signal not in readings and not _is_absent(signal, reading)
+    )
+
+    # A sample without pods says nothing new about whose stalls these are.
+    are_local = earlier.local_stalls
+    if observation.pods is not None:
+        are_local = are_stalls_local(readings, observation.pods)
+
     now = observation_moment(observation)
-    pods = observation.pods
-    local = earlier.local_stalls if pods is None else are_stalls_local(readings, pods)
     return Evidence(
-        impossible=tuple(
-            signal
-            for signal, reading in observation.signals.items()
-            if signal not in readings and not _is_absent(signal, reading)
-        ),
-        local_stalls=local and has_spare_memory(readings),
+        impossible=impossible,
+        local_stalls=are_local and has_spare_memory(readings),
         stalls=record_stalls(earlier.stalls, readings, now),
         low_water=update_low_water_marks(earlier.low_water, rules.thresholds, readings, now),
     )
@@ -71,16 +77,14 @@ def effective_readings(rules: Rules, observation: Observation) -> dict[str, Sign
     and whether impossible values are dropped.
     """
     view = rules.profile.memory_view
-    readings = {
-        signal: structs.replace(
-            reading,
-            available=reading.available
-            if view is None
-            else reading.views.get(view, reading.available),
-            time=None if reading.time_unknown else in_utc(reading.time or observation.time),
+    readings = {}
+    for signal, reading in observation.signals.items():
+        available = (
+            reading.available if view is None else reading.views.get(view, reading.available)
         )
-        for signal, reading in observation.signals.items()
-    }
+        time = None if reading.time_unknown else in_utc(reading.time or observation.time)
+        readings[signal] = structs.replace(reading, available=available, time=time)
+
     if not rules.profile.verifies_readings:
         return readings
     return {name: reading for name, reading in readings.items() if _is_possible(name, reading)}

@@ -42,6 +42,7 @@ def next_observation_seconds(
     intervals.extend(_propose_restart_intervals(observation.pods or ()))
     if observation.interval_seconds is not None:
         intervals.append(observation.interval_seconds)
+
     return max(MINIMUM_INTERVAL_SECONDS, round(min(intervals), 3)) if intervals else None
 
 
@@ -67,10 +68,11 @@ def _propose_intervals(
     if status.met:
         yield _interval_during_breach(status, now, elevated_seconds)
         return
+
     distance = status.available - status.quantity
     if 0 <= status.available < status.quantity * NEAR_RATIO:
         yield elevated_seconds
-    # A healthy host can stay below a combined soft threshold, where noise is no cause for haste.
+    # A healthy host can stay below a combined soft threshold, where noise needs no faster samples.
     if rate is not None and (distance >= 0 or not status.grace_period_seconds):
         yield distance / rate / SAMPLES_BEFORE_BREACH
     if distance < 0:

@@ -59,9 +59,12 @@ def carry_over_timers(
         return {}, ()
     if state.last is not None and has_rebooted(observation_moment(state.last), now):
         return {}, ()
+
     unresolved = tuple(item for item in thresholds if threshold_key(item) in state.unresolved)
     if not after_gap:
         return state.first_observed, unresolved
+
+    # The signal may have recovered unseen during the gap.
     waiting = {threshold_key(item) for item in thresholds if item.wait_seconds > 0}
     kept = {key: since for key, since in state.first_observed.items() if key not in waiting}
     return kept, tuple(item for item in unresolved if threshold_key(item) not in waiting)
@@ -99,4 +102,5 @@ def forecast_early_expiry(
         )
         for soft, remaining_seconds in remaining.items()
     }
+
     return {key: forecast for key, forecast in forecasts.items() if forecast is not None}

@@ -61,6 +61,7 @@ def with_current_stalls(
         older = [sample for sample in history if elapsed_seconds(sample.at, now) >= window]
         if not older:
             continue
+
         baseline = older[-1]
         for signal in baseline.readings.keys() & readings.keys():
             reading = readings[signal]
@@ -107,6 +108,7 @@ def are_stalls_local(readings: Readings, pods: Iterable[Pod]) -> bool:
     stalls = readings.get(PSI_MEMORY_FULL)
     if stalls is None:
         return False
+
     significant_percent = 100 * _average_fraction(stalls) * SIGNIFICANT_STALL_FRACTION
     explained = False
     for pod in filter(is_active, pods):

@@ -1,13 +1,14 @@
 """Evaluate one observation: which thresholds are met or due, and which node conditions apply.
 
-This corresponds to the first half of the kubelet's `synchronize`. `step` stores the result and
-`pressure` turns it into a message.
+This corresponds to the first half of the kubelet's `synchronize`. `observations` stores the result,
+and `pressure` turns it into a message.
 """
 
 from collections.abc import Collection, Mapping
 
 from msgspec import Struct
 
+from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.observations import has_gap
 from evictd.core.signals.filesystems import IMAGEFS_SIGNALS, with_containerfs
@@ -88,63 +89,98 @@ def evaluate_thresholds(
     readings = effective_readings(rules, observation)
     effective = effective_thresholds(rules, state, observation)
     evaluated = _first_pass_thresholds(rules, effective) if state.first_pass else effective
+
+    # Unlike the kubelet, evictd may have missed samples. What it knew before a gap proves nothing.
     after_gap = state.last is not None and has_gap(state.last, observation)
-    observe_only = after_gap and not _was_deferred_by_gap(state, evaluated)
-    known, unresolved = carry_over_timers(evaluated, state, now, after_gap=after_gap)
-    rebooted = state.last is not None and has_rebooted(observation_moment(state.last), now)
-    history = EvaluatorState() if after_gap or rebooted else state
+    has_restarted = state.last is not None and has_rebooted(observation_moment(state.last), now)
+    history = EvaluatorState() if after_gap or has_restarted else state
+    timers, unresolved = carry_over_timers(evaluated, state, now, after_gap=after_gap)
     evidence = gather_evidence(rules, history.evidence, observation, readings)
     comparator = evidence.apply_to(comparator_for(rules))
+
+    # 1. `thresholdsMet`. A threshold that was due stays met until its minimum reclaim is reached.
     met = comparator.met(evaluated, readings)
     if unresolved:
         met = merge_thresholds(met, comparator.met(unresolved, readings, reclaim=True))
-    observed = update_grace_timers([threshold_key(threshold) for threshold in met], known, now)
-    trail = (
-        extend_history(history.trail, evaluated, readings, now)
-        if rules.profile.slope_cuts_grace
-        else {}
+
+    # 2. `thresholdsFirstObservedAt` and `thresholdsMetGracePeriod`.
+    first_observed = update_grace_timers(map(threshold_key, met), timers, now)
+    due = find_due_thresholds(met, threshold_key, first_observed, now)
+
+    # 3. `nodeConditionsLastObservedAt` and `nodeConditionsObservedSince`. A condition does not
+    # wait for a grace period, and outlasts its thresholds by the transition period.
+    conditions = conditions_of([threshold.signal for threshold in met])
+    last_observed = update_last_observed(conditions, state.last_observed, now)
+    reported = find_recent_conditions(last_observed, rules.transition_seconds, now)
+
+    evaluation = Evaluation(
+        thresholds=effective,
+        readings=readings,
+        met=frozenset(first_observed),
+        met_with_reclaim=_keys(comparator.met(effective, readings, reclaim=True)),
+        due=tuple(map(threshold_key, due)),
+        fresh_signals=_find_fresh_signals(readings, state),
+        first_observed=first_observed,
+        last_observed=last_observed,
+        reported=frozenset(reported),
+        evidence=evidence,
     )
-    forecasts = forecast_early_expiry(
-        comparator, evaluated, remaining_grace_seconds(met, observed, now), readings, trail
-    )
-    due_keys = {
-        threshold_key(item) for item in find_due_thresholds(met, threshold_key, observed, now)
-    } | forecasts.keys()
+
+    # The kubelet has neither of the remaining steps.
+    if rules.profile.slope_cuts_grace:
+        trail = extend_history(history.trail, evaluated, readings, now)
+        evaluation = structs.replace(evaluation, trail=trail)
+    evaluation = _apply_trends(comparator, evaluation, evaluated, met, now)
+    return _defer_after_gap(evaluation, state, evaluated) if after_gap else evaluation
+
+
+def _apply_trends(
+    comparator: ThresholdComparator,
+    evaluation: Evaluation,
+    evaluated: tuple[Threshold, ...],
+    met: tuple[Threshold, ...],
+    now: Moment,
+) -> Evaluation:
+    """Let a steep decline end a grace period early, and let a decline that has ended prolong it."""
+    readings = evaluation.readings
+    remaining = remaining_grace_seconds(met, evaluation.first_observed, now)
+    forecasts = forecast_early_expiry(comparator, evaluated, remaining, readings, evaluation.trail)
+    due_keys = {*evaluation.due, *forecasts}
+
+    # A PSI average stays high for many seconds after the stalls have ended.
+    stalls = evaluation.evidence.stalls
+    current = with_current_stalls(readings, stalls, now)
     subsided: frozenset[str] = frozenset()
-    current = with_current_stalls(readings, evidence.stalls, now)
-    if met and evidence.stalls:
+    if met and stalls:
         subsided = _keys(met) - _keys(comparator.met(met, current, reclaim=True))
         due_keys -= subsided
+
+    # A forecast threshold is due only while its signal keeps falling.
     leads = {
         threshold_key(item): comparator.lead_seconds(item, readings)
         for item in met
         if item.is_forecast
     }
     due_keys -= {key for key, seconds in leads.items() if seconds is None}
-    conditions = update_last_observed(
-        conditions_of([threshold.signal for threshold in met]), state.last_observed, now
-    )
-    return Evaluation(
-        thresholds=effective,
-        readings=readings,
-        met=frozenset(observed),
-        met_with_reclaim=_keys(comparator.met(effective, readings, reclaim=True)),
-        due=()
-        if observe_only
-        else tuple(key for item in met if (key := threshold_key(item)) in due_keys),
-        fresh_signals=_find_fresh_signals(readings, state)
-        - (STALL_SIGNALS if after_gap else frozenset()),
-        first_observed=observed,
-        last_observed=conditions,
-        reported=frozenset(find_recent_conditions(conditions, rules.transition_seconds, now)),
-        trail=trail,
+
+    return structs.replace(
+        evaluation,
+        due=tuple(key for key in map(threshold_key, met) if key in due_keys),
         forecasts=forecasts,
-        observe_only=observe_only,
-        evidence=evidence,
         subsided=subsided,
         current_readings=current,
         leads={key: seconds for key, seconds in leads.items() if seconds is not None},
     )
+
+
+def _defer_after_gap(
+    evaluation: Evaluation, state: EvaluatorState, evaluated: tuple[Threshold, ...]
+) -> Evaluation:
+    """Wait for a second sample after a gap, such as a suspend, since the first may mislead."""
+    fresh_signals = evaluation.fresh_signals - STALL_SIGNALS
+    if _was_deferred_by_gap(state, evaluated):
+        return structs.replace(evaluation, fresh_signals=fresh_signals)
+    return structs.replace(evaluation, fresh_signals=fresh_signals, due=(), observe_only=True)
 
 
 def recheck_thresholds(rules: Rules, state: EvaluatorState, observation: Observation) -> Evaluation:
@@ -155,11 +191,14 @@ def recheck_thresholds(rules: Rules, state: EvaluatorState, observation: Observa
     readings = effective_readings(rules, observation)
     effective = effective_thresholds(rules, state, observation)
     comparator = comparator_for(rules)
+
+    # The conditions are those of the sample that began the pass.
     reported = find_recent_conditions(
         state.last_observed,
         rules.transition_seconds,
         observation_moment(state.judged or observation),
     )
+
     return Evaluation(
         thresholds=effective,
         readings=readings,
@@ -181,6 +220,7 @@ def effective_thresholds(
     thresholds = _applicable_thresholds(rules, state, observation)
     if state.layout is not None and not state.derived:
         return thresholds
+
     layout = state.layout or observation.layout
     if layout is None or layout.error is not None:
         return thresholds

@@ -76,18 +76,22 @@ def pressure_reason(
     pod_usage = _pod_consumer(resource, pod)
     containers = tuple(_containers_over_request(resource, pod))
     consumers = containers if pod_usage is None else (pod_usage, *containers)
+
     sentences = [
         f"The node was low on resource: {resource}. ",
         _describe_threshold(resource, fresh),
     ]
     sentences += [_describe_consumer(resource, consumer) for consumer in consumers]
+
+    # The kubelet annotates only a pod that has statistics.
+    annotations = {}
+    if pod.stats is not None:
+        annotations = _build_annotations(resource, pod_usage, containers).encode()
     return Reason(
         signal=signal,
         message="".join(sentences),
         message_kind=MessageKind.PRESSURE,
-        annotations={}
-        if pod.stats is None
-        else _build_annotations(resource, pod_usage, containers).encode(),
+        annotations=annotations,
     )
 
 
@@ -130,7 +134,8 @@ def _container_usage(resource: Resource, entry: ContainerStatistics) -> Number |
         return None if entry.memory is None else entry.memory.working_set_bytes
     if resource is not Resource.EPHEMERAL_STORAGE or entry.rootfs is None or entry.logs is None:
         return None
-    layer, logs = entry.rootfs.used_bytes, entry.logs.used_bytes
+    layer = entry.rootfs.used_bytes
+    logs = entry.logs.used_bytes
     return None if layer is None or logs is None else layer + logs
 
 
@@ -187,11 +192,14 @@ def build_pressure_request(
     following = following[:FOLLOWING_MAX]
     if following:
         reason = add_annotations(reason, RequestAnnotations(following=following))
+
     grace_seconds = pressure_grace_seconds(rules, pod, hard=hard)
     kind = RequestType.HARD if hard else RequestType.SOFT
     spec = _build_spec(
         rules, NODE_PRESSURE, pod, kind=kind, grace_seconds=grace_seconds, reason=reason
     )
+
+    # Responders could otherwise delay a soft eviction without a limit.
     if not hard and rules.soft_deadline_seconds:
         spec = structs.replace(
             spec, type=RequestType.SOFT_WITH_DEADLINE, deadline_seconds=rules.soft_deadline_seconds
@@ -215,7 +223,8 @@ def build_restart_request(
     rules: Rules, pod: Pod, reason: Reason, *, hard: bool, now: Now
 ) -> TrackedRequest:
     """Build the request for `restartAbove`: with the pod's own grace period, or hard with none."""
-    kind, grace_seconds = (RequestType.HARD, 0) if hard else (RequestType.SOFT, None)
+    kind = RequestType.HARD if hard else RequestType.SOFT
+    grace_seconds = 0 if hard else None
     spec = _build_spec(
         rules, RESTART_ABOVE, pod, kind=kind, grace_seconds=grace_seconds, reason=reason
     )
@@ -246,7 +255,9 @@ def recover_request(retained: RetainedRequest, now: Now) -> TrackedRequest | Non
     spec = retained.request.spec
     if parsed is None or parsed.kind is not topics.REQUEST or spec.target.pod is None:
         return None
-    namespace, name = parsed.names["namespace"], parsed.names["name"]
+
+    namespace = parsed.names["namespace"]
+    name = parsed.names["name"]
     target = spec.target.pod
     return TrackedRequest(
         topic=retained.topic,

@@ -9,6 +9,8 @@ def pressure_grace_seconds(rules: Rules, pod: Pod, *, hard: bool) -> int | None:
     pod_grace = pod.termination_grace_period_seconds
     if hard:
         return _hard_grace_seconds(rules, pod_grace)
+
+    # `evictionMaxPodGracePeriod` caps a soft eviction.
     cap = rules.maximum_pod_grace_seconds
     if cap < 0 and rules.profile.negative_soft_cap_is_own:
         return pod_grace

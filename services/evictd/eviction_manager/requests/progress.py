@@ -106,11 +106,14 @@ def _is_obsolete(
 ) -> bool:
     if is_from_other_mode(rules, request):
         return True
+
+    # A finished dry run is kept while its cause lasts, so that it is not repeated.
     dry_run_ended = request.finished or (request.dry_run and request.gone)
     if not dry_run_ended or request.signal == RESTART_SIGNAL:
         return False
     if request.resource is not None:
         return _has_stayed_clear(rules, state, request, state.last_pass.observed)
+
     pods = update.observation.pods or ()
     violations = find_violations(pods, layout, lambda pod: pod.uid == request.pod.uid)
     return not violations
@@ -122,6 +125,7 @@ def _mark_gone_targets(
     """Stop waiting for eviction targets that are missing from a complete pod list."""
     if update.observation.pods is None or not update.observation.pods_complete:
         return state
+
     listed = {pod.uid for pod in update.observation.pods} | process_uids(update.observation)
     for request in state.evictions.requests:
         if not request.gone and request.pod.uid not in listed:
@@ -221,6 +225,7 @@ def _withdraw_unneeded(rules: Rules, state: State, observed: Moment, now: Now) -
     for request in state.evictions.requests:
         if request.withdrawn or request.resource is None or request.gone:
             continue
+
         held = state.hold(request.pod, hard=request.hard, now=now) is not None
         if held or _has_stayed_clear(rules, state, request, observed):
             withdrawal = mark_withdrawn(request)
@@ -258,12 +263,13 @@ def handle_request_status(
     request = state.request(update.topic)
     status = update.status
     if status is None:
-        spent = {
+        finished = {
             topic: uid
             for topic, uid in state.evictions.finished_request_uids.items()
             if topic != update.topic
         }
-        return state.with_evictions(finished_request_uids=spent), ()
+        return state.with_evictions(finished_request_uids=finished), ()
+
     outcome = request_outcome(status)
     if outcome is None or state.evictions.finished_request_uids.get(update.topic) == status.uid:
         return state, ()
@@ -271,10 +277,12 @@ def handle_request_status(
         return state, (Retract(topic=update.topic),)
     if outcome is RequestOutcome.DRY_RUN:
         return state.with_request(structs.replace(request, finished=True)), ()
-    spent = keep_newest(
+
+    # The retained status can be delivered again, and must then not end a newer request.
+    finished = keep_newest(
         {**state.evictions.finished_request_uids, request.topic: status.uid}, ENTRIES_MAX
     )
-    state = state.without_request(request.topic).with_evictions(finished_request_uids=spent)
+    state = state.without_request(request.topic).with_evictions(finished_request_uids=finished)
     ended = now if status.final_time is None else structs.replace(now, utc=status.final_time)
     state, events = _record_outcome(policy, rules, state, request, outcome, now=ended)
     return state, (Retract(topic=request.topic), *events)
@@ -283,19 +291,21 @@ def handle_request_status(
 def handle_eviction(state: State, update: EvictionUpdate) -> State:
     """Track which pods are being evicted or have been evicted, by any requester."""
     name = f"{update.namespace}/{update.name}"
-    others = {key: uid for key, uid in state.evictions.target_uids.items() if key != name}
+    targets = {key: uid for key, uid in state.evictions.target_uids.items() if key != name}
     eviction = update.eviction
     pod = None if eviction is None else eviction.spec.target.pod
-    if eviction is not None and pod is not None and not eviction.status.dry_run:
-        if is_condition_true(eviction.status.conditions, RequestConditionType.TARGET_EVICTED):
-            state = state.with_evicted(pod.uid)
-        elif not is_eviction_finished(eviction.status.conditions):
-            others[name] = pod.uid
-            if name not in state.evictions.target_uids and (
-                orphan := _find_orphan(state, eviction, pod)
-            ):
-                state = state.with_evictions(orphans={**state.evictions.orphans, name: orphan})
-    return state.with_evictions(target_uids=others)
+    if eviction is None or pod is None or eviction.status.dry_run:
+        return state.with_evictions(target_uids=targets)
+
+    conditions = eviction.status.conditions
+    if is_condition_true(conditions, RequestConditionType.TARGET_EVICTED):
+        state = state.with_evicted(pod.uid)
+    elif not is_eviction_finished(conditions):
+        targets[name] = pod.uid
+        is_new = name not in state.evictions.target_uids
+        if is_new and (orphan := _find_orphan(state, eviction, pod)):
+            state = state.with_evictions(orphans={**state.evictions.orphans, name: orphan})
+    return state.with_evictions(target_uids=targets)
 
 
 def _find_orphan(state: ManagerState, eviction: Eviction, pod: PodTarget) -> Orphan | None:
@@ -313,20 +323,21 @@ def _find_orphan(state: ManagerState, eviction: Eviction, pod: PodTarget) -> Orp
 
 def _follow_orphans(state: State, now: Now) -> State:
     """Start the wait for each orphaned eviction, and end it like that for a tracked request."""
+    targets = state.evictions.target_uids
     if not state.evictions.orphans:
         return state
-    if state.evictions.orphans.keys() - state.evictions.target_uids.keys():
+    if state.evictions.orphans.keys() - targets.keys():
         gone = Instant(moment=state.last_pass.observed, boot_seconds=now.boot_seconds)
         state = state.with_evictions(last_victim_exit=gone)
+
+    # An eviction that has a request again is no orphan any more.
     requested = {request.pod.uid for request in state.evictions.requests}
-    orphans = {
-        name: structs.replace(orphan, since_boot_seconds=since)
-        for name, orphan in state.evictions.orphans.items()
-        if name in state.evictions.target_uids
-        and state.evictions.target_uids[name] not in requested
-        if now.boot_seconds - (since := min(orphan.since_boot_seconds, now.boot_seconds))
-        < HARD_WAIT_SECONDS
-    }
+    orphans = {}
+    for name, orphan in state.evictions.orphans.items():
+        since = min(orphan.since_boot_seconds, now.boot_seconds)
+        is_running = name in targets and targets[name] not in requested
+        if is_running and now.boot_seconds - since < HARD_WAIT_SECONDS:
+            orphans[name] = structs.replace(orphan, since_boot_seconds=since)
     return state.with_evictions(orphans=orphans)
 
 
@@ -340,6 +351,7 @@ def skip_blocked_victim(
     eviction = update.eviction
     if eviction is None or is_eviction_finished(eviction.status.conditions):
         return state, ()
+
     target = eviction.spec.target.pod
     causes = (
         entry.setback.cause
@@ -348,6 +360,7 @@ def skip_blocked_victim(
     )
     if target is None or (why := BLOCKING_CAUSES.get(next(causes, ""))) is None:
         return state, ()
+
     effects = []
     for request in state.evictions.requests:
         if request.pod.uid == target.uid and request.resource is not None and not request.withdrawn:

@@ -39,14 +39,18 @@ def wait_reason(
             if request.dry_run or request.finished:
                 return f"{name} would have been evicted for this threshold breach"
             return f"{name} is being evicted"
+
     for orphan in state.evictions.orphans.values():
         is_relevant = orphan.resource in (None, resource_of(threshold.signal))
         if is_relevant and (orphan.hard or not is_hard_threshold(threshold)):
             return f"{orphan.target} is being evicted"
+
+    # The kubelet has no such pause, because it has waited for the pod's cleanup.
     gone = state.evictions.last_victim_exit
     settle_seconds = context.rules.profile.settle_seconds
     if gone is None or not settle_seconds:
         return None
+
     waited = context.now.boot_seconds - gone.boot_seconds
     if gone.moment is not None and state.last_pass.observed is not None:
         if has_rebooted(gone.moment, state.last_pass.observed):

@@ -127,6 +127,7 @@ def build_failure(
         every_life=every_life,
         soft=soft,
     )
+
     return Failure(
         told=published,
         until_boot_seconds=now.boot_seconds + SKIP_SECONDS,

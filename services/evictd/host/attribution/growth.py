@@ -101,8 +101,10 @@ class Growth(Struct, frozen=True, kw_only=True, dict=True):
         """How long the rise has taken, without any drift just above the baseline before it."""
         level = self.levels[0] + DRIFT_FRACTION * self.amount
         index = max(1, bisect_right(self.levels, level, hi=len(self.levels) - 1))
-        low, high = self.levels[index - 1], self.levels[index]
-        start, end = self.times[index - 1], self.times[index]
+
+        # Interpolate the time at which the usage passed that level.
+        low, high = self.levels[index - 1 : index + 1]
+        start, end = self.times[index - 1 : index + 1]
         reached = start + (end - start) * (level - low) / (high - low) if high > low else start
         return min(self.seconds, (self.times[-1] - reached) / (1 - DRIFT_FRACTION))
 
@@ -122,6 +124,8 @@ class Growth(Struct, frozen=True, kw_only=True, dict=True):
         duration = max(STEADY_SECONDS, self.seconds * STEADY_FRACTION)
         rise = self.amount * min(1, duration / self.seconds) * STEADY_FRACTION
         least = self.levels[0] + self.amount * STEADY_FRACTION
+
+        # Compare each level with the one that followed `duration` later.
         spans = (
             (level, self._level_at(time + duration))
             for time, level in zip(self.times, self.levels, strict=True)
@@ -153,17 +157,23 @@ class Timeline:
         series = history.series[name]
         offset = len(history.times) - len(series.usage)
         last = len(history.times) - 1
+
+        # Find the first sample of this instance. The series is aligned with the newest time.
         first = min(bisect_left(history.times, series.since_seconds, offset), last)
         reset_seconds = series.since_seconds - SPACING_SECONDS_MIN
         if offset < first < last and history.times[first - 1] < reset_seconds:
             first += 1  # This interval was merged with one from before the reset, and has its peak.
         while first < last and series.initial is not None and not series.usage[first - offset]:
             first += 1  # It has not started again yet.
-        self.times, self.usage = history.times[first:], series.usage[first - offset :]
+        self.times = history.times[first:]
+        self.usage = series.usage[first - offset :]
+
+        # Begin with the usage that the consumer has inherited, so that its first rise counts.
         started = max(series.since_seconds, history.times[max(0, first - 1)])
         if series.initial is not None and started < self.times[0]:
             self.times = (started, *self.times)
             self.usage.insert(0, series.initial)
+
         self._initial = series.initial
         self._inherited_steady = series.steady
         self._held = series.held
@@ -185,17 +195,23 @@ class Timeline:
         the last 24 hours. Its baseline is 300Mi. Another has leaked evenly from 100Mi to 600Mi in
         the 50 minutes of its life. Its periods last 10 minutes, so its baseline is 200Mi.
         """
-        start, end = self.times[0], self.fitted_until
+        start = self.times[0]
+        end = self.fitted_until
         days = (end - number * DAY_SECONDS for number in range(1, BASELINE_DAYS + 1))
         known = [day for day in days if day - start >= DAY_SECONDS / 2]
         if self._initial and len(known) < 2:
             return self._initial
+
+        # A day on which the consumer did not run has a peak of 0, and does not count.
         peaks = [peak for day in known if (peak := self._find_peak(day - DAY_SECONDS, day))]
         if len(peaks) >= 2:
             return min(peaks)
+
+        # A young consumer has no two days, so equal parts of its life take their place.
         ends = (start + (end - start) * part / YOUNG_PERIODS for part in range(1, YOUNG_PERIODS))
         first, *later = (self._find_peak(*period) for period in pairwise((-inf, *ends)))
-        return max(self._initial or 0, min((first, *filter(None, later), *peaks)))
+        lowest_peak = min((first, *filter(None, later), *peaks))
+        return max(self._initial or 0, lowest_peak)
 
     @property
     def usual(self) -> float:
@@ -219,18 +235,24 @@ class Timeline:
         rise = self._end_at_final_peak().measure_growth(baseline)
         if rise is not None and (plateau := rise.find_plateau(below)) is not None:
             return plateau
+
+        # The growth has no plateau, so look at the time before it began.
         growth = self.measure_growth(baseline)
         start = self.times[0]
         end = min(self.fitted_until, inf if growth is None else growth.times[0])
         if end - start < STEADY_SECONDS:
             return self._inherited_steady
+
         # The first half covers a warm-up, and the last quarter the beginning of the growth.
         # The value at `start` is left out, because it can be an inherited baseline.
         quarter = (end - start) / 4
-        earlier, later = (self._find_peak(start, end - count * quarter) for count in (2, 1))
+        earlier = self._find_peak(start, end - 2 * quarter)
+        later = self._find_peak(start, end - quarter)
         rate = 0 if growth is None else growth.amount / growth.seconds
-        if later - earlier > max(rate * quarter * STEADY_FRACTION, later * DRIFT_FRACTION):
+        tolerance = max(rate * quarter * STEADY_FRACTION, later * DRIFT_FRACTION)
+        if later - earlier > tolerance:
             return self._inherited_steady
+
         if baseline != self._initial:
             return baseline or None
         return max(min(baseline, later), self._inherited_steady or 0) or None
@@ -245,6 +267,8 @@ class Timeline:
         growth = self._end_at_final_peak().measure_growth(baseline)
         if growth is None:
             return inherited
+
+        # Add up the time that was spent at each level, from the highest down.
         intervals = zip(self.usage[1:], pairwise(self.times), strict=True)
         spans = sorted(
             (
@@ -257,6 +281,7 @@ class Timeline:
         totals = list(accumulate(seconds for _, seconds in spans))
         if (index := bisect_left(totals, HELD_SECONDS)) == len(spans):
             return inherited
+
         level = spans[index][0]
         if inherited is not None and inherited.usage >= level:
             return inherited
@@ -277,11 +302,13 @@ class Timeline:
         held = self._held
         if held is None or (baseline := self.baseline) != self._initial:
             return None
+
         margin = (held.usage - baseline) * SETTLED_FRACTION
         samples = zip(self.times, self.usage, strict=True)
         reached = next(
             (time for time, usage in samples if usage >= held.usage - margin), self.times[-1]
         )
+
         is_prompt = reached - self.times[0] <= held.seconds * SETTLED_FRACTION
         return held.usage if is_prompt and self.usage[-1] <= held.usage + margin else None
 
@@ -289,7 +316,8 @@ class Timeline:
         """Drop the samples of an exit. Growth is capped at the last one, which would look level."""
         count = len(self.usage) - self.usage[::-1].index(self.final_peak)
         result = copy(self)
-        result.times, result.usage = self.times[:count], self.usage[:count]
+        result.times = self.times[:count]
+        result.usage = self.usage[:count]
         result.fitted_until = min(self.fitted_until, result.times[-1])
         return result
 
@@ -310,9 +338,12 @@ class Timeline:
         current = float(self.usage[-1])
         if current <= before or len(times) < 2:
             return None
+
+        # The rise began at the last sample within the level.
         first = max(0, bisect_right(times, self.fitted_until - WINDOW_SECONDS) - 1)
         start = next((i for i in range(len(times) - 2, first, -1) if usage[i] <= before), first)
         seconds = times[-1] - times[start]
+
         # A level that was reached before is settled, unless that was briefer than the present rise.
         earlier = (times[i] - times[i - 1] for i in range(first + 1, start) if usage[i] > before)
         if sum(earlier) >= seconds:
@@ -330,15 +361,18 @@ class Timeline:
 
     def measure_build(self) -> Growth | None:
         """Return a build's growth. That earlier builds have fitted makes none of it usual."""
-        times, usage = self.times, self.usage
+        times = self.times
+        usage = self.usage
         first = min(bisect_left(times, self.fitted_until - BUILD_SECONDS), len(times) - 1)
         before = 0 if first == 0 and self._initial is not None else min(usage[first:])
         if usage[-1] <= before or len(times) < 2:
             return None
+
         start = next((i for i in range(len(times) - 2, 0, -1) if usage[i] <= before), 0)
         return self._trace(start, before, times[-1] - times[start], -inf)
 
     def _trace(self, start: int, before: float, seconds: float, fitted_until: float) -> Growth:
+        # Follow the running peak, but never above the present usage.
         peaks = list(accumulate(self.usage[start + 1 :], max, initial=before))
         current = float(self.usage[-1])
         reached = bisect_right(peaks, current)
