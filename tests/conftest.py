@@ -19,7 +19,9 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 from looptime._internal import plugin as looptime_plugin
 
-pytest.register_assert_rewrite("tests.infra.bus_contract", "tests.runtimes.runtime_contract")
+pytest.register_assert_rewrite(
+    "tests.unit.infra.bus_contract", "tests.unit.runtimes.runtime_contract"
+)
 
 # Ignore the developer's own evictd and container engine settings.
 for name in tuple(os.environ):
@@ -55,25 +57,25 @@ ORDER_SEED = 1
 """Shuffles the tests in the same way in every run, unless `--randomly-seed` is given."""
 
 LONG_MODULES = (
-    "lab/test_walkthrough.py",
-    "lab/test_reclaim_during_deployments.py",
-    "lab/test_first_host.py",
-    "lab/test_changing_host.py",
-    "lab/test_proxies.py",
-    "lab/test_open_problems.py",
-    "lab/test_process_eviction.py",
-    "lab/test_compose_acceptance.py",
-    "lab/test_compose.py",
-    "lab/test_single_container.py",
-    "lab/test_fresh_clone.py",
-    "lab/test_install.py",
-    "lab/test_install_safeguards.py",
-    "lab/test_uninstall.py",
-    "lab/test_example_projects.py",
-    "lab/test_dashboard_restart.py",
-    "lab/test_smoke.py",
-    "lab/test_last_resort.py",
-    "lab/test_compose_full_disk.py",
+    "lab/deployments/test_walkthrough.py",
+    "lab/disks/test_reclaim_during_deployments.py",
+    "lab/deployments/test_first_host.py",
+    "lab/evictions/test_changing_host.py",
+    "lab/evictions/test_proxies.py",
+    "lab/evictions/test_open_problems.py",
+    "lab/evictions/test_process_eviction.py",
+    "lab/deployments/test_compose_acceptance.py",
+    "lab/deployments/test_compose.py",
+    "lab/deployments/test_single_container.py",
+    "lab/deployments/test_fresh_clone.py",
+    "lab/deployments/test_install.py",
+    "lab/deployments/test_install_safeguards.py",
+    "lab/deployments/test_uninstall.py",
+    "lab/deployments/test_example_projects.py",
+    "lab/dashboards/test_dashboard_restart.py",
+    "lab/deployments/test_smoke.py",
+    "lab/evictions/test_last_resort.py",
+    "lab/deployments/test_compose_full_disk.py",
     "integration/test_walkthrough.py",
     "integration/contract/test_forged_messages.py",
     "integration/scenarios/test_crash_recovery.py",
@@ -86,16 +88,16 @@ LONG_MODULES = (
     "integration/scenarios/test_holds.py",
     "integration/test_notifications.py",
     "integration/test_usage_history.py",
-    "evictor/pressure/test_last_resort.py",
-    "evictor/restore/test_restore_plans.py",
+    "unit/host/pressure/test_last_resort.py",
+    "unit/host/restore/test_restore_plans.py",
     "simulation/test_properties.py",
     "integration/test_readme.py",
-    "responder/test_step_properties.py",
-    "evictor/test_node_properties.py",
-    "evaluator/test_state_machine.py",
-    "controller/test_invariants.py",
-    "config/test_properties.py",
-    "evictor/test_properties.py",
+    "unit/responder/test_step_properties.py",
+    "unit/evictor/test_node_properties.py",
+    "unit/evaluator/test_state_machine.py",
+    "unit/eviction_requests/test_invariants.py",
+    "unit/config/test_properties.py",
+    "unit/evictor/test_properties.py",
     "simulation/test_budgets.py",
 )
 """Start first, in this order, so that no parallel run ends with one worker in a long module."""

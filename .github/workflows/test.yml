@@ -65,7 +65,7 @@ jobs:
         run: |
           sudo apt-get update
           sudo apt-get install --yes --no-install-recommends mosquitto-clients
-      # tests/lab/test_deployments_job.py runs the same commands on stand-in base images.
+      # tests/lab/deployments/test_deployments_job.py runs the same commands on stand-in base images.
       - run: .ci/deployments build
       - run: .ci/deployments stack
       - run: .ci/deployments single

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 from tests.compat.conftest import FIXTURES, for_releases_with
 from tests.compat.stored_formats import find_lost_fields
-from tests.evictor.harnesses.evictor import NODE
-from tests.evictor.harnesses.restore import RestoreHarness, only_order, restored_names
+from tests.unit.evictor.harnesses.evictor import NODE
+from tests.unit.evictor.harnesses.restore import RestoreHarness, only_order, restored_names
 
 from evictd.config import load_text, rules_of
 from evictd.evictor.inputs import RecoveredState, StoppedUpdate

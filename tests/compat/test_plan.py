@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from msgspec import structs
-from tests.evictor.harnesses.evictor import EvictorHarness, StepResult, rules_of
+from tests.unit.evictor.harnesses.evictor import EvictorHarness, StepResult, rules_of
 
 from evictd.evictor.step import decide
 from evictd.host.state import EvictorState

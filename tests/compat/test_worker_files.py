@@ -11,10 +11,10 @@ import msgspec
 import pytest
 from tests.compat.conftest import for_releases_with, read_recording_time
 from tests.compat.stored_formats import find_lost_fields
-from tests.gateway.notifications.outbox_harness import Gateway
-from tests.responder.builtin.fake_node import WEB, FakeNode
-from tests.responder.builtin.outages import list_events, list_failures, sample
-from tests.responder.builtin.proxied_node import Shop
+from tests.unit.gateway.notifications.outbox_harness import Gateway
+from tests.unit.responder.builtin.fake_node import WEB, FakeNode
+from tests.unit.responder.builtin.outages import list_events, list_failures, sample
+from tests.unit.responder.builtin.proxied_node import Shop
 
 from evictd.app.saved_references import read_references
 from evictd.gateway.notifications import saved_notices

@@ -17,9 +17,9 @@ PLAIN = Boot(
     memory_mib=2048,
     scenarios=(
         "tests/guest/scenario_kernel.py",
-        "tests/lab/test_cgroup_runtime.py::TestCgroupRuntime",
-        "tests/lab/test_collector.py",
-        "tests/lab/test_memcg_notification.py",
+        "tests/lab/runtimes/test_cgroup_runtime.py::TestCgroupRuntime",
+        "tests/lab/runtimes/test_collector.py",
+        "tests/lab/runtimes/test_memcg_notification.py",
         "tests/guest/scenario_swap_and_psi.py",
         "tests/guest/scenario_pressure.py",
         "tests/guest/scenario_docker.py",

@@ -14,7 +14,7 @@ import pytest_asyncio
 from tests.guest.bare_image import MOUNT
 from tests.guest.podman import ADDRESS, EXITS_ON_SIGTERM, IGNORES_SIGTERM, IMAGE, podman_service
 from tests.guest.units import off_loop
-from tests.runtimes.runtime_contract import RuntimeContract, running
+from tests.unit.runtimes.runtime_contract import RuntimeContract, running
 
 from evictd.collector.sources.workloads import read_memory_statistics
 from evictd.core.effects import StopResult

@@ -20,8 +20,8 @@ from tests.guest.podman import (
 )
 from tests.guest.units import off_loop, systemctl, unit_property
 from tests.lab.projects import HOLD
-from tests.runtimes.runtime_contract import listed
-from tests.runtimes.systemd.systemd_double import select_units
+from tests.unit.runtimes.runtime_contract import listed
+from tests.unit.runtimes.systemd.systemd_double import select_units
 
 from evictd.collector.sources.workloads import read_memory_statistics
 from evictd.core.effects import StartResult, StopResult

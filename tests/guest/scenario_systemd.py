@@ -11,8 +11,8 @@ from pathlib import Path
 import anyio
 import pytest
 from tests.guest.units import off_loop, start, systemctl, unit_property
-from tests.runtimes.runtime_contract import STARTS, RuntimeContract, killed_after
-from tests.runtimes.systemd.systemd_double import Services, select_units
+from tests.unit.runtimes.runtime_contract import STARTS, RuntimeContract, killed_after
+from tests.unit.runtimes.systemd.systemd_double import Services, select_units
 
 from evictd.core.effects import StartResult, StopResult
 from evictd.runtimes import Workload

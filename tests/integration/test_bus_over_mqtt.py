@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from aiomqtt import Client, ProtocolVersion
-from tests.infra.bus_contract import NODE, BusContract, Pair
+from tests.unit.infra.bus_contract import NODE, BusContract, Pair
 
 from evictd.infra.bus import Router
 from evictd.infra.bus.address import parse_address

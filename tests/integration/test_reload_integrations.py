@@ -10,7 +10,7 @@ from anyio.from_thread import start_blocking_portal
 from tests.integration.deployment import ROLES, LastValidDeployment, until
 from tests.integration.fake_cgroups import create_cgroups
 from tests.integration.monitored_node import run_webhook
-from tests.runtimes.docker.image_engine import ImageEngine
+from tests.unit.runtimes.docker.image_engine import ImageEngine
 
 from evictd_schemas import Event
 from lab.ports import free_port

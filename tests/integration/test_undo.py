@@ -8,7 +8,7 @@ from uuid import uuid4
 import anyio
 import pytest
 from msgspec import structs
-from tests.responder.factories import make_work
+from tests.unit.responder.factories import make_work
 
 from evictd.client import connect
 from evictd.infra.bus.address import parse_address

@@ -12,8 +12,8 @@ from lab.cgroups import make_capped_cgroup
 @pytest.fixture
 def host():
     """A cgroup of 1Gi that stands for the host."""
-    assert os.getppid() == 1, "run this file through tests/lab/test_last_resort.py"
-    assert os.getpid() == 2, "run this file through tests/lab/test_last_resort.py"
+    assert os.getppid() == 1, "run this file through tests/lab/evictions/test_last_resort.py"
+    assert os.getpid() == 2, "run this file through tests/lab/evictions/test_last_resort.py"
     cgroup = make_capped_cgroup(f"evictd-test-{uuid4().hex[:8]}")
     try:
         yield cgroup

@@ -21,7 +21,7 @@ LINTERS = [
     "mkdocs build --strict",
 ]
 PREPARATION = ["engine.sh packages", "engine.sh base"]
-SMOKE_TEST = "test tests/lab/test_smoke.py --durations=4"
+SMOKE_TEST = "test tests/lab/deployments/test_smoke.py --durations=4"
 RECORDER = """#!/bin/sh
 call=$(echo "${0##*/}" "$@")
 echo "$call" >>calls

@@ -13,7 +13,8 @@ from pathlib import Path
 
 import looptime
 import pytest
-from tests.gateway.notifications.events import (
+from tests.simulation.scenario_events import record_scenario
+from tests.unit.gateway.notifications.events import (
     API,
     DISK,
     HOUR,
@@ -33,8 +34,7 @@ from tests.gateway.notifications.events import (
     restore,
     stop,
 )
-from tests.problems.examples import STATES
-from tests.simulation.scenario_events import record_scenario
+from tests.unit.problems.examples import STATES
 
 from evictd.core import structs
 from evictd.core.events import cleanups, evictions, kernel, pressure, restores, warnings, workers

@@ -3,7 +3,7 @@
 docs/development/from-sample-to-restore.md#attribution has an overview.
 
 Each special case remains because a realistic incident goes wrong without it. Their tests are in
-`tests/evictor/`:
+`tests/unit/host/`:
 
 - Time in a shortage settles nothing: `test_leak_that_has_exhausted_the_host_costs_no_bystander`
 - A shortage begins before a lagging threshold:

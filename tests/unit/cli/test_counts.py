@@ -1,0 +1,84 @@
+"""`status`, `report`, `history` and the dashboard agree about the same evictions."""
+
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+from uuid import uuid4
+
+import msgspec
+import pytest
+from click.testing import Result
+from tests.unit.cli.journals import journal_with
+from tests.unit.cli.recorded_incidents import event, pressure, record
+from tests.unit.cli.status_screens import offline_screen
+from tests.unit.views.bus import EVICTED, NODE, failed
+
+from evictd.app import event_log
+from evictd.core.events.definition import EventData
+from evictd.core.events.envelope import emit
+from evictd.core.events.restarts import RestartFailed, RestartFailure
+from evictd.core.events.restores import StillStopped
+from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd.gateway.node_history import load_local_history
+from evictd_schemas import Eviction
+from evictd_schemas.topics import Role
+
+Run = Callable[..., Result]
+NOW = datetime.now(UTC).replace(microsecond=0)
+RESTART = {"restart": True, "responders": [{"name": DEFAULT_RESPONDER, "restarting": True}]}
+
+
+def finish(minutes_ago: int, conditions: Any = EVICTED, **status: Any) -> Eviction:
+    ended = {"lastTransitionTime": NOW - timedelta(minutes=minutes_ago)}
+    message = {
+        "metadata": {"namespace": "shop", "name": f"pod-{minutes_ago}-web", "uid": str(uuid4())},
+        "spec": {"target": {"pod": {"name": "web", "uid": str(uuid4())}}},
+        "status": {"node": NODE, "conditions": [item | ended for item in conditions], **status},
+    }
+    return msgspec.convert(message, Eviction)
+
+
+def test_requests_are_counted_apart_from_automatic_evictions(
+    offline_run: Run, host_root: Path
+) -> None:
+    automatic = finish(60, reason={"signal": "memory.available"})
+    canceled = finish(5, failed("CanceledDueToNoRequesters", ""))
+    requested = finish(40), finish(30, **RESTART), finish(20, **RESTART)
+    journal = journal_with(host_root, automatic, *requested, canceled)
+    record(host_root, pressure(2, "True"), event(1, "Evicted"), event(0.5, "Evicted", signal=None))
+
+    counts = "1 automatic eviction, 1 stop on request, 2 restarts on request"
+    assert f"Stopped by evictd: {counts}\n" in offline_run("report").stdout
+    assert f"last 24h:    {counts}" in offline_screen(journal)
+    assert ", ".join(load_local_history(NODE, journal.parent).describe_last_day(NOW)) == counts
+
+
+@pytest.mark.parametrize(
+    ("data", "text"),
+    [
+        (RestartFailed(failure=RestartFailure.CRASHING), "it kept crashing"),
+        (StillStopped(), "it did not start"),
+    ],
+)
+def test_history_marks_only_the_restart_that_failed(
+    offline_run: Run, host_root: Path, data: EventData, text: str
+) -> None:
+    journal = journal_with(host_root, *(finish(age, **RESTART) for age in (30, 20, 10)))
+    time = NOW - timedelta(minutes=19)
+    effect = emit(
+        data,
+        node=NODE,
+        worker=Role.RESPONDER,
+        time=time,
+        about="1",
+        transition="",
+        subject="shop/web",
+    )
+    entry = event_log.LoggedEvent(topic=effect.topic, event=effect.event)
+    journal.with_name(event_log.CURRENT).write_bytes(msgspec.json.encode(entry) + b"\n")
+
+    rows = offline_run("history").stdout.splitlines()[1:]
+    assert [f"Restart failed: {text}" in row for row in rows] == [False, True, False]
+    shown = load_local_history(NODE, journal.parent).list_evictions(10)
+    assert [row.restart_failure for row in shown] == ["", text, ""]

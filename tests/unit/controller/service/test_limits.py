@@ -1,0 +1,74 @@
+"""Limits on the size of outside input and on the rate of rejections."""
+
+import pytest
+from tests.unit.controller.service.harness import DEFAULT, ControllerHarness, request_topic
+
+from evictd.controller import message_routing, service
+from evictd.infra.worker.decoder import REJECTIONS_BURST
+
+pytestmark = pytest.mark.looptime
+
+LARGE = {"message": "x" * 10_000}
+
+
+@pytest.fixture(autouse=True)
+def small_budgets(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(message_routing, "REQUEST_BYTES_MAX", 25_000)
+    monkeypatch.setattr(message_routing, "REGISTRATION_BYTES_MAX", 700)
+    monkeypatch.setattr(service, "BUFFER_BYTES_MAX", 45_000)
+
+
+async def test_budget_refuses_growth_until_a_request_is_deleted(harness: ControllerHarness) -> None:
+    await harness.begin()
+    await harness.request("c")
+    for name in "abc":
+        await harness.request(name, reason=LARGE)
+    assert "of the controller's 25000 bytes" in harness.event("MessageRejected")["data"]["message"]
+    await harness.withdraw("a")
+    await harness.request("c", reason=LARGE)
+    await harness.request(requester="evictd.io/node-pressure", type="Hard", reason=LARGE)
+    assert harness.worker.decoder.rejected == 1
+    assert harness.states() == {DEFAULT: "Active"}
+
+
+async def test_budget_applies_to_retained_requests(harness: ControllerHarness) -> None:
+    for name in "abcde":
+        await harness.request(name, reason=LARGE)
+    await harness.begin()
+    accepted = [name for name in "abcde" if harness.status(name)]
+    assert len(accepted) == 2
+    await harness.kill()
+    await harness.start()
+    assert [name for name in "abcde" if harness.status(name)] == accepted
+
+
+async def test_registrations_have_a_budget(harness: ControllerHarness) -> None:
+    await harness.begin()
+    for name in "aba":
+        await harness.register(f"acme.io/{name}", status="ready", priority=10_000)
+    assert harness.worker.decoder.rejected == 1
+    assert "registrations already use" in harness.event("MessageRejected")["data"]["message"]
+
+
+async def test_rejections_are_rate_limited_and_counted(harness: ControllerHarness) -> None:
+    await harness.begin()
+    for number in range(REJECTIONS_BURST + 50):
+        harness.router.publish(request_topic(f"r{number}", "acme.io/x"), b"{", retain=False)
+    assert len(harness.recorder.events) == REJECTIONS_BURST
+    await harness.advance(1)
+    await harness.request(intent="Unknown")
+    assert harness.event("MessageRejected")["data"]["suppressed"] == 50
+
+
+async def test_deleting_requests_does_not_evade_the_budget(
+    harness: ControllerHarness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(message_routing, "ORPHAN_BYTES_MAX", 5_000)
+    await harness.begin()
+    await harness.request("a", reason=LARGE)
+    await harness.withdraw("a")
+    await harness.request("b")
+    assert "retry in a minute" in harness.event("MessageRejected")["data"]["message"]
+    await harness.advance(61)
+    await harness.request("b")
+    assert harness.status("b") is not None

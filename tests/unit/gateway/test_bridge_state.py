@@ -1,0 +1,51 @@
+"""The state of a node's bridge in the node list, the metrics and the reply to a request."""
+
+import pytest
+from tests.unit.gateway.conftest import BEARER, NODE_URL, RunningGateway
+from tests.unit.views.bus import NODE
+
+from evictd.core.network import bridge_topics
+from evictd_schemas import topics
+
+
+def publish(gateway: RunningGateway, path: str, payload: bytes) -> None:
+    gateway.bus.router.publish(bridge_topics.build(NODE, path), payload, retain=True)
+
+
+@pytest.mark.parametrize(
+    ("state", "health"), [("1", "Healthy"), ("0", "Degraded"), ("", "Healthy")]
+)
+async def test_node_reports_its_own_bridge(
+    gateway: RunningGateway, state: str, health: str
+) -> None:
+    publish(gateway, bridge_topics.LOCAL, b"1")
+    publish(gateway, bridge_topics.STATE, state.encode())
+    _, nodes = await gateway.call("/api/v1/nodes", headers=BEARER)
+    assert nodes["items"][0]["health"] == health
+    async with gateway.http.get("/metrics", headers=BEARER) as response:
+        lines = (await response.text()).splitlines()
+    values = [float(line.split()[1]) for line in lines if line.startswith("evictd_bridge_conn")]
+    assert values == ([float(state)] if state else [])
+
+
+async def test_request_for_a_disconnected_node_says_how_long_it_waits(
+    gateway: RunningGateway,
+) -> None:
+    publish(gateway, bridge_topics.STATE, b"0")
+    body = {"workload": "web", "expirationTime": "2999-01-01T00:00:00Z"}
+    status, reply = await gateway.call(f"{NODE_URL}/requests", "POST", json=body, headers=BEARER)
+    assert status == 202
+    assert reply["message"].endswith("until it expires at 2999-01-01T00:00:00Z")
+    (request,) = gateway.bus.cache.objects(topics.REQUEST)
+    assert request.message.spec.expiration_time.year == 2999
+
+
+async def test_expiration_is_refused_for_a_node_that_would_ignore_it(
+    gateway: RunningGateway,
+) -> None:
+    worker = {"worker": "all", "status": "ready", "version": "0.1.0"}
+    gateway.bus.publish(topics.WORKER, worker, worker="all")
+    body = {"workload": "web", "expirationTime": "2999-01-01T00:00:00Z"}
+    status, reply = await gateway.call(f"{NODE_URL}/requests", "POST", json=body, headers=BEARER)
+    assert (status, reply["field"]) == (400, "expirationTime")
+    assert not gateway.bus.cache.objects(topics.REQUEST)

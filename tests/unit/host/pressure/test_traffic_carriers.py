@@ -1,0 +1,135 @@
+"""A proxy, DNS server or VPN never yields, and nothing yields to it."""
+
+import pytest
+from tests.unit.evictor.harnesses.default_host import HARD, HOUR, DefaultHost, flat, leak, ramp
+
+from evictd.core.workloads.classification import is_protected_from
+from evictd.core.workloads.policy import is_restarted
+from evictd.evictor.inputs import CommandUpdate, StoppedUpdate
+from evictd_schemas import OperatorCommand, Reason, Stopped
+
+NETWORK = {"runtime": "docker", "addresses": {"shop": "172.18.0.2"}}
+PROXY = NETWORK | {
+    "image": "nginx",
+    "protected": True,
+    "restarts_as_cause": True,
+    "action": "restart",
+}
+LOW = NETWORK | {"labelled": True, "priority": -1000}
+LEAK = leak(50, 100, 60, 10)
+"""Meets the hard threshold after 280 s, and exhausts the host after 360 s."""
+
+
+def build_host(proxy=None, curves=None, fields=None, settings="candidates: auto"):
+    curves = {"proxy": LEAK, "batch": flat(6_000)} | (curves or {})
+    fields = {"proxy": PROXY | (proxy or {}), "batch": LOW} | (fields or {})
+    return DefaultHost(3_000, curves, fields, settings)
+
+
+def read_alarm(host):
+    (concern,) = [item for item in host.harness.state.concerns if item.kind == "Unrelieved"]
+    return concern.advice
+
+
+def test_leaking_proxy_is_restarted_at_the_hard_threshold_and_no_lower_priority_yields():
+    host = build_host()
+    assert host.run(340, 5) == ["proxy"]
+    assert host.free < HARD
+    proxy, reason = host.harness.pods[0], host.requests[0].spec.reason
+    assert is_restarted(proxy, reason)
+    assert not is_protected_from(proxy, (host.requests[0].spec.requester,), reason)
+
+
+@pytest.mark.parametrize(
+    ("requester", "signal"),
+    [
+        ("evictd.io/node-pressure", "nodefs.available"),
+        ("evictd.io/restart-above", "memory.restartAbove"),
+        ("evictd.io/drain", None),
+        ("acme.io/operator", "memory.available"),
+    ],
+)
+def test_every_other_request_is_refused(requester, signal):
+    host = build_host()
+    host.run(1, 1)
+    assert is_protected_from(host.harness.pods[0], (requester,), Reason(signal=signal))
+
+
+@pytest.mark.parametrize("candidates", ["auto", "labelled"])
+def test_nothing_yields_to_an_unlisted_proxy(candidates):
+    unlisted = {"protected": False, "restarts_as_cause": False, "action": "stop"}
+    host = build_host(unlisted, settings=f"candidates: {candidates}")
+    assert host.run(340, 5) == []
+    assert "protect: unless-cause" in read_alarm(host)
+
+
+def test_plain_protection_keeps_its_meaning():
+    assert build_host({"restarts_as_cause": False}).run(340, 5) == ["batch"]
+
+
+def test_candidate_with_a_third_of_its_growth_is_no_cause():
+    curves = {"proxy": leak(50, 75, 60, 10), "batch": leak(6_000, 25, 60, 10)}
+    assert build_host({"restore": "manual"}, curves).run(340, 5) == []
+
+
+def test_busy_proxy_keeps_running_beside_a_larger_leak():
+    curves = {"proxy": leak(50, 40, 60, 10), "db": leak(500, 60, 60, 10)}
+    assert build_host(None, curves, {"db": {"protected": True}}).run(340, 5) == ["batch"]
+
+
+def test_cache_that_filled_long_ago_keeps_running_on_a_full_host():
+    curves = {"proxy": ramp(50, 2_000, HOUR, 600), "batch": ramp(6_000, 200, 6 * HOUR, 600)}
+    assert build_host(None, curves).run(7 * HOUR, 120) == ["batch"]
+
+
+@pytest.mark.parametrize(
+    ("fields", "why"),
+    [
+        ({"stopped_upstreams": ("shop/web",)}, "may fail to start without shop/web"),
+        ({"restore": "manual"}, "protect"),
+    ],
+)
+def test_proxy_that_would_stay_down_is_not_stopped(fields, why):
+    host = build_host(fields)
+    assert host.run(340, 5) == []
+    assert why in read_alarm(host)
+
+
+@pytest.mark.parametrize(("image", "victims"), [("nginx", []), ("traefik", ["proxy"])])
+def test_upstream_that_evictd_has_stopped_blocks_only_a_proxy_that_resolves_it(image, victims):
+    host = build_host({"image": image})
+    host.run(10, 5)
+    stopped = Stopped(
+        uid="0" * 8, time=host.harness.now.utc, restore="manual", addresses={"shop": "172.18.0.3"}
+    )
+    host.harness.deliver(StoppedUpdate(namespace="shop", name="web", stopped=stopped))
+    assert host.run(340, 5) == victims
+    assert victims or "may fail to start without shop/web" in read_alarm(host)
+
+
+def test_proxy_that_has_only_just_started_is_restarted_once_it_need_not_back_off():
+    host = build_host(curves={"proxy": flat(50)})
+    host.run(100, 5)
+    host.redeploy("proxy", ramp(50, 2_500, 101, 4))
+    assert host.run(108, 1) == []
+    assert "would have to back off" in read_alarm(host)
+    assert host.run(115, 1) == ["proxy"]
+    assert is_restarted(host.harness.pods[0], host.requests[0].spec.reason)
+
+
+@pytest.mark.parametrize(("action", "victims"), [("restart", ["proxy"]), ("stop", [])])
+def test_sidecar_stops_only_with_an_owner_that_restarts_at_once(action, victims):
+    sidecar = {"image": "tailscale", "depends_on": ("shop/app",), "attached_to": ("shop/app",)}
+    curves = {"proxy": flat(50), "batch": flat(50), "app": LEAK}
+    host = build_host(sidecar, curves, {"app": {"labelled": True, "action": action}})
+    assert host.run(340, 5) == victims
+
+
+def test_hold_keeps_the_remaining_dependents_running_with_their_owner():
+    sharer = NETWORK | {"depends_on": ("shop/proxy",), "attached_to": ("shop/proxy",)}
+    curves = {"one": flat(20), "two": flat(10)}
+    host = build_host({"image": "gluetun"}, curves, {"one": sharer, "two": sharer})
+    assert host.run(340, 5) == ["one"]
+    hold = OperatorCommand(verb="Hold", target="shop/proxy")
+    host.harness.deliver(CommandUpdate(topic="evictd/v1/edge/wishes/acme.io/me/hold", wish=hold))
+    assert host.run(340, 5) == ["one"]

@@ -1,0 +1,31 @@
+"""Statuses of a replaced deployment are not reported as problems."""
+
+import pytest
+from tests.unit.views.bus import NODE, FakeBus
+
+from evictd.views.health.node_health import REQUIRED_ROLES, list_protecting_workers
+from evictd.views.status import describe_worker_problems
+from evictd_schemas import topics
+
+SEPARATE = [role.value for role in REQUIRED_ROLES]
+
+
+@pytest.mark.parametrize("ended", ["disconnected", "lost"])
+@pytest.mark.parametrize(
+    ("offline", "online", "reported"),
+    [
+        (SEPARATE, ["all"], []),
+        (["all"], SEPARATE, []),
+        (SEPARATE[:1], SEPARATE[1:], SEPARATE[:1]),
+        (["all"], ["gateway"], ["evictd"]),
+    ],
+)
+def test_offline_worker_is_reported_unless_replaced(offline, online, reported, ended):
+    bus = FakeBus()
+    for worker, status in {
+        **dict.fromkeys(offline, ended),
+        **dict.fromkeys(online, "ready"),
+    }.items():
+        bus.publish(topics.WORKER, {"worker": worker, "status": status}, worker=worker)
+    problems = describe_worker_problems(list_protecting_workers(bus.cache, NODE))
+    assert list(problems) == [f"{worker} is {ended}" for worker in reported]
