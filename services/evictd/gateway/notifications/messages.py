@@ -202,7 +202,9 @@ def _rank(entry: _Entry) -> tuple[int, ...]:
         return (entry.has_ended,)
     kind = list(SEVERITIES).index(incident.leader.kind)
     is_loop = bool(incident.find(Role.LOOP))
-    return not incident.has_loss, kind, not is_loop and entry.has_ended, not is_loop
+    # Dependents stop first, so the workload for whose sake they stop has no followers.
+    is_dependent = bool(incident.leader.wording.followers)
+    return not incident.has_loss, kind, not is_loop and entry.has_ended, not is_loop, is_dependent
 
 
 def _join_titles(titles: Sequence[str], omitted: int) -> str:
