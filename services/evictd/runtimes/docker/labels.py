@@ -182,7 +182,8 @@ class _ValueParser:
         # An unset Compose variable leaves an empty value, which must not expose a queue worker.
         if (value := BOOLEANS.get(text.lower())) is None or (name == EVICT_PROCESSES and not text):
             value = name == PROTECT
-            self._reject(name, f"expected true or false; using {'true' if value else 'false'}")
+            expected = f"true, false or {UNLESS_CAUSE}" if name == PROTECT else "true or false"
+            self._reject(name, f"expected {expected}; using {'true' if value else 'false'}")
         return value
 
     def parse_choice(self, name: str, choices: Sequence[str]) -> str:

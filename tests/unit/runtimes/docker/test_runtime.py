@@ -266,7 +266,7 @@ async def test_invalid_labels_are_reported_and_container_is_listed(
     assert listing.problems == (
         ("_/web: label evictd.priority=urgent: expected an integer or one of low, normal, high"),
         "_/web: label evictd.enable=perhaps: expected true or false; using false",
-        "_/web: label evictd.protect=maybe: expected true or false; using true",
+        "_/web: label evictd.protect=maybe: expected true, false or unless-cause; using true",
         "_/web: label evictd.restore=sometimes: expected one of auto, manual, never",
         "_/web: label evictd.action=pause: expected one of stop, restart, webhook",
         "_/web: label evictd.role=db: expected one of broker, proxy, evictd, command; using evictd",
