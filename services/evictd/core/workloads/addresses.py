@@ -11,6 +11,18 @@ Addresses: TypeAlias = Mapping[str, str]
 """IP addresses by network name."""
 AddressChanges: TypeAlias = tuple[AddressChange, ...]
 
+DEFAULT_NETWORK = "bridge"
+"""Docker's default network, on which no container's name resolves."""
+
+
+def list_resolving_networks(pod: Pod, pods: Iterable[Pod]) -> set[str]:
+    """Return the networks on which a container looks up names. A sidecar uses its owner's."""
+    owners = (other for other in pods if qualified_name(other) in pod.attached_to)
+    networks = {
+        name for item in (pod, *owners) for name in (*item.addresses, *item.static_networks)
+    }
+    return networks - {DEFAULT_NETWORK}
+
 
 def format_key(network: str, address: str) -> str:
     """Return `network/address`, since two networks can have the same address."""

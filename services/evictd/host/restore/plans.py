@@ -103,8 +103,12 @@ def _plan_unit(
         restarted = (p for p in list_leaders(choice.unit) if p.action == EvictionAction.RESTART)
         leader = next(restarted, leader)
     uptime_seconds, previous = _find_last_run(context, state, leader)
-    # Such a unit is selected only if it need not back off.
-    is_immediate = signal != RESTART_SIGNAL and any(pod.restarts_as_cause for pod in choice.unit)
+    names = set(map(qualified_name, choice.unit))
+    # A traffic carrier, or the owner of its network, is selected only if it need not back off.
+    is_immediate = signal != RESTART_SIGNAL and any(
+        pod.restarts_as_cause and not names.isdisjoint((qualified_name(pod), *pod.attached_to))
+        for pod in context.active_pods
+    )
     wait = waits.FULL_HOST
     why = ""
     yielded_to = None
@@ -127,7 +131,6 @@ def _plan_unit(
         observed = observation_moment(context.update.observation)
         wait = waits.YIELDED
         yielded_to = YieldedTo(cause=cause, changed=observed)
-    names = set(map(qualified_name, choice.unit))
     unready = {qualified_name(pod) for pod in context.active_pods if not pod.ready} - names
     is_memory = resource_of(signal) in (None, Resource.MEMORY)
     rate = _measure_rate(state, signal, cause) if cause and not is_cause else None

@@ -16,6 +16,7 @@ from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.text.host_features import NO_MEMORY_ACCOUNTING
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
+from evictd.core.workloads.policy import EvictionAction
 from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.cgroup import mounts
@@ -574,8 +575,12 @@ def _add_namespace_owners(
         for mode in shared
     )
     owners = tuple(dict.fromkeys("/".join(entry.name.key) for entry in found if entry is not None))
+
+    # A traffic carrier is restarted after its owner only to rejoin a network.
+    is_stranded = pod.restarts_as_cause and shared != [config.network_mode]
     return structs.replace(
         pod,
+        action=EvictionAction.STOP if is_stranded else pod.action,
         depends_on=tuple(dict.fromkeys((*pod.depends_on, *owners))),
         inferred_dependencies=tuple(
             name for name in pod.inferred_dependencies if name not in owners

@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 from evictd.core import structs
 from evictd.core.errors import PeerError
+from evictd.core.workloads.addresses import list_resolving_networks
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.image_roles import keeps_addresses
 from evictd.core.workloads.kinds import is_replaced
@@ -16,8 +17,6 @@ from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.interface import Workload
 from evictd_schemas import Pod
 
-DEFAULT_NETWORK = "bridge"
-"""Docker's default network, on which no container's name resolves."""
 INSPECTED_MAX = 20
 """How many stopped containers are inspected for one proxy. The engine lists the newest first."""
 
@@ -56,7 +55,7 @@ async def _list_stopped_upstreams(
     inspect: Inspect,
 ) -> tuple[str, ...]:
     """Name the services on the proxy's networks that it may have resolved, and now could not."""
-    networks = {*proxy.addresses, *proxy.static_networks} - {DEFAULT_NETWORK}
+    networks = list_resolving_networks(proxy, pods)
     running = {service_key(pod) for pod in pods if not pod.restarting}
     existing = {"/".join(name.key) for name in names.values()}
     stopped = set(proxy.depends_on) - existing - running

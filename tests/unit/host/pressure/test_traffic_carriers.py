@@ -3,6 +3,7 @@
 import pytest
 from tests.unit.evictor.harnesses.default_host import HARD, HOUR, DefaultHost, flat, leak, ramp
 
+from evictd.core.protocol.annotations import read_annotations
 from evictd.core.workloads.classification import is_protected_from
 from evictd.core.workloads.policy import is_restarted
 from evictd.evictor.inputs import CommandUpdate, StoppedUpdate
@@ -24,6 +25,21 @@ def build_host(proxy=None, curves=None, fields=None, settings="candidates: auto"
     curves = {"proxy": LEAK, "batch": flat(6_000)} | (curves or {})
     fields = {"proxy": PROXY | (proxy or {}), "batch": LOW} | (fields or {})
     return DefaultHost(3_000, curves, fields, settings)
+
+
+def build_sidecar_host(image, action="restart"):
+    sidecar = {"depends_on": ("shop/app",), "attached_to": ("shop/app",), "addresses": {}}
+    curves = {"proxy": flat(50), "batch": flat(50), "app": LEAK}
+    app = NETWORK | {"labelled": True, "action": action}
+    return build_host(sidecar | {"image": image}, curves, {"app": app})
+
+
+def stop_web(host, network):
+    host.run(10, 5)
+    stopped = Stopped(
+        uid="0" * 8, time=host.harness.now.utc, restore="manual", addresses={network: "172.18.0.3"}
+    )
+    host.harness.deliver(StoppedUpdate(namespace="shop", name="web", stopped=stopped))
 
 
 def read_alarm(host):
@@ -85,7 +101,10 @@ def test_cache_that_filled_long_ago_keeps_running_on_a_full_host():
 @pytest.mark.parametrize(
     ("fields", "why"),
     [
-        ({"stopped_upstreams": ("shop/web",)}, "may fail to start without shop/web"),
+        (
+            {"stopped_upstreams": ("shop/web",)},
+            "without shop/web: make sure that its upstreams run",
+        ),
         ({"restore": "manual"}, "protect"),
     ],
 )
@@ -98,11 +117,7 @@ def test_proxy_that_would_stay_down_is_not_stopped(fields, why):
 @pytest.mark.parametrize(("image", "victims"), [("nginx", []), ("traefik", ["proxy"])])
 def test_upstream_that_evictd_has_stopped_blocks_only_a_proxy_that_resolves_it(image, victims):
     host = build_host({"image": image})
-    host.run(10, 5)
-    stopped = Stopped(
-        uid="0" * 8, time=host.harness.now.utc, restore="manual", addresses={"shop": "172.18.0.3"}
-    )
-    host.harness.deliver(StoppedUpdate(namespace="shop", name="web", stopped=stopped))
+    stop_web(host, "shop")
     assert host.run(340, 5) == victims
     assert victims or "may fail to start without shop/web" in read_alarm(host)
 
@@ -117,12 +132,57 @@ def test_proxy_that_has_only_just_started_is_restarted_once_it_need_not_back_off
     assert is_restarted(host.harness.pods[0], host.requests[0].spec.reason)
 
 
-@pytest.mark.parametrize(("action", "victims"), [("restart", ["proxy"]), ("stop", [])])
-def test_sidecar_stops_only_with_an_owner_that_restarts_at_once(action, victims):
-    sidecar = {"image": "tailscale", "depends_on": ("shop/app",), "attached_to": ("shop/app",)}
-    curves = {"proxy": flat(50), "batch": flat(50), "app": LEAK}
-    host = build_host(sidecar, curves, {"app": {"labelled": True, "action": action}})
+@pytest.mark.parametrize(("action", "victims"), [("restart", ["app"]), ("stop", [])])
+def test_owner_of_a_sidecars_network_stops_only_if_it_restarts_at_once(action, victims):
+    host = build_sidecar_host("tailscale", action)
     assert host.run(340, 5) == victims
+
+
+def test_sidecar_is_left_to_the_responder_and_its_owner_never_backs_off():
+    host = build_sidecar_host("nginx")
+    for count in range(1, 5):
+        assert host.run(host.harness.seconds + 400, 5) == ["app"] * count
+        reason = host.requests[-1].spec.reason
+        assert read_annotations(reason).following == ()
+        assert is_restarted(host.harness.pods[-1], reason)
+        host.redeploy("app", leak(50, 100, host.harness.seconds, 2))
+
+
+def test_nginx_sidecar_needs_the_upstreams_on_the_network_of_its_owner():
+    host = build_sidecar_host("nginx")
+    stop_web(host, "shop")
+    assert host.run(340, 5) == []
+    assert "shop/proxy may fail to start without shop/web" in read_alarm(host)
+
+
+def test_neighbor_on_the_default_network_is_no_upstream():
+    host = build_host({"addresses": {"bridge": "172.17.0.2"}})
+    stop_web(host, "bridge")
+    assert host.run(340, 5) == ["proxy"]
+
+
+@pytest.mark.parametrize(
+    ("labels", "names"),
+    [
+        (
+            {"service": "edge", "role": "web", "destination": ""},
+            ("edge-web-1a2b", "edge-web-3c4d"),
+        ),
+        (
+            {"coolify.managed": "true", "coolify.type": "application"},
+            ("edge-20260908T141530", "edge-20260908T151530"),
+        ),
+    ],
+    ids=["kamal", "coolify"],
+)
+@pytest.mark.parametrize("is_deploying", [True, False])
+def test_release_is_not_stopped_while_another_runs(labels, names, is_deploying):
+    other = {"labels": labels, "runtime_name": names[1] if is_deploying else "blog"}
+    release = {"labels": labels, "runtime_name": names[0]}
+    host = build_host(release, {"next": flat(50)}, {"next": other})
+
+    assert host.run(340, 5) == ([] if is_deploying else ["proxy"])
+    assert not is_deploying or "while another release of it runs" in read_alarm(host)
 
 
 def test_hold_keeps_the_remaining_dependents_running_with_their_owner():

@@ -63,3 +63,12 @@ async def test_compose_hook_is_not_its_service(shop):
     (hook,) = [pod for pod in pods.values() if pod.runtime_name == "brave_curie"]
     assert not hook.labelled
     assert hook.restore == "never"
+
+
+@pytest.mark.parametrize(
+    ("modes", "action"),
+    [(["NetworkMode"], "restart"), (["PidMode"], "stop"), (["NetworkMode", "IpcMode"], "stop")],
+)
+async def test_sidecar_can_be_restarted_only_into_a_network(shop, modes, action):
+    shop.inspections["1" * 64]["HostConfig"] = dict.fromkeys(modes, f"container:{'2' * 64}")
+    assert (await list_pods(shop, SETTINGS))["shop/proxy"].action == action

@@ -11,12 +11,14 @@ from evictd.core import structs
 from evictd.core.backoff import USEFUL_SECONDS
 from evictd.core.protocol.drains import format_names
 from evictd.core.signals.names import PSI_STARVED
+from evictd.core.workloads.addresses import list_resolving_networks
 from evictd.core.workloads.classification import classify
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.identity import identify_stopped, service_key
 from evictd.core.workloads.image_roles import keeps_addresses
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import EvictionAction, RestorePolicy
+from evictd.core.workloads.releases import find_application
 from evictd.eviction_manager.eligibility import Verdict, VerdictCode, find_exemption
 from evictd.eviction_manager.inputs import PassContext
 from evictd.host.requests.loops import LOOP_EVICTIONS
@@ -33,6 +35,18 @@ CARRIES_TRAFFIC = "`protect: unless-cause` lets it restart if it has grown most"
 def is_held(context: PassContext, state: EvictorState, pod: Pod) -> bool:
     """Any hold covers an unlisted workload. A host process needs one that has hard evictions."""
     return state.hold(pod, hard=is_host_process(pod), now=context.now) is not None
+
+
+def omit_sidecars(unit: EvictionUnit) -> EvictionUnit:
+    """Leave out the traffic carriers in the network of another member.
+
+    The responder restarts them as soon as that member runs again. An eviction would restart them
+    earlier, when they have no network to join.
+    """
+    names = set(map(qualified_name, unit))
+    return tuple(
+        pod for pod in unit if not pod.restarts_as_cause or names.isdisjoint(pod.attached_to)
+    )
 
 
 class Admission:
@@ -71,7 +85,7 @@ class Admission:
                 return obstacle
 
         for carrier in (pod for pod in unit if pod.restarts_as_cause):
-            obstacle = self._check_restart(carrier, unit) or self._check_restart(cause, unit)
+            obstacle = self._check_restart(carrier, cause) or self._check_restart(cause, cause)
             if obstacle and carrier.uid != cause.uid:
                 relation = describe_relation(cause, carrier)
                 return f"{relation}, and both must start again at once, but {obstacle}"
@@ -124,15 +138,18 @@ class Admission:
         verdict = Verdict.HELD if classification.is_only_cause and is_held_back else verdict
         return f"{describe_relation(cause, member)} and cannot be evicted ({verdict})"
 
-    def _check_restart(self, pod: Pod, unit: EvictionUnit) -> str:
-        """Say why a workload would not run again right after its stop; empty if it would."""
-        name = qualified_name(pod)
+    def _check_restart(self, pod: Pod, cause: Pod) -> str:
+        """Say why a member of the cause's unit would not run again at once; empty if it would."""
+        unit = self._relations.unit(cause)
+        name = "it" if len(unit) == 1 else qualified_name(pod)
         if pod.restarts_as_cause and self._signal == PSI_STARVED:
             return f"{name} is not restarted for a starved workload"
         if pod.action != EvictionAction.RESTART or pod.restore != RestorePolicy.AUTO:
             return f"evictd does not restart {name}"
         if self._must_back_off(pod):
             return f"{name} has only just been started, and would have to back off"
+        if self._has_other_release(pod):
+            return f"{name} is not started while another release of it runs"
         if upstreams := self._list_stopped_upstreams(pod, unit):
             return f"{name} may fail to start without {format_names(upstreams)}"
         return ""
@@ -146,12 +163,21 @@ class Admission:
             return False
         return 0 <= (now.utc - pod.start_time).total_seconds() < USEFUL_SECONDS
 
+    def _has_other_release(self, pod: Pod) -> bool:
+        application = find_application(pod.labels, pod.runtime_name)
+        return application is not None and any(
+            find_application(other.labels, other.runtime_name) == application
+            for other in self._context.active_pods
+            if other.uid != pod.uid and other.namespace == pod.namespace
+        )
+
     def _list_stopped_upstreams(self, proxy: Pod, unit: EvictionUnit) -> list[str]:
         """Name the workloads on the proxy's networks that are down, or are about to be."""
         if not keeps_addresses(proxy):
             return []
-        networks = {*proxy.addresses, *proxy.static_networks}
-        stopping = {pod.uid for pod in unit} | {
+        networks = list_resolving_networks(proxy, self._context.active_pods)
+        # The owner of the proxy's network starts before the proxy does.
+        stopping = {pod.uid for pod in unit if qualified_name(pod) not in proxy.attached_to} | {
             request.pod.uid for request in self._state.evictions.requests if not request.withdrawn
         }
         stopping.discard(proxy.uid)

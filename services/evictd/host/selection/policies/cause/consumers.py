@@ -10,7 +10,7 @@ from evictd.core.workloads.classification import (
     classify,
 )
 from evictd.core.workloads.host_processes import is_host_process
-from evictd.core.workloads.image_roles import guess_role, needs_protection
+from evictd.core.workloads.image_roles import guess_role, keeps_addresses, needs_protection
 from evictd.core.workloads.kinds import BUILD_ENTRY, is_build
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_critical
@@ -39,9 +39,10 @@ def describe_workload(
     if row is not None and classification.is_stoppable:
         is_blocked = classification.is_candidate or row.code == VerdictCode.BLOCKED
         if is_blocked and row.obstacle:
+            caution = "make sure that its upstreams run, then " if keeps_addresses(pod) else ""
             return (
                 f"{qualified_name(pod)} uses {usage} and cannot be evicted, because "
-                f"{row.obstacle}: limit or restart it"
+                f"{row.obstacle}: {caution}limit or restart it"
             )
     if classification.is_only_cause:
         return (

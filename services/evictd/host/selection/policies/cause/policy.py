@@ -32,7 +32,7 @@ from evictd.eviction_manager.selection import NoVictim, VictimChoice, name_prote
 from evictd.eviction_manager.state.failures import delay_retry
 from evictd.host.attribution.samples import expected_relief
 from evictd.host.selection.inferred_dependencies import detach_causes
-from evictd.host.selection.policies.cause.admission import Admission
+from evictd.host.selection.policies.cause.admission import Admission, omit_sidecars
 from evictd.host.selection.policies.cause.breach import Breach, find_breach
 from evictd.host.selection.policies.cause.processes import select_process
 from evictd.host.selection.policies.cause.restraints import CauseIsStopping, ListIsLate
@@ -84,8 +84,7 @@ def select_workload(subject: Subject, uid: str, cause: Cause) -> VictimChoice:
     ranking = _rank(subject, uids, retry_failed=True)
     units = ranking.list_units()
     unit = units.get(uid, ())
-    if _awaits_hard_threshold(subject, unit):
-        unit = ()
+    unit = () if _awaits_hard_threshold(subject, unit) else omit_sidecars(unit)
 
     shortfall = Shortfall(deficit=0, evictable=0, rule=Rule.CAUSE, cause=cause, growing=(uid,))
     rows = _annotate(subject, ranking, units, unit, {})
@@ -196,6 +195,7 @@ def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> V
         consumer = f"{names} is evicted only as the cause at a hard threshold"
         shortfall = structs.replace(shortfall, consumer=consumer)
         unit = ()
+    unit = omit_sidecars(unit)
 
     if shortfall.cause is None and uid is not None and uid in shortfall.growing:
         shortfall = structs.replace(shortfall, cause=measure_excess(breach, ranking.pods[uid]))
