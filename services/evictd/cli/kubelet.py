@@ -18,7 +18,7 @@ from evictd.collector.sources.kubelet import SUMMARY_ENDPOINT, SummaryResponse, 
 from evictd.config.loader import load_kubelet_thresholds
 from evictd.core import structs
 from evictd.core.errors import InputError, NotFoundError, PeerError
-from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.formatting import abbreviate, sanitize_text
 from evictd.core.workloads.kubernetes_pods import PodList, convert_pod, normalize_uid
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active, is_critical
@@ -238,5 +238,4 @@ def _list_warnings(dumps: dict[str, Dump], snapshot: NodeSnapshot) -> Iterator[s
 
 
 def _abbreviate(pods: list[Pod]) -> str:
-    more = f" and {len(pods) - NAMES_MAX} more" if len(pods) > NAMES_MAX else ""
-    return ", ".join(map(qualified_name, pods[:NAMES_MAX])) + more
+    return abbreviate([qualified_name(pod) for pod in pods], NAMES_MAX)

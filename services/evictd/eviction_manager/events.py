@@ -22,7 +22,7 @@ from evictd.core.signals.names import DISK_RESOURCES, PSI_STARVED, resource_of
 from evictd.core.text.causes import (
     describe_cause,
 )
-from evictd.core.text.formatting import describe_breach, threshold_kind
+from evictd.core.text.formatting import abbreviate, describe_breach, threshold_kind
 from evictd.core.text.log_advice import AFTER_TRUNCATION
 from evictd.core.text.plain_words import describe_cause_first
 from evictd.core.text.reclaim_descriptions import (
@@ -133,9 +133,7 @@ def would_evict(
     if any(pod.uid == state.breaches.announced.get(key) for pod in running):
         return state, ()
 
-    names = ", ".join(map(qualified_name, unit[:CONSUMERS_MAX]))
-    if len(unit) > CONSUMERS_MAX:
-        names += f" and {len(unit) - CONSUMERS_MAX} more"
+    names = abbreviate([qualified_name(pod) for pod in unit], CONSUMERS_MAX)
     began = now.utc if threshold.first_observed is None else threshold.first_observed.time
     message = f"Would evict {names}: {describe_breach(threshold)}"
     if cause := annotations.growth_text:

@@ -10,6 +10,7 @@ from evictd.core.protocol.annotations import (
     RequestAnnotations,
 )
 from evictd.core.signals.filesystems import signals_on_same_disk
+from evictd.core.text.formatting import abbreviate
 from evictd.core.text.reclaim_descriptions import describe_kept, list_releasable
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_critical
@@ -105,9 +106,7 @@ def name_protected(subject: Subject, selection: VictimChoice) -> VictimChoice:
     if not names or not selection.unit:
         return selection
 
-    shown = ", ".join(names[:PROTECTED_NAMES_MAX])
-    more = len(names) - PROTECTED_NAMES_MAX
-    skipped = f"protected workloads skipped: {shown}" + (f" and {more} more" if more > 0 else "")
+    skipped = f"protected workloads skipped: {abbreviate(names, PROTECTED_NAMES_MAX)}"
     return structs.replace(selection, skipped=skipped)
 
 

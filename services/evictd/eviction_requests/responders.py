@@ -27,7 +27,7 @@ from evictd.core.protocol.constants import (
     ResponderState,
 )
 from evictd.core.protocol.older_releases import read_responder_error
-from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.formatting import abbreviate, sanitize_text
 from evictd.core.time import add_seconds
 from evictd.core.workloads.processes import is_workload_process
 from evictd.eviction_requests import targets
@@ -119,9 +119,7 @@ def list_omitted(chain: Chain, pod: Pod, registered: Mapping[str, Registration])
 
 def describe_omitted(names: Sequence[str], subject: str) -> str:
     """Say that these responders do not run for `subject`, and how to change that."""
-    listed = ", ".join(names[:OMITTED_NAMES_MAX])
-    if len(names) > OMITTED_NAMES_MAX:
-        listed += f" and {len(names) - OMITTED_NAMES_MAX} more"
+    listed = abbreviate(names, OMITTED_NAMES_MAX)
     return (
         f"{listed} will not run for {subject}, because an eviction has at most"
         f" {RESPONDERS_MAX - 1} custom responders; narrow their selectors, or change the priorities"

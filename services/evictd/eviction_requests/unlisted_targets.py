@@ -11,6 +11,7 @@ from heapq import nsmallest
 
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
+from evictd.core.text.formatting import abbreviate
 from evictd.core.time import Now, add_seconds
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.processes import is_process
@@ -58,9 +59,8 @@ def describe_listed_pods(rules: ControllerRules, namespace: str) -> str:
         if pod.namespace == namespace and not is_process(pod)
     ]
 
-    listed = ", ".join(nsmallest(NAMED_PODS_MAX, names)) or f"no pods in namespace {namespace}"
-    more = f" and {len(names) - NAMED_PODS_MAX} more" if len(names) > NAMED_PODS_MAX else ""
-    return f"Node {rules.node} lists {listed}{more}."
+    listed = abbreviate(nsmallest(NAMED_PODS_MAX, names), NAMED_PODS_MAX, len(names))
+    return f"Node {rules.node} lists {listed or f'no pods in namespace {namespace}'}."
 
 
 def _list_waiting(

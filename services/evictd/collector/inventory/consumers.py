@@ -24,6 +24,7 @@ from evictd.core import structs
 from evictd.core.disk.items import ItemKind, ItemState
 from evictd.core.signals.data_disks import describe_file_system
 from evictd.core.signals.filesystems import CONTAINERFS, IMAGEFS
+from evictd.core.text.formatting import abbreviate
 from evictd.core.workloads.names import qualified_name
 from evictd.runtimes.storage import (
     EngineStorage,
@@ -103,9 +104,7 @@ class Surveyor:
         for label in chain(*(labels for labels in self._linked.values() if len(labels) > 1)):
             self._note_unknown(LINKED, label)
         for reason, names in self._unknown.items():
-            more = len(names) - NAMES_PER_PROBLEM_MAX
-            listed = ", ".join(names[:NAMES_PER_PROBLEM_MAX])
-            notes.append(f"{reason}: {listed}" + (f" and {more} more" if more > 0 else ""))
+            notes.append(f"{reason}: {abbreviate(names, NAMES_PER_PROBLEM_MAX)}")
         points = {name: self._host.find_host_mount_point(name) for name in self._host.devices}
         return Survey(
             moment=moment,

@@ -22,6 +22,7 @@ from evictd.config.workload_entries import (
 )
 from evictd.core.disk.keep_entries import can_match, keeps_container
 from evictd.core.protocol.orders import TRUNCATE_LOGS
+from evictd.core.text.formatting import abbreviate
 from evictd.core.workloads.identity import (
     group_by_service,
     is_container_name,
@@ -165,8 +166,7 @@ def _check_replica_protection(
 
 
 def _list(pods: Sequence[Pod]) -> str:
-    names = ", ".join(map(qualified_name, pods[:NAMES_MAX]))
-    return names if len(pods) <= NAMES_MAX else f"{names} and {len(pods) - NAMES_MAX} more"
+    return abbreviate([qualified_name(pod) for pod in pods], NAMES_MAX)
 
 
 def _list_possibly_meant(

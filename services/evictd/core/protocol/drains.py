@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from evictd.core.protocol.annotations import (
     read_annotations,
 )
-from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.formatting import abbreviate, sanitize_text
 from evictd_schemas import Reason, Stopped
 from evictd_schemas.orders import DrainRecord
 
@@ -24,9 +24,7 @@ def record_drain(reason: Reason | None) -> DrainRecord | None:
 
 def format_names(names: Iterable[str]) -> str:
     """List the first few names in order, and count the rest."""
-    unique = sorted(set(names))
-    rest = len(unique) - NAMES_MAX
-    return ", ".join(unique[:NAMES_MAX]) + (f" and {rest} more" if rest > 0 else "")
+    return abbreviate(sorted(set(names)), NAMES_MAX)
 
 
 def format_restore_command(node: str) -> str:

@@ -1,6 +1,7 @@
 """Format periods, thresholds and untrusted text consistently across messages."""
 
 import shlex
+from collections.abc import Sequence
 
 from evictd.core.signals.names import STALL_SIGNALS
 from evictd.core.signals.quantities import (
@@ -20,6 +21,13 @@ def format_period(seconds: float) -> str:
     """Round a duration to the largest unit of which it has at least two, such as `40 s`."""
     size, unit = next((item for item in _UNITS if seconds >= 2 * item[0]), (1, "s"))
     return f"{max(1, round(seconds / size))} {unit}"
+
+
+def abbreviate(names: Sequence[str], limit: int, total: int | None = None) -> str:
+    """Join the first `limit` names, and count the others. `total` includes any that are omitted."""
+    shown = names[:limit]
+    rest = (len(names) if total is None else total) - len(shown)
+    return ", ".join(shown) + (f" and {rest} more" if rest > 0 else "")
 
 
 def sanitize_text(text: str) -> str:

@@ -12,6 +12,7 @@ from evictd.core.protocol.orders import (
 )
 from evictd.core.signals.names import NODEFS_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
+from evictd.core.text.formatting import abbreviate
 from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd_schemas import Kept, StepOutcome
 
@@ -42,8 +43,7 @@ def describe_freed(signal: str, outcomes: Sequence[StepOutcome]) -> str:
 
 def list_names(names: Sequence[str], total: int) -> str:
     """Join the first names of `total` items, and count the rest."""
-    shown = names[:NAMES_MAX]
-    return ", ".join(shown) + (f" and {total - len(shown)} more" if total > len(shown) else "")
+    return abbreviate(names, NAMES_MAX, total)
 
 
 def describe_taken(step: StepOutcome) -> str:

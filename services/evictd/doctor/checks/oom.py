@@ -13,6 +13,7 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.signals.threshold_settings import parse_threshold_value
 from evictd.core.signals.thresholds import Amount, Share
+from evictd.core.text.formatting import abbreviate
 from evictd.doctor.checks.findings import Finding, Severity, note, ok, problem
 from evictd.infra.concurrency import DECODE_ERRORS
 
@@ -339,9 +340,7 @@ def check_oom_protection(facts: ProtectionFacts) -> Iterator[Finding]:
 
 def _format_pids(group: list[EssentialProcess]) -> str:
     plural = "es" if len(group) > 1 else ""
-    shown = ", ".join(str(process.pid) for process in group[:NAMES_MAX])
-    rest = len(group) - NAMES_MAX
-    return f"process{plural} {shown}" + (f" and {rest} more" if rest > 0 else "")
+    return f"process{plural} {abbreviate([str(process.pid) for process in group], NAMES_MAX)}"
 
 
 def _check_oom_score(part: str, score: int | None, names: str, facts: ProtectionFacts) -> Finding:

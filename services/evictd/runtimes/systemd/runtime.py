@@ -21,6 +21,7 @@ from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError
+from evictd.core.text.formatting import abbreviate
 from evictd.core.workloads.outages import ExitStatus
 from evictd.core.workloads.pods import PROTECTED_ANNOTATION
 from evictd.core.workloads.policy import RestorePolicy
@@ -560,6 +561,5 @@ def _report_protected(workloads: Iterable[Workload]) -> tuple[str, ...]:
     ]
     if not reasons:
         return ()
-    more = f" and {len(reasons) - NAMED_MAX} more" if len(reasons) > NAMED_MAX else ""
-    listed = ", ".join(reasons[:NAMED_MAX])
-    return (f"Some configured systemd units are watched, but never stopped: {listed}{more}",)
+    listed = abbreviate(reasons, NAMED_MAX)
+    return (f"Some configured systemd units are watched, but never stopped: {listed}",)

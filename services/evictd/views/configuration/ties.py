@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from evictd.config.errors import Note
 from evictd.config.workload_entries import find_entry, is_protection
 from evictd.core.compiled_config import Rules
-from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.formatting import abbreviate, sanitize_text
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import qualify_names
 from evictd.host.selection.ties import find_ties
@@ -23,9 +23,7 @@ def tie_warnings(configuration: Configuration, rules: Rules, pods: Sequence[Pod]
     """
     for tie in find_ties(rules, [*pods, *_list_missing(configuration, pods)]):
         names = sorted(map(qualified_name, tie.exempted))
-        listed = ", ".join(names[:NAMES_MAX])
-        if len(names) > NAMES_MAX:
-            listed += f" and {len(names) - NAMES_MAX} more"
+        listed = abbreviate(names, NAMES_MAX)
         entry = find_entry(configuration, tie.holder)
         text = (
             f"{listed} cannot be evicted, even as the cause of pressure: that would also stop "

@@ -11,7 +11,7 @@ from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.core.text.causes import describe_cause, format_amount
-from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.formatting import abbreviate, sanitize_text
 from evictd.core.workloads.classification import (
     COVERED_AUTOMATICALLY,
     classify,
@@ -83,9 +83,8 @@ def _describe_unit(explanation: Explanation, pod: Pod) -> str:
     relations = explanation.relations
     members = relations.members.get(pod.uid, 0)
     others = (other for other in relations.select(members) if other.uid != pod.uid)
-    names = ", ".join(map(qualified_name, islice(others, SMALL_UNIT_MAX)))
-    more = members.bit_count() - 1 - SMALL_UNIT_MAX
-    return f"{names} and {more} more" if more > 0 else names
+    names = [qualified_name(other) for other in islice(others, SMALL_UNIT_MAX)]
+    return abbreviate(names, SMALL_UNIT_MAX, members.bit_count() - 1)
 
 
 def explain_order(
