@@ -12,32 +12,22 @@ validation:
   unrecognized_links: warn
   anchors: warn
 
-# Keep this in the order of docs/index.md.
+# Keep this in the order of docs/index.md. Released files and messages cite the paths of pages,
+# so a page keeps its path when it moves to another section.
 nav:
   - Overview: index.md
-  - Walkthrough: walkthrough.md
-  - Configuration: configuration.md  # deploy/evictd.yaml, which must not change, cites this path
-  - Operating:
+  - Getting started:
+      - Quick start: getting-started/quick-start.md
+      - How eviction works: getting-started/how-eviction-works.md
+      - Eviction requests: getting-started/eviction-requests.md
       - Protect your first host: operating/protect-your-first-host.md
-      - Workloads: operating/workloads.md
-      - Choosing the victim: operating/choosing-the-victim.md
-      - Restores: operating/restores.md
-      - Proxies and addresses: operating/proxies-and-addresses.md
-      - Disk pressure: operating/disk-pressure.md
-      - Monitoring: operating/monitoring.md
-      - Open problems: operating/open-problems.md
+      - Common configurations: getting-started/common-configurations.md
       - Troubleshooting: operating/troubleshooting.md
-  - Deployments:
-      - Installation: deployments/installation.md
-      - The single container: deployments/the-single-container.md
-      - The Compose stack: deployments/the-compose-stack.md
-      - The systemd service: deployments/the-systemd-service.md
-      - Kubernetes: deployments/kubernetes.md
-      - Helm and kubectl: deployments/helm-and-kubectl.md
-      - Fleets: deployments/fleets.md
-      - Limits: deployments/limits.md
   - Guides:
+      - Walkthrough: walkthrough.md
+      - Monitoring: operating/monitoring.md
       - Dashboard: guides/dashboard.md
+      - Proxies and addresses: operating/proxies-and-addresses.md
       - Hosts that build and deploy: guides/hosts-that-build-and-deploy.md
       - Ending one process: guides/ending-one-process.md
       - Restarting a leaker: guides/restarting-a-leaker.md
@@ -50,15 +40,32 @@ nav:
       - Draining a node: guides/draining-a-node.md
       - Admission: guides/admission.md
       - Simulation and replay: guides/simulation-and-replay.md
-  - Concepts:
+  - Deployment guides:
+      - Installation: deployments/installation.md
+      - The single container: deployments/the-single-container.md
+      - The Compose stack: deployments/the-compose-stack.md
+      - The systemd service: deployments/the-systemd-service.md
+      - Kubernetes: deployments/kubernetes.md
+      - Helm and kubectl: deployments/helm-and-kubectl.md
+      - Fleets: deployments/fleets.md
+      - Installation problems: deployments/installation-problems.md
+  - Reference for eviction rules:
+      - Limits: deployments/limits.md
       - Signals and thresholds: concepts/signals-and-thresholds.md
+      - Workloads: operating/workloads.md
+      - Choosing the victim: operating/choosing-the-victim.md
       - Last resort: concepts/last-resort.md
+      - Restores: operating/restores.md
+      - Disk pressure: operating/disk-pressure.md
       - Disks: concepts/disks.md
       - Runtimes: concepts/runtimes.md
       - Kubelet compatibility: concepts/kubelet-compatibility.md
-  - Reference:
-      - Commands: reference/commands.md
       - Decision details: reference/decision-details.md
+  - Reference for interfaces:
+      - Configuration: configuration.md
+      - Commands: reference/commands.md
+      - Command conventions: reference/command-conventions.md
+      - Open problems: operating/open-problems.md
       - Notification delivery: reference/notification-delivery.md
       - Operations: reference/operations.md
       - Gateway: reference/gateway.md

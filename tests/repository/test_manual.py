@@ -21,11 +21,7 @@ FILES = sorted((*ROOT.glob("*.md"), *ROOT.glob("examples/*/*.md"), *MANUAL.rglob
 CODE_BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 RELATIVE_LINK = re.compile(r"\]\(([^):#]*)(?:#([^)]*))?\)")
 CITATION = re.compile(r"(?<![\w/])(?:\.\./)*(docs/[\w/.-]*\w)(?:#([\w-]+))?")
-TOP_PAGES = [
-    {"Overview": "index.md"},
-    {"Walkthrough": "walkthrough.md"},
-    {"Configuration": "configuration.md"},
-]
+OVERVIEW = {"Overview": "index.md"}
 UNTRACKED = {"__pycache__", "secrets", ".env", "evictd.local.yaml"}
 
 
@@ -90,25 +86,49 @@ def test_index_and_navigation_group_every_page_alike() -> None:
         for section in sections
     ]
     navigation = yaml.safe_load((ROOT / "mkdocs.yml").read_text())["nav"]
-    assert navigation == [*TOP_PAGES, *index]
+    assert navigation == [OVERVIEW, *index]
     listed = re.findall(r"[\w/-]+\.md", str(navigation))
     assert sorted(listed) == sorted(str(page.relative_to(MANUAL)) for page in MANUAL.rglob("*.md"))
 
 
-def test_paths_match_the_sections_and_titles() -> None:
-    navigation = yaml.safe_load((ROOT / "mkdocs.yml").read_text())["nav"]
-    for section in navigation[len(TOP_PAGES) :]:
-        ((name, entries),) = section.items()
-        for entry in entries:
-            ((title, page),) = entry.items()
-            assert page == f"{name}/{title}.md".lower().replace(" ", "-")
+def list_sections() -> dict[str, dict[str, str]]:
+    """Return the path of each page, by section and title."""
+    _overview, *sections = yaml.safe_load((ROOT / "mkdocs.yml").read_text())["nav"]
+    return {
+        name: {title: page for entry in entries for title, page in entry.items()}
+        for section in sections
+        for name, entries in section.items()
+    }
+
+
+def test_file_names_match_the_titles() -> None:
+    for pages in list_sections().values():
+        for title, page in pages.items():
+            assert Path(page).stem == title.lower().replace(" ", "-")
             assert (MANUAL / page).read_text().startswith(f"# {title}\n")
 
 
-def test_list_of_commands_is_that_of_the_help() -> None:
+def test_six_short_pages_come_first_and_need_no_glossary() -> None:
+    first_section, *_ = list_sections().values()
+    assert len(first_section) == 6
+
+    for page in first_section.values():
+        assert len(read_prose(MANUAL / page).replace("|", "").split()) <= 1100, page
+        assert "glossary" not in read_prose(MANUAL / page), page
+
+
+def test_command_reference_is_current() -> None:
     page = command_list.PAGE.read_text()
-    assert page == command_list.update(page), f"run python -m {command_list.__name__}"
-    assert set(re.findall(r"^\| `evictd ([\w-]+)", page, re.MULTILINE)) == set(SUBCOMMANDS)
+    assert page == command_list.format_page(), f"run python -m {command_list.__name__}"
+
+
+@pytest.mark.parametrize("name", SUBCOMMANDS)
+def test_command_reference_has_every_option(name: str) -> None:
+    page = command_list.PAGE.read_text()
+    for context in command_list.list_commands(name):
+        section = page.split(f"\n### {context.command_path}\n")[1].partition("\n### ")[0]
+        in_help = re.findall(r"^  (?:-\w, )?(--[\w-]+)", context.get_help(), re.MULTILINE)
+        assert set(in_help) - {"--help"} <= set(re.findall(r"--[\w-]+", section))
 
 
 NOT_CONFIGURATION = ("title:", "rule_files:", "services:", "    ports:")
@@ -135,6 +155,22 @@ def test_configuration_example_names_only_files_that_compose_mounts(text: str) -
     assert [path for path in paths if not path.startswith("/etc/evictd/deploy/secrets/")] == []
 
 
+def test_common_configurations_are_whole_files_without_warnings(tmp_path: Path) -> None:
+    page = (MANUAL / "getting-started/common-configurations.md").read_text()
+    files = [
+        text
+        for language, text in CODE_BLOCK.findall(page)
+        if language == "yaml" and not text.startswith(NOT_CONFIGURATION)
+    ]
+    assert len(files) >= 3
+
+    file = tmp_path / "evictd.yaml"
+    for text in files:
+        file.write_text(text)
+        assert {"mode", "workloads"} <= yaml.safe_load(text).keys()
+        assert load(file).warnings == ()
+
+
 def test_secrets_stay_out_of_git_and_the_image() -> None:
     assert "/deploy/secrets/" in (ROOT / ".gitignore").read_text().split()
     rules = (ROOT / ".dockerignore").read_text().splitlines()
@@ -149,9 +185,9 @@ def test_troubleshooting_quotes_messages_from_the_source() -> None:
         for node in ast.walk(ast.parse(file.read_text()))
         if isinstance(node, ast.Constant) and isinstance(node.value, str)
     )
-    cells = re.findall(
-        r"^\| (.*?) \|", (MANUAL / "operating/troubleshooting.md").read_text(), re.MULTILINE
-    )
+    pages = ("operating/troubleshooting.md", "deployments/installation-problems.md")
+    text = "".join((MANUAL / page).read_text() for page in pages)
+    cells = re.findall(r"^\| (.*?) \|", text, re.MULTILINE)
     quotes = [quote for cell in cells for quote in re.findall(r"`([^`]+)`", cell)]
     assert len(quotes) > 30
     assert [quote for quote in quotes if quote not in strings] == []

@@ -70,6 +70,11 @@ def publish_release(operator: Operator) -> None:
     operator.run(f"{commit}; git branch next; git reset --hard HEAD~; git branch -u next")
 
 
+def hide_sizes(output: str) -> str:
+    """Replace each memory size, and the padding that depends on it."""
+    return " ".join(re.sub(r"[\d.]+[KMG]i\b", "…", output).split())
+
+
 def install_and_list_workloads(reader: Reader) -> None:
     host = reader.operator.host
     output = reader.run("./install")
@@ -83,7 +88,7 @@ def install_and_list_workloads(reader: Reader) -> None:
     written = yaml.safe_load(host.configuration.read_text())
     defaults = {"mode": "observe", "candidates": "auto", "evictProcesses": True}
     assert written == defaults | reader.read_settings()
-    assert re.search(r"1\. +shop/worker", reader.run("evictd rank"))
+    assert hide_sizes(reader.run("evictd rank")).count(hide_sizes(reader.take("console"))) == 1
     report = reader.operator.attempt(adapt("evictd doctor 2>/dev/null", reader.account)).stdout
     states = re.findall(r"^(problem|note|ok) ", report, re.MULTILINE)
     assert states == sorted(states, key=["problem", "note", "ok"].index)
@@ -93,14 +98,17 @@ def install_and_list_workloads(reader: Reader) -> None:
 
 def enable_evictions(reader: Reader) -> None:
     reader.run("evictd report")
+    reader.take("console", "would-be eviction")  # This host has had no incident yet.
     output = reader.run("./install --act")
     assert output.startswith("\n== Checking the host"), output
     assert "Evictions are enabled." in output
     status = reader.operator.host.configuration.stat()
     owner = USER_ID if reader.account is Account.DOCKER_GROUP else 0
     assert (status.st_uid, status.st_mode & 0o777) == (owner, 0o644)
-    reader.operator.host.configure(**reader.read_settings() | {"lastResort": "none"})
-    output = reader.run("evictd config check")
+
+    truncation = {"truncateLogs": {"enabled": True}}
+    reader.operator.host.configure(lastResort="none", reclaim=truncation)
+    output = reader.operator.run(adapt("evictd reload\nevictd config check", reader.account))
     assert re.search(r"^applied: +reclaim", output, re.MULTILINE), output
     assert "needs restart" not in output
     assert "the contents of unrotated logs" in " ".join(output.split())
