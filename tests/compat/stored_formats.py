@@ -8,6 +8,7 @@ from evictd.app.pressure_log import Activity, ConditionChange
 from evictd.core.effects import ControllerEffect, Publish
 from evictd.eviction_requests.state import TargetState
 from evictd.fleet.directory import Registry
+from evictd.gateway.notifications.alarms import AlarmRecord
 from evictd.gateway.notifications.outbox import Backlog
 from evictd.responder.builtin.policy.outages import SavedState
 from evictd.responder.builtin.policy.state import ResponderEffect, StopState
@@ -31,6 +32,7 @@ STORED_TYPES = {
     "event log": [LoggedEvent],
     "fleet": [Registry],
     "waiting notifications": [Backlog],
+    "alarms": [AlarmRecord],
     "restarts": [Watch, SavedState],
 }
 JOURNAL_TYPES: dict[Role, tuple[Any, Any]] = {

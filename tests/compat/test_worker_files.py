@@ -3,21 +3,23 @@
 import asyncio
 import json
 import shutil
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace
 
 import msgspec
 import pytest
-from tests.compat.conftest import for_releases_with, read_recording_time
+from tests.compat.conftest import FIXTURES, for_releases_with
 from tests.compat.stored_formats import find_lost_fields
 from tests.unit.gateway.notifications.outbox_harness import Gateway
+from tests.unit.gateway.notifications.test_alarms import CRASH
 from tests.unit.responder.builtin.fake_node import WEB, FakeNode
 from tests.unit.responder.builtin.outages import list_events, list_failures, sample
 from tests.unit.responder.builtin.proxied_node import Shop
 
 from evictd.app.saved_references import read_references
 from evictd.gateway.notifications import saved_notices
+from evictd.gateway.notifications.alarms import AlarmRecord, NodeAlarms
 from evictd.gateway.notifications.limitations import Limitations
 from evictd.gateway.notifications.outbox import Backlog
 from evictd.infra.concurrency import inline
@@ -25,6 +27,8 @@ from evictd.responder.builtin import address_monitor
 from evictd.responder.builtin.policy.addresses import AddressState
 from evictd.responder.builtin.policy.outages import decode_state, select_saved
 from evictd.simulation.clock import START
+from evictd_schemas.integrations import Notifications
+from lab.incidents.notifications import FixedSituation
 
 
 @pytest.fixture
@@ -84,26 +88,52 @@ def test_waiting_notifications_open_without_loss(release):
 
 
 @pytest.mark.looptime
-@for_releases_with("gateway-notifications.json")
-async def test_waiting_notification_is_sent_once_after_the_upgrade(release, tmp_path, monkeypatch):
-    """The receiver answered 503 to the message about the recording's eviction."""
+@pytest.mark.parametrize(
+    ("version", "expected"),
+    [
+        ("0.7.0", {"pods/hog": "Memory ran low"}),
+        ("0.8.0", {"shop/cron": "A service without an entry", "shop/api": "has ended since"}),
+    ],
+)
+async def test_waiting_notification_is_sent_once_after_the_upgrade(
+    version, expected, tmp_path, monkeypatch
+):
+    """The receiver was down when the release tried to send the message."""
     monkeypatch.setattr(saved_notices, "in_thread", inline)
-    shutil.copy(release / "gateway-notifications.json", tmp_path)
-    elapsed = read_recording_time(release) + timedelta(minutes=10) - START
+    file = FIXTURES / f"release-{version}/gateway-notifications.json"
+    shutil.copy(file, tmp_path)
+    (backlog,) = json.loads(file.read_bytes()).values()
+    written = datetime.fromisoformat(backlog["notices"][0]["time"])
+    elapsed = written + timedelta(minutes=10) - START
     async with Gateway(tmp_path).running(elapsed) as upgraded:
         await asyncio.sleep(120)
     async with Gateway(tmp_path).running(elapsed) as restarted:
         await asyncio.sleep(120)
-    (message,) = upgraded.sent
-    assert "pods/hog" in message.title
-    assert "Memory ran low" in message.body
+    for message, (subject, sentence) in zip(upgraded.sent, expected.items(), strict=True):
+        assert subject in message.title
+        assert sentence in message.body
     assert restarted.sent == []
+
+
+@for_releases_with("gateway-alarms.json")
+async def test_problem_that_was_notified_before_the_upgrade_is_not_notified_again(release):
+    """The release has sent `CRASH`, and has mentioned that no entry covers `shop/cron`."""
+    stored = (release / "gateway-alarms.json").read_bytes()
+    records = msgspec.json.decode(stored, type=dict[str, AlarmRecord])
+    encoded = msgspec.json.encode(records)
+    assert list(find_lost_fields(json.loads(stored), json.loads(encoded))) == []
+
+    alarms = NodeAlarms("vps", FixedSituation(), records["vps"])
+    assert list(alarms.review([CRASH], Notifications())) == []
+    assert list(alarms.mention(["shop/cron"], Notifications())) == []
 
 
 @for_releases_with("restarts.json")
 def test_restarts_open_without_loss(release):
     stored = (release / "restarts.json").read_bytes()
-    encoded = msgspec.json.encode(select_saved(decode_state(stored)).watches)
+    saved = select_saved(decode_state(stored))
+    is_list_of_watches = stored.startswith(b"[")  # the format of 0.7.0
+    encoded = msgspec.json.encode(saved.watches if is_list_of_watches else saved)
     assert list(find_lost_fields(json.loads(stored), json.loads(encoded))) == []
 
 

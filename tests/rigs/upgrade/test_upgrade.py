@@ -23,7 +23,7 @@ from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(1800)
 
-RELEASES = ("ec25783d", "0193d455")
+RELEASES = ("0193d455", "758996d6")
 COMMENT = "# written by the operator"
 LEAK = "import time; held = b'x' * (250 << 20); time.sleep(600)"
 
