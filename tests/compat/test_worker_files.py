@@ -12,7 +12,6 @@ import pytest
 from tests.compat.conftest import FIXTURES, for_releases_with
 from tests.compat.stored_formats import find_lost_fields
 from tests.unit.gateway.notifications.outbox_harness import Gateway
-from tests.unit.gateway.notifications.test_alarms import CRASH
 from tests.unit.responder.builtin.fake_node import WEB, FakeNode
 from tests.unit.responder.builtin.outages import list_events, list_failures, sample
 from tests.unit.responder.builtin.proxied_node import Shop
@@ -23,6 +22,7 @@ from evictd.gateway.notifications.alarms import AlarmRecord, NodeAlarms
 from evictd.gateway.notifications.limitations import Limitations
 from evictd.gateway.notifications.outbox import Backlog
 from evictd.infra.concurrency import inline
+from evictd.problems import Code, Problem
 from evictd.responder.builtin import address_monitor
 from evictd.responder.builtin.policy.addresses import AddressState
 from evictd.responder.builtin.policy.outages import decode_state, select_saved
@@ -117,14 +117,17 @@ async def test_waiting_notification_is_sent_once_after_the_upgrade(
 
 @for_releases_with("gateway-alarms.json")
 async def test_problem_that_was_notified_before_the_upgrade_is_not_notified_again(release):
-    """The release has sent `CRASH`, and has mentioned that no entry covers `shop/cron`."""
+    """The release has sent the alarm for `shop/api`, and has mentioned that no entry covers `shop/cron`."""
     stored = (release / "gateway-alarms.json").read_bytes()
     records = msgspec.json.decode(stored, type=dict[str, AlarmRecord])
     encoded = msgspec.json.encode(records)
     assert list(find_lost_fields(json.loads(stored), json.loads(encoded))) == []
 
     alarms = NodeAlarms("vps", FixedSituation(), records["vps"])
-    assert list(alarms.review([CRASH], Notifications())) == []
+    crash = Problem(
+        code=Code.START_FAILED, subject="shop/api", since=START, message="It crashes", remedy="fix"
+    )
+    assert list(alarms.review([crash], Notifications())) == []
     assert list(alarms.mention(["shop/cron"], Notifications())) == []
 
 
