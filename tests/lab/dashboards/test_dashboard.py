@@ -160,7 +160,8 @@ def test_try_it_has_the_scenarios_and_events_of_the_walkthrough(page, evictd):
     expect(page.get_by_label("Scenario").locator("option")).to_have_text(list(SECTIONS))
     command = re.compile(r"messages/(\S+)\.json|demo\.sh (heartbeat|complete)")
     steps = page.get_by_role("group", name="Steps")
-    events = page.get_by_role("log").get_by_role("listitem")
+    hidden_by_grep = re.compile("Attempting to reclaim|built-in responder")
+    events = page.get_by_role("log").get_by_role("listitem").filter(has_not_text=hidden_by_grep)
     for title, blocks in SECTIONS.items():
         open_scenario(page, title)
         messages = []
