@@ -6,6 +6,7 @@ is overdue is reported, but the last result stays in effect: a thrashing host mu
 """
 
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 import anyio
@@ -14,6 +15,7 @@ from anyio.abc import TaskGroup
 from evictd.core.errors import EvictdError
 from evictd.core.time import Now
 from evictd.infra.clock import Clock
+from evictd.infra.concurrency import RunBlocking
 
 T = TypeVar("T")
 
@@ -56,6 +58,11 @@ class Probe(Generic[T]):
         self._started: Now | None = None
         self._late = False
         self._done = anyio.Event()
+
+    @property
+    def is_unread(self) -> bool:
+        """Whether the source has neither answered nor failed yet."""
+        return self.value is None and self.failure is None
 
     @property
     def waiting_seconds(self) -> float:
@@ -120,3 +127,15 @@ class Probe(Generic[T]):
     def _fail(self, reason: str) -> None:
         self.failure = reason
         self.failures += 1
+
+
+@dataclass(frozen=True)
+class ProbeFactory:
+    """Creates the probes of a sampler's blocking reads."""
+
+    clock: Clock
+    run_blocking: RunBlocking
+    on_late_result: Callable[[str], None]
+
+    def create(self, name: str, read: Callable[[], T]) -> Probe[T]:
+        return Probe(name, lambda: self.run_blocking(read), self.clock, self.on_late_result)

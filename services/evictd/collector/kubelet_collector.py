@@ -126,11 +126,14 @@ class KubeletCollector(Collector):
             self._request_sample("start")
             async for _ in self._context.inbox:
                 now_seconds = clock.now().boot_seconds
-                self._planned_seconds = None
-                if self._last_seconds is not None and now_seconds < self._last_seconds + pause:
-                    self._schedule_sample(self._last_seconds + pause)
+                self._pacer.planned_seconds = None
+                if (
+                    self._pacer.last_seconds is not None
+                    and now_seconds < self._pacer.last_seconds + pause
+                ):
+                    self._schedule_sample(self._pacer.last_seconds + pause)
                     continue
-                self._last_seconds = now_seconds
+                self._pacer.last_seconds = now_seconds
                 sample = await sample_node(self._runtime, clock)
                 self._record_reads(sample)
                 self._publish_events(sample, self._publish(sample))

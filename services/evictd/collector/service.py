@@ -14,15 +14,14 @@ from anyio.abc import TaskGroup
 from msgspec import Struct
 
 from evictd.collector import events, observation, schedule
-from evictd.collector.host_processes import ProcessScanner
 from evictd.collector.inventory.service import InventoryService
 from evictd.collector.listings import TerminationTracker
 from evictd.collector.memory_watcher import MemoryWatcher
-from evictd.collector.oom_kills.monitor import OomKillMonitor
+from evictd.collector.pacing import CHANGES_PER_SECOND, SamplePacer
 from evictd.collector.sampler import Sample, Sampler
+from evictd.collector.scans import Scans
 from evictd.collector.schedule import KernelPsiTrigger, PsiTrigger, SamplingIntervals
 from evictd.collector.sources import kernel_files, memory
-from evictd.collector.workload_processes.scanner import WorkloadProcessScanner
 from evictd.core import observations, structs
 from evictd.core.effects import BusEffect
 from evictd.core.errors import EvictdError, HostError
@@ -31,7 +30,6 @@ from evictd.core.signals.names import PSI_STARVED
 from evictd.core.validation.problem import Problem
 from evictd.core.workloads.identity import is_unnamed_job
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
-from evictd.infra.limits import TokenBucket
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.decoder import MessageDecoder
 from evictd.infra.worker.publisher import Publisher
@@ -44,13 +42,6 @@ PSI_RETRY_SECONDS = 30.0
 """Delay before retrying a refused or lost PSI trigger, whose cgroup may appear later."""
 WATCH_RETRY_SECONDS = 10.0
 """Delay before reopening a runtime's event stream after an error."""
-TIMER_SLACK_SECONDS = 0.001
-"""Event loop timers can fire this much too early without being rescheduled."""
-BREACH_WAIT_SECONDS_MAX = 0.3
-"""How long past the minimum interval a full sample may wait for an imminent breach."""
-CHANGES_BURST = 50
-CHANGES_PER_SECOND = 0.2
-"""Rate limit for early samples caused by changes, so that a drain does not sample nonstop."""
 TOO_MANY_PODS = (
     "The workloads that use the least memory are not watched; the larger ones still are. "
     "There are too many for one observation, which is limited to 1 MiB"
@@ -89,9 +80,11 @@ class Collector:
         self._sources = sources
         self._runtimes = tuple(runtimes)
         self._psi_trigger = stalls or KernelPsiTrigger(context.run_blocking)
-        self._intervals = SamplingIntervals(
-            interval_seconds=sources.interval_seconds,
-            minimum_seconds=sources.minimum_interval_seconds,
+        self._pacer = SamplePacer(
+            SamplingIntervals(
+                interval_seconds=sources.interval_seconds,
+                minimum_seconds=sources.minimum_interval_seconds,
+            )
         )
         self.publisher = Publisher(context.bus, context.epoch, self, context.inbox.wake_at)
         self.decoder = MessageDecoder(self.role, self.publisher, context.clock, _validate)
@@ -101,10 +94,10 @@ class Collector:
             clock=context.clock,
             run_blocking=context.run_blocking,
             answered=self._request_sample,
-            on_scan=lambda scan: self._inventory.on_scan(scan),  # noqa: PLW0108 - created below
+            on_scan=lambda scan: self._scans.inventory.on_scan(scan),  # noqa: PLW0108 - set below
             get_rules=lambda: context.rules(context.node),
         )
-        self._inventory: InventoryService = InventoryService(
+        inventory = InventoryService(
             runtimes=runtimes,
             trees=self.sampler.trees,
             clock=context.clock,
@@ -113,6 +106,7 @@ class Collector:
             is_memory_low=lambda: self._is_memory_low,
             history_path=history_path,
         )
+        self._scans: Scans = Scans(context, sources, self._runtimes, self.sampler, inventory)
         self._is_memory_low = False
         """Set from a breach until a sample above all thresholds. Background threads read it."""
         self.samples = 0
@@ -121,8 +115,6 @@ class Collector:
         """Number of pods omitted from observations since startup because of the size limit."""
         self._sequence = 0
         self._boot_id: str | None = None
-        self._last_seconds: float | None = None
-        self._planned_seconds: float | None = None
         self._arm_seconds = 0.0
         self._watcher = MemoryWatcher(
             sources,
@@ -132,22 +124,6 @@ class Collector:
             on_drop=lambda: self._request_sample("available memory dropped"),
         )
         self._watches_starvation = False
-        self._recent_breaches: dict[int, float] = {}
-        self._sample_cost_seconds = 0.0
-        self._resume_seconds = 0.0
-        self._processes = ProcessScanner(sources, context.clock, context.run_blocking)
-        self._workload_processes = WorkloadProcessScanner(
-            Path(sources.proc_path), context.clock, context.run_blocking
-        )
-        self._is_change_admitted = False
-        self._changes = TokenBucket(CHANGES_BURST, CHANGES_PER_SECOND)
-        self._oom_kills = OomKillMonitor(
-            context.node,
-            sources,
-            self._runtimes,
-            context.run_blocking,
-            get_rules=lambda: context.rules(context.node),
-        )
         self._terminations = TerminationTracker()
         self._failures: dict[str, str] = {}
         self._problems: tuple[str, ...] = ()
@@ -172,7 +148,7 @@ class Collector:
             return
         match decoded.message:
             case Observation(sequence=sequence) as last:
-                self._oom_kills.recover(last, self._boot_id)
+                self._scans.oom_kills.recover(last, self._boot_id)
                 self._sequence = max(self._sequence, (sequence or 0) + 1)
             case Pressure() as pressure if not decoded.listed:
                 self._on_pressure(pressure)
@@ -181,7 +157,7 @@ class Collector:
             case OrderStatus(state=state) if not decoded.listed and state != OrderState.RUNNING:
                 self._request_sample("an order finished")
             case record if decoded.parsed_topic.kind is topics.STOPPED:
-                self._inventory.on_stopped(decoded.parsed_topic.namespaced_name, record)
+                self._scans.inventory.on_stopped(decoded.parsed_topic.namespaced_name, record)
             case _ if decoded.parsed_topic.kind is topics.EVICTION and not decoded.listed:
                 self.sampler.invalidate()
                 if self._admit_change():
@@ -196,7 +172,7 @@ class Collector:
         now = context.clock.now()
         self._sequence = max(self._sequence, int(now.utc.timestamp() * 1000))
         self._boot_id = await context.run_blocking(self._read_boot_id)
-        self._workload_processes.boot_id = self._boot_id or ""
+        self._scans.workload_processes.boot_id = self._boot_id or ""
         try:
             with attached(context.bus, self):
                 await self._run_loop()
@@ -208,9 +184,9 @@ class Collector:
             for runtime in self._runtimes:
                 tasks.start_soon(self._watch_runtime, runtime)
             tasks.start_soon(self._watcher.run)
-            tasks.start_soon(self._inventory.run)
+            tasks.start_soon(self._scans.inventory.run)
             tasks.start_soon(
-                self._oom_kills.run,
+                self._scans.oom_kills.run,
                 lambda effect: self.publisher.emit(effect.topic, effect.event),
                 lambda: self._request_sample("the kernel has killed a process"),
             )
@@ -244,89 +220,48 @@ class Collector:
     async def _sample_or_defer(self, tasks: TaskGroup) -> None:
         """Take and publish a sample, or defer it if it is too early and reports no new breach."""
         clock = self._context.clock
-        now_seconds, last_seconds = clock.now().boot_seconds, self._last_seconds
-        is_breach = self._admit_breach(now_seconds)
-        self._planned_seconds = None
-        if not is_breach and (later_seconds := self._find_deferral(now_seconds)) is not None:
-            self._schedule_sample(later_seconds)
-            return
-        self._last_seconds = now_seconds
+        now_seconds, last_seconds = clock.now().boot_seconds, self._pacer.last_seconds
+        is_breach = self._pacer.admit_breach(self._watcher.breached, now_seconds)
+        self._pacer.planned_seconds = None
+        if not is_breach:
+            later_seconds = self._pacer.find_deferral(
+                now_seconds,
+                self._watcher.breach_expected_seconds,
+                can_sample_partially=self.sampler.can_sample_partially(),
+            )
+            if later_seconds is not None:
+                self._schedule_sample(later_seconds)
+                return
+        self._pacer.last_seconds = now_seconds
         partial = await self.sampler.sample_partially(tasks) if is_breach else None
         if partial is None:
-            self._processes.start_measuring(tasks, self.sampler.workloads)
+            self._scans.processes.start_measuring(tasks, self.sampler.workloads)
         sample = partial or await self.sampler.sample(tasks)
-        await self._scan_workload_processes(tasks, sample, is_breach=is_breach)
+        await self._scans.update_workload_processes(tasks, sample, is_breach=is_breach)
         self._watcher.on_sample(sample.readings.signals.get(memory.MEMORY), self._sequence)
         if is_breach:
             self._context.prioritize_eviction()
         else:
-            self._processes.scan_if_due(tasks, self.sampler.workloads, sample.readings)
+            self._scans.processes.scan_if_due(tasks, self.sampler.workloads, sample.readings)
         self._publish_events(sample, self._publish(sample))
-        if partial is None:
-            self._oom_kills.observe(sample, self.sampler.workloads, self._processes.tracked)
-        else:
-            self._oom_kills.observe_memory(sample)
+        self._scans.on_published(sample, is_partial=partial is not None)
         end_seconds = clock.now().boot_seconds
         self._is_memory_low = self._watcher.is_memory_low
         if self._is_memory_low:
             pause_seconds = schedule.pause_under_pressure(end_seconds - now_seconds)
-            self._resume_seconds = end_seconds + pause_seconds
+            self._pacer.resume_seconds = end_seconds + pause_seconds
         if partial is not None:
-            self._schedule_sample(end_seconds + self._intervals.minimum_seconds)
+            self._schedule_sample(end_seconds + self._pacer.intervals.minimum_seconds)
             return
         self._watcher.levels.on_sample(sample.readings.pods, self.sampler.workloads, now_seconds)
-        self._sample_cost_seconds = end_seconds - now_seconds
+        self._pacer.sample_cost_seconds = end_seconds - now_seconds
         elapsed = None if last_seconds is None else now_seconds - last_seconds
-        self._schedule_sample(now_seconds + schedule.delay_after_sample(elapsed, self._intervals))
+        self._schedule_sample(
+            now_seconds + schedule.delay_after_sample(elapsed, self._pacer.intervals)
+        )
         if self._watches_starvation and any(item.is_rereading for item in sample.measured):
             self._schedule_sample(now_seconds + schedule.REREADING_INTERVAL_SECONDS)
         await self._arm_psi_trigger(now_seconds)
-
-    async def _scan_workload_processes(
-        self, tasks: TaskGroup, sample: Sample, *, is_breach: bool
-    ) -> None:
-        if (rules := self._context.rules(self._context.node)) is not None:
-            await self._workload_processes.update(
-                tasks,
-                rules,
-                sample.readings,
-                self.sampler.workloads,
-                is_near=self._processes.is_memory_near,
-                is_breach=is_breach,
-            )
-
-    def _admit_breach(self, now_seconds: float) -> bool:
-        """Return whether to sample a breach at once: once per threshold and minimum interval."""
-        self._recent_breaches = {
-            threshold: seconds
-            for threshold, seconds in self._recent_breaches.items()
-            if now_seconds - seconds < self._intervals.minimum_seconds
-        }
-        breached = self._watcher.breached
-        if breached is None or breached in self._recent_breaches:
-            return False
-        self._recent_breaches[breached] = now_seconds
-        return True
-
-    def _find_deferral(self, now_seconds: float) -> float | None:
-        """Return the boot time until which a full sample must wait, or None if it can start.
-
-        Besides the minimum interval, it waits for a breach that would occur while the sample is
-        being taken and evaluated, because it would delay the report of that breach.
-        """
-        if self._last_seconds is None or now_seconds < self._last_seconds:
-            return None
-        earliest_seconds = max(
-            self._last_seconds + self._intervals.minimum_seconds, self._resume_seconds
-        )
-        margin_seconds = 2 * self._sample_cost_seconds
-        is_imminent = abs(self._watcher.breach_expected_seconds - now_seconds) < margin_seconds
-        if is_imminent and self.sampler.can_sample_partially():
-            limit_seconds = earliest_seconds + BREACH_WAIT_SECONDS_MAX
-            earliest_seconds = max(
-                earliest_seconds, min(limit_seconds, now_seconds + margin_seconds)
-            )
-        return earliest_seconds if now_seconds < earliest_seconds - TIMER_SLACK_SECONDS else None
 
     def _publish(self, sample: Sample) -> tuple[str, ...]:
         """Publish a sample as an observation, and return warnings about any omitted pods."""
@@ -340,14 +275,9 @@ class Collector:
         full = structs.replace(
             full,
             pods=self._watcher.levels.add_polls(full.pods or ()),
-            processes=self._processes.largest,
-            tracked_processes=self._processes.tracked,
-            workload_processes=self._workload_processes.list_processes(),
-            replacements=self._workload_processes.list_replacements(),
-            oom_kills=self._oom_kills.reporter.list_recent(full.time),
             counts_oom_kills=sample.kill_count is not None,
         )
-        valid, warnings = observation.drop_invalid_pods(full)
+        valid, warnings = observation.drop_invalid_pods(self._scans.add_results(full))
         truncated = observation.truncate(valid)
         pods = self._terminations.add_terminated(
             sample.readings.pods,
@@ -358,7 +288,7 @@ class Collector:
         if len(pods) > len(sample.readings.pods):
             valid, _ = observation.drop_invalid_pods(structs.replace(valid, pods=pods))
             truncated = observation.truncate(valid)
-        self._is_change_admitted = False
+        self._pacer.is_change_admitted = False
         self._sequence += 1
         self.samples += 1
         self.pods_cut += truncated.cut
@@ -388,26 +318,24 @@ class Collector:
 
     def _on_pressure(self, pressure: Pressure) -> None:
         self._watcher.on_pressure(pressure)
-        self._oom_kills.thresholds = pressure.thresholds
         self._watches_starvation = any(item.signal == PSI_STARVED for item in pressure.thresholds)
-        self._processes.on_pressure(pressure)
-        if self._last_seconds is not None:
-            wait = schedule.delay_after_pressure(pressure, self._intervals)
-            self._schedule_sample(self._last_seconds + wait)
+        self._scans.on_pressure(pressure)
+        if self._pacer.last_seconds is not None:
+            wait = schedule.delay_after_pressure(pressure, self._pacer.intervals)
+            self._schedule_sample(self._pacer.last_seconds + wait)
 
     def _on_decision(self, decision: Decision, *, is_retained: bool) -> None:
-        self._workload_processes.follow(decision.process_evictions)
+        self._scans.on_decision(decision, is_retained=is_retained)
         if is_retained:
             return
-        self._oom_kills.follow(decision.steered)
         if (seconds := decision.next_observation_seconds) is not None:
-            wait = min(self._intervals.interval_seconds, max(0.0, seconds))
+            wait = min(self._pacer.intervals.interval_seconds, max(0.0, seconds))
             self._schedule_sample(self._context.clock.now().boot_seconds + wait)
 
     def _schedule_sample(self, boot_seconds: float) -> None:
         """Schedule a sample at the given boot time, unless an earlier one is already scheduled."""
-        if self._planned_seconds is None or boot_seconds < self._planned_seconds:
-            self._planned_seconds = boot_seconds
+        if self._pacer.planned_seconds is None or boot_seconds < self._pacer.planned_seconds:
+            self._pacer.planned_seconds = boot_seconds
             self._context.inbox.wake_at(self._context.node, boot_seconds)
 
     def _request_sample(self, cause: str) -> None:
@@ -445,16 +373,16 @@ class Collector:
     def _admit_change(self) -> bool:
         """Return whether a change may cause an early sample. If not, schedule a later one."""
         now_seconds = self._context.clock.now().boot_seconds
-        self._is_change_admitted = self._is_change_admitted or self._changes.take(now_seconds)
-        if not self._is_change_admitted:
+        is_admitted = self._pacer.admit_change(now_seconds)
+        if not is_admitted:
             self._schedule_sample(now_seconds + 1 / CHANGES_PER_SECOND)
-        return self._is_change_admitted
+        return is_admitted
 
     async def _arm_psi_trigger(self, now_seconds: float) -> None:
         if not self._psi_trigger.armed and now_seconds >= self._arm_seconds:
             self._arm_seconds = now_seconds + PSI_RETRY_SECONDS
             with suppress(HostError):  # The PSI source reports the same error.
-                path = await self._context.run_blocking(self.sampler.stall_file)
+                path = await self._context.run_blocking(self.sampler.host.stall_file)
                 if path is not None:
                     await self._psi_trigger.arm(path, lambda: self._request_sample("memory stalls"))
 

@@ -143,7 +143,7 @@ async def test_each_restart_at_the_limit_is_explained_and_counted(harness, kerne
         assert [(kill.message, kill.times) for kill in watcher.last.oom_kills] == [
             (AT_OWN_LIMIT, 5)
         ]
-        reporter = harness.collector._oom_kills.reporter
+        reporter = harness.collector._scans.oom_kills.reporter
     assert reporter.list_recent(watcher.last.time + timedelta(days=1)) == ()
 
 

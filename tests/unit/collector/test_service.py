@@ -245,7 +245,7 @@ async def test_exit_is_never_published_with_an_older_memory_reading(
     host.memory(available_mib=50)
     async with harness.running() as watcher:
         await asyncio.sleep(5)
-        gauge = next(probe for probe in harness.collector.sampler._gauges if probe.name == "memory")
+        gauge = harness.collector.sampler.host.memory
         read = gauge._read
 
         async def read_slowly():

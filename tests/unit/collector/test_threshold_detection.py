@@ -130,7 +130,7 @@ async def test_late_scan_is_not_hidden_by_a_partial_sample(harness: Any, host: A
     scan_seconds = 0.0
 
     async def run_blocking(function: Callable[[], Any]) -> Any:
-        await asyncio.sleep(scan_seconds if function == sampler._measure else 0)
+        await asyncio.sleep(scan_seconds if function == sampler._usage._measure else 0)
         return await harness.context.run_blocking(function)
 
     sampler = Sampler(
@@ -286,7 +286,7 @@ def test_poll_of_the_kernel_estimate_agrees_with_a_sample(host: Any, available_k
 async def test_slow_first_listing_and_scan_are_followed_up(harness: Any, runtime: Any) -> None:
     runtime.takes_seconds = 0.15
     async with harness.running() as watcher:
-        probe = harness.collector.sampler._usage
+        probe = harness.collector.sampler._usage.probe
         read = probe._read
 
         async def read_slowly() -> Any:
