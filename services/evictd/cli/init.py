@@ -1,4 +1,9 @@
-"""`evictd init`: list the running workloads in a new or existing configuration file."""
+"""`evictd init`: list the running workloads in a new or existing configuration file.
+
+The command either writes a starter file, or *continues* an existing file: it keeps that file's
+text, with its comments, and adds entries. The continued file is usually the target itself. A new
+`evictd.local.yaml` continues the `evictd.yaml` that it replaces.
+"""
 
 import asyncio
 import os
@@ -33,7 +38,7 @@ from evictd.config import load, rules_of
 from evictd.config.credential_redaction import redact_for_display
 from evictd.config.demo_settings import has_only_demo_settings, list_redundant_keys
 from evictd.config.file_editing import remove_settings
-from evictd.config.loader import load_text
+from evictd.config.loader import Loaded, load_text
 from evictd.config.parser import read_file
 from evictd.config.validation.patterns import coverage_warnings
 from evictd.core import structs
@@ -89,46 +94,77 @@ def init_command(target: Path, file: Path | None, *, force: bool) -> None:
         problem = f"{target} already exists; use --update to add new workloads to it"
         advice = _advise_service_file(target, load_config_quietly(None))
         raise HostError(f"{problem}\n{advice}".rstrip())
+
+    # 1. Load the settings to start from. `base` has only those of the file, and `configuration`
+    # also those of the environment.
     if file is not None and not exists and file.absolute() == target.absolute():
         file = None  # EVICTD_CONFIG may already name the file that is about to be created.
     continued = _find_continued_file(target, file)
     file = continued or file
     configuration = load_config_quietly(file)
     node = node_name_for_checks(configuration)
-    base, observation = load(file), _observe_workloads(configuration, node)
-    is_new = continued != target or has_only_demo_settings(base.configuration)
-    redundant = list_redundant_keys(base.configuration, configuration, os.environ) if is_new else []
-    is_shipped = continued == target and "nodes" in redundant
-    if (is_shipped or not exists) and (continued is None or _is_unconfigured(configuration, node)):
+    base = load(file)
+    observation = _observe_workloads(configuration, node)
+
+    # 2. A new file drops the shipped demo settings. So does the shipped file while it is unedited.
+    is_updated_in_place = continued == target
+    redundant = []
+    if not is_updated_in_place or has_only_demo_settings(base.configuration):
+        redundant = list_redundant_keys(base.configuration, configuration, os.environ)
+    is_shipped = is_updated_in_place and "nodes" in redundant
+    counts_as_new = is_shipped or not exists
+
+    # 3. A new file gets further defaults, unless it continues one that already configures the host.
+    if counts_as_new and (continued is None or _is_unconfigured(configuration, node)):
         base = with_new_file_defaults(base)
-        base = base if exists else with_auto_candidates(base)
+        if not exists:
+            base = with_auto_candidates(base)
+
+    # 4. Compose the text, and warn about its effects.
     suggested = suggest_for_host(base.configuration, observation)
-    added = [entry for entry in suggested if entry.keys]
     if continued is None:
         text = format_starter_config(base, suggested, redundant)
         summary = f"wrote {target}"
     else:
+        added = [entry for entry in suggested if entry.keys]
         text = add_new_workloads(read_file(continued), base, added)
-        text = remove_settings(text, redundant) if added or is_shipped or not exists else text
+        if added or counts_as_new:
+            text = remove_settings(text, redundant)
         summary = _summarize_additions(target, added)
     is_acting = _print_warnings(text, target, node, observation)
-    if (logs := asyncio.run(probe_logs(configuration))) is not None and logs.unrotated:
-        print_notice(f"warning: {describe_unrotated(logs.unrotated)}; {ROTATION_ADVICE}")
+    _warn_of_unrotated_logs(configuration)
+
+    # 5. Print or write it.
     if target == STDOUT:
-        redacted = replace(base, configuration=redact_for_display(base.configuration))
-        if redacted != base:
-            print_notice("warning: credentials are hidden on stdout; name a FILE to keep them")
-        suggested = suggest_for_host(redacted.configuration, observation)
-        click.echo(format_starter_config(redacted, suggested, redundant), nl=False)
-        return
-    if continued == target and text == read_file(target):
-        click.echo(f"{target} is unchanged, because there are no new workloads")
-        if advice := _advise_service_file(target, configuration):
-            print_notice(f"warning: {advice}")
-        return
-    _write(target, text, file, is_replaced=exists and continued is None)
-    click.echo(summary)
-    _print_next_steps(target, configuration, is_acting=is_acting)
+        _print_redacted(base, observation, redundant)
+    elif is_updated_in_place and text == read_file(target):
+        _print_unchanged(target, configuration)
+    else:
+        _write(target, text, file, is_replaced=exists and continued is None)
+        click.echo(summary)
+        _print_next_steps(target, configuration, is_acting=is_acting)
+
+
+def _warn_of_unrotated_logs(configuration: Configuration) -> None:
+    logs = asyncio.run(probe_logs(configuration))
+    if logs is not None and logs.unrotated:
+        print_notice(f"warning: {describe_unrotated(logs.unrotated)}; {ROTATION_ADVICE}")
+
+
+def _print_redacted(base: Loaded, observation: Observation, redundant: Sequence[str]) -> None:
+    """Print a starter file without credentials, since stdout often ends up in logs."""
+    redacted = replace(base, configuration=redact_for_display(base.configuration))
+    if redacted != base:
+        print_notice("warning: credentials are hidden on stdout; name a FILE to keep them")
+
+    suggested = suggest_for_host(redacted.configuration, observation)
+    click.echo(format_starter_config(redacted, suggested, redundant), nl=False)
+
+
+def _print_unchanged(target: Path, configuration: Configuration) -> None:
+    click.echo(f"{target} is unchanged, because there are no new workloads")
+    if advice := _advise_service_file(target, configuration):
+        print_notice(f"warning: {advice}")
 
 
 def _summarize_additions(target: Path, added: Sequence[SuggestedEntry]) -> str:
@@ -141,6 +177,7 @@ def _print_next_steps(target: Path, configuration: Configuration, *, is_acting: 
     if advice := _advise_service_file(target, configuration):
         print_notice(f"warning: {advice}")
         return
+
     is_in_use = is_default(target) or find_service_file(configuration) is not None
     start = "" if is_in_use else f", or start `evictd up --config {shlex.quote(str(target))}`"
     print_notice(f"Review it, then run `{format_command('reload')}`{start}.")
@@ -156,6 +193,7 @@ def _advise_service_file(target: Path, configuration: Configuration) -> str:
     service = find_service_file(configuration)
     if service is None or is_read_in_place_of(target, service):
         return ""
+
     editable = find_writable_path(list_alternatives(service)[0])
     command = format_command("init", "--update", editable, writes=editable)
     return (
@@ -168,11 +206,15 @@ def _find_continued_file(target: Path, file: Path | None) -> Path | None:
     """Return the file whose text is extended, or None to write a starter file."""
     if target == STDOUT:
         return None
+
+    # An existing target is continued, unless --config names another file to start from.
     if target.is_file():
         source = click.get_current_context().get_parameter_source("file")
         if file is not None and source is ParameterSource.COMMANDLINE:
             return target if file.exists() and file.samefile(target) else None
         return target
+
+    # A new local file takes the place of the shipped one, so it must keep those settings.
     if not target.name.endswith(LOCAL_SUFFIX):
         return None
     shipped = target.with_name(target.name.removesuffix(LOCAL_SUFFIX) + ".yaml")
@@ -189,6 +231,7 @@ def _print_warnings(text: str, target: Path, node: str, observation: Observation
     result = load_text(text, str(target), variables=os.environ).configuration
     rules = rules_of(result, node)
     configured = apply_workload_settings(result, observation).pods or ()
+
     for _, warning in tie_warnings(result, rules, configured):
         print_notice(f"warning: {warning}")
     for path, warning in coverage_warnings(result, configured):
@@ -198,9 +241,11 @@ def _print_warnings(text: str, target: Path, node: str, observation: Observation
             f"warning: the replicas of {service} are protected one by one, so a further replica "
             f"would not be; the entry {service!r} covers them all"
         )
+
     covered = list_covered(rules, structs.replace(observation, pods=configured))
     if (covered or rules.evict_processes) and (obstacle := explain_process_eviction(result)):
         print_notice(f"warning: {obstacle}")
+
     if rules.mode is Mode.ACT:
         print_notice(
             "warning: this host is in act mode, so the listed workloads can be evicted as soon as "
@@ -210,9 +255,11 @@ def _print_warnings(text: str, target: Path, node: str, observation: Observation
 
 
 def _write(target: Path, text: str, source: Path | None, *, is_replaced: bool) -> None:
+    """Write settings that came from `source`. If the target's own are replaced, keep a copy."""
     try:
         # Copied credentials must not become readable by more users.
         allowed = 0o666 if source is None else source.stat().st_mode | 0o600
+
         if is_replaced:
             _keep_copy(target)
         if os.path.lexists(target):
@@ -231,6 +278,7 @@ def _observe_workloads(configuration: Configuration, node: str) -> Observation:
     if not sample.observation.pods_complete:
         causes = "; ".join(f"{source}: {cause}" for source, cause in sample.failures.items())
         raise HostError(f"cannot list all workloads ({causes or 'timed out'}); run `evictd doctor`")
+
     if missed := describe_missed_containers(configuration):
         print_notice(f"warning: {missed}")
     elif not sample.observation.pods:
@@ -251,6 +299,7 @@ def _keep_copy(path: Path) -> None:
     """Copy a file whose settings, such as its protected workloads, are about to be replaced."""
     if not path.is_file():
         return
+
     descriptor, copy = mkstemp(prefix=f"{path.name}.", suffix=".old", dir=path.parent)
     with os.fdopen(descriptor, "wb") as file:
         file.write(path.read_bytes())
@@ -265,6 +314,7 @@ def _replace_file(path: Path, text: str, allowed_mode: int) -> None:
     old = path.stat()
     if not stat.S_ISREG(old.st_mode):
         raise HostError(f"{path} is not a regular file; choose another FILE, or `-` for stdout")
+
     with TemporaryDirectory(dir=path.parent) as directory:
         new = Path(directory, path.name)
         new.write_text(text, encoding="utf-8")
