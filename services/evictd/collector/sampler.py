@@ -118,6 +118,8 @@ class Sampler:
         """Measure the host and its workloads, reusing the last values of slow sources."""
         now = self._clock.now()
         self._is_listing_outdated = False
+
+        # 1. List the workloads, and find the disks that they use.
         await self._read(
             tasks,
             [*self._storage.list_filesystem_probes(), self.host.kills, *self._listings.probes],
@@ -127,11 +129,15 @@ class Sampler:
         if self._latest is None:
             # Until the engine's data is located, a reclaim could run for the wrong disk.
             await self._read(tasks, disks, UNRESPONSIVE_SECONDS)
+
+        # 2. Read signals and usage together, so that they add up even if the listing was slow.
         before = self._usage.memory_bytes
-        # Signals and usage are read together, so that they add up even if the listing was slow.
         await self._read(tasks, [*self.host.gauges, self._usage.probe, *disks])
         self._usage.take()
-        if is_first := self._latest is None and bool(self.workloads):
+
+        # 3. Read again whatever does not add up.
+        is_first = self._latest is None and bool(self.workloads)
+        if is_first:
             # With no earlier sample to compare with, read the signals between two scans.
             before = self._usage.memory_bytes
             await self.host.reread(tasks)
@@ -145,12 +151,14 @@ class Sampler:
             if not self._usage.covers_listing():
                 await self._rescan(tasks)
         self._usage.track_growth(before)
-        after = self._usage.memory_bytes
+
         # A workload that exits after it was listed shows only as a drop in its usage, which
         # takes two scans to see.
+        after = self._usage.memory_bytes
         has_drop = any(uid not in after or after[uid] < used / 2 for uid, used in before.items())
         if has_drop or (is_first and not before):
             await self.host.reread(tasks)
+
         self._latest = self._build_sample(tasks, now, coverage, problems)
         return self._latest
 
@@ -160,30 +168,25 @@ class Sampler:
         """Combine the latest results of all sources. `problems` are those of the listings."""
         signals = self.host.collect(now) | self._storage.collect(now)
         disk_usage = self._storage.take_usage(tasks, now)
+
         # A late scan lacks the newest workloads, which readers must not take for exited.
-        is_covered = self._usage.covers_listing()
-        if (
-            not is_covered
-            and self._usage.probe.failure is None
-            and not self._usage.probe.waiting_seconds
-        ):
-            self._on_late_result(self._usage.probe.name)
-        is_current = (
-            not self._usage.probe.failure
-            and self._usage.probe.waiting_seconds < OVERDUE_SCAN_SECONDS
-        )
+        usage = self._usage
+        scan = usage.probe
+        is_covered = usage.covers_listing()
+        if not is_covered and scan.failure is None and not scan.waiting_seconds:
+            self._on_late_result(scan.name)
+        is_current = not scan.failure and scan.waiting_seconds < OVERDUE_SCAN_SECONDS
         complete = coverage.complete and is_covered and is_current
-        measured = self._runtime_usage.fill_in(tasks, now, self._usage.measured)
-        pods, duplicates = observation.drop_duplicate_names(
-            self._storage.add_usage(measured, disk_usage)
-        )
-        if any(item.is_rereading is not None for item in self._usage.measured):
+
+        measured = self._runtime_usage.fill_in(tasks, now, usage.measured)
+        with_storage = self._storage.add_usage(measured, disk_usage)
+        pods, duplicates = observation.drop_duplicate_names(with_storage)
+        if any(item.is_rereading is not None for item in usage.measured):
             reading = {PSI_STARVED: starvation.build_reading(pods)}
-            signals |= timestamp_if_stale(self._usage.probe, reading, now)
-        unreadable = [item.problem for item in self._usage.measured if item.problem is not None]
-        estimates = events.describe_estimates(
-            self._usage.measured, accounted=self._usage.is_accounted
-        )
+            signals |= timestamp_if_stale(scan, reading, now)
+
+        unreadable = [item.problem for item in usage.measured if item.problem is not None]
+        estimates = events.describe_estimates(usage.measured, accounted=usage.is_accounted)
         self.host.kills.consume()
         return Sample(
             readings=Readings(

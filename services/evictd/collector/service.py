@@ -1,6 +1,11 @@
 """The collector worker, which samples the host and publishes observations.
 
-`sampler` takes the samples, and `schedule` and `memory_watcher` decide when.
+Every reason for a sample, such as a timer, a threshold breach or a runtime event, feeds the
+worker's inbox. `Collector._sample_or_defer` then asks `pacing` whether the sample may start, takes
+it with `sampler`, adds the results of `scans`, publishes it, and schedules the next one.
+
+The kubelet samples at a fixed interval, and on a memory cgroup notification. Unlike the kubelet,
+the collector also samples early when memory falls or stalls, or when a workload starts or exits.
 """
 
 from collections.abc import Sequence
@@ -86,8 +91,10 @@ class Collector:
                 minimum_seconds=sources.minimum_interval_seconds,
             )
         )
+
         self.publisher = Publisher(context.bus, context.epoch, self, context.inbox.wake_at)
         self.decoder = MessageDecoder(self.role, self.publisher, context.clock, _validate)
+
         self.sampler = Sampler(
             sources=sources,
             runtimes=runtimes,
@@ -107,6 +114,7 @@ class Collector:
             history_path=history_path,
         )
         self._scans: Scans = Scans(context, sources, self._runtimes, self.sampler, inventory)
+
         self._is_memory_low = False
         """Set from a breach until a sample above all thresholds. Background threads read it."""
         self.samples = 0
@@ -115,7 +123,9 @@ class Collector:
         """Number of pods omitted from observations since startup because of the size limit."""
         self._sequence = 0
         self._boot_id: str | None = None
-        self._arm_seconds = 0.0
+        self._psi_retry_seconds = 0.0
+        """The earliest boot time for the next attempt to arm the PSI trigger."""
+
         self._watcher = MemoryWatcher(
             sources,
             context.clock,
@@ -124,9 +134,11 @@ class Collector:
             on_drop=lambda: self._request_sample("available memory dropped"),
         )
         self._watches_starvation = False
+
         self._terminations = TerminationTracker()
         self._failures: dict[str, str] = {}
         self._problems: tuple[str, ...] = ()
+        """With `_failures`, what the previous sample reported. Only changes cause events."""
 
     @property
     def filters(self) -> Sequence[str]:
@@ -141,24 +153,28 @@ class Collector:
         )
 
     def deliver(self, delivery: Delivery) -> None:
+        """Adapt the sampling to the other workers' messages, most of which count only if live."""
         decoded = self.decoder.open(delivery)
         if decoded is None:
             if delivery.topic == topics.OBSERVATION.at(self._context.node):
                 self._request_sample("replace an invalid observation")
             return
+
+        is_retained = decoded.listed
         match decoded.message:
             case Observation(sequence=sequence) as last:
+                # The retained observation of an earlier run tells this one where to continue.
                 self._scans.oom_kills.recover(last, self._boot_id)
                 self._sequence = max(self._sequence, (sequence or 0) + 1)
-            case Pressure() as pressure if not decoded.listed:
+            case Pressure() as pressure if not is_retained:
                 self._on_pressure(pressure)
             case Decision() as decision:
-                self._on_decision(decision, is_retained=decoded.listed)
-            case OrderStatus(state=state) if not decoded.listed and state != OrderState.RUNNING:
+                self._on_decision(decision, is_retained=is_retained)
+            case OrderStatus(state=state) if not is_retained and state != OrderState.RUNNING:
                 self._request_sample("an order finished")
             case record if decoded.parsed_topic.kind is topics.STOPPED:
                 self._scans.inventory.on_stopped(decoded.parsed_topic.namespaced_name, record)
-            case _ if decoded.parsed_topic.kind is topics.EVICTION and not decoded.listed:
+            case _ if decoded.parsed_topic.kind is topics.EVICTION and not is_retained:
                 self.sampler.invalidate()
                 if self._admit_change():
                     self._request_sample("an Eviction has changed")
@@ -169,10 +185,14 @@ class Collector:
     async def run(self) -> None:
         """Sample the host until cancelled or until the inbox is closed."""
         context = self._context
+
+        # Starting from the time keeps the sequence rising even if the broker has lost its messages.
         now = context.clock.now()
         self._sequence = max(self._sequence, int(now.utc.timestamp() * 1000))
+
         self._boot_id = await context.run_blocking(self._read_boot_id)
         self._scans.workload_processes.boot_id = self._boot_id or ""
+
         try:
             with attached(context.bus, self):
                 await self._run_loop()
@@ -190,6 +210,7 @@ class Collector:
                 lambda effect: self.publisher.emit(effect.topic, effect.event),
                 lambda: self._request_sample("the kernel has killed a process"),
             )
+
             # Without a listing, readers would rank the workloads as they were before a restart.
             await self.sampler.wait_for_listings(tasks)
             self._request_sample("start")
@@ -219,12 +240,14 @@ class Collector:
 
     async def _sample_or_defer(self, tasks: TaskGroup) -> None:
         """Take and publish a sample, or defer it if it is too early and reports no new breach."""
-        clock = self._context.clock
-        now_seconds, last_seconds = clock.now().boot_seconds, self._pacer.last_seconds
-        is_breach = self._pacer.admit_breach(self._watcher.breached, now_seconds)
-        self._pacer.planned_seconds = None
+        pacer = self._pacer
+        now_seconds = self._context.clock.now().boot_seconds
+
+        # 1. Only a new breach is exempt from the rate limit.
+        is_breach = pacer.admit_breach(self._watcher.breached, now_seconds)
+        pacer.planned_seconds = None
         if not is_breach:
-            later_seconds = self._pacer.find_deferral(
+            later_seconds = pacer.find_deferral(
                 now_seconds,
                 self._watcher.breach_expected_seconds,
                 can_sample_partially=self.sampler.can_sample_partially(),
@@ -232,33 +255,40 @@ class Collector:
             if later_seconds is not None:
                 self._schedule_sample(later_seconds)
                 return
-        self._pacer.last_seconds = now_seconds
+        elapsed = None if pacer.last_seconds is None else now_seconds - pacer.last_seconds
+        pacer.last_seconds = now_seconds
+
+        # 2. After a breach, a partial sample is faster. A full one is the fallback.
         partial = await self.sampler.sample_partially(tasks) if is_breach else None
         if partial is None:
             self._scans.processes.start_measuring(tasks, self.sampler.workloads)
         sample = partial or await self.sampler.sample(tasks)
         await self._scans.update_workload_processes(tasks, sample, is_breach=is_breach)
         self._watcher.on_sample(sample.readings.signals.get(memory.MEMORY), self._sequence)
+
+        # 3. Publish it. After a breach, other work waits, so that it does not delay the eviction.
         if is_breach:
             self._context.prioritize_eviction()
         else:
             self._scans.processes.scan_if_due(tasks, self.sampler.workloads, sample.readings)
-        self._publish_events(sample, self._publish(sample))
+        warnings = self._publish(sample)
+        self._publish_events(sample, warnings)
         self._scans.on_published(sample, is_partial=partial is not None)
-        end_seconds = clock.now().boot_seconds
+
+        # 4. While memory is low, pause, since consecutive samples would slow the eviction down.
+        end_seconds = self._context.clock.now().boot_seconds
         self._is_memory_low = self._watcher.is_memory_low
         if self._is_memory_low:
             pause_seconds = schedule.pause_under_pressure(end_seconds - now_seconds)
-            self._pacer.resume_seconds = end_seconds + pause_seconds
+            pacer.resume_seconds = end_seconds + pause_seconds
+
+        # 5. Schedule the next sample. A full one follows a partial one as soon as possible.
         if partial is not None:
-            self._schedule_sample(end_seconds + self._pacer.intervals.minimum_seconds)
+            self._schedule_sample(end_seconds + pacer.intervals.minimum_seconds)
             return
         self._watcher.levels.on_sample(sample.readings.pods, self.sampler.workloads, now_seconds)
-        self._pacer.sample_cost_seconds = end_seconds - now_seconds
-        elapsed = None if last_seconds is None else now_seconds - last_seconds
-        self._schedule_sample(
-            now_seconds + schedule.delay_after_sample(elapsed, self._pacer.intervals)
-        )
+        pacer.sample_cost_seconds = end_seconds - now_seconds
+        self._schedule_sample(now_seconds + schedule.delay_after_sample(elapsed, pacer.intervals))
         if self._watches_starvation and any(item.is_rereading for item in sample.measured):
             self._schedule_sample(now_seconds + schedule.REREADING_INTERVAL_SECONDS)
         await self._arm_psi_trigger(now_seconds)
@@ -277,8 +307,13 @@ class Collector:
             pods=self._watcher.levels.add_polls(full.pods or ()),
             counts_oom_kills=sample.kill_count is not None,
         )
-        valid, warnings = observation.drop_invalid_pods(self._scans.add_results(full))
+        full = self._scans.add_results(full)
+
+        valid, warnings = observation.drop_invalid_pods(full)
         truncated = observation.truncate(valid)
+
+        # An incomplete list must name the workloads that have exited, and truncation makes it
+        # incomplete. Those entries count toward the size limit too.
         pods = self._terminations.add_terminated(
             sample.readings.pods,
             sample.coverage,
@@ -288,6 +323,7 @@ class Collector:
         if len(pods) > len(sample.readings.pods):
             valid, _ = observation.drop_invalid_pods(structs.replace(valid, pods=pods))
             truncated = observation.truncate(valid)
+
         self._pacer.is_change_admitted = False
         self._sequence += 1
         self.samples += 1
@@ -300,37 +336,45 @@ class Collector:
 
     def _publish_events(self, sample: Sample, problems: tuple[str, ...]) -> None:
         """Publish events for the failures and warnings that are new in this sample."""
-        node, time = self._context.node, sample.readings.now.utc
+        node = self._context.node
+        time = sample.readings.now.utc
         found = (*sample.limitations, *problems, *sample.problems)
         problems = events.explain_label_problems(found, sample.readings.pods)[: events.PROBLEMS_MAX]
         effects = [
             *events.build_failure_events(self._failures, sample.failures, node, time),
             *events.build_degraded_events(self._problems, problems, sample.limitations, node, time),
         ]
-        self._failures, self._problems = sample.failures, problems
+
+        self._failures = sample.failures
+        self._problems = problems
         for effect in effects:
             self.publisher.emit(effect.topic, effect.event)
 
     def _on_breach(self) -> None:
+        """Make the disk scans give way, and sample at once."""
         self._is_memory_low = True
         self.sampler.trees.give_way()
         self._request_sample("available memory is below a threshold")
 
     def _on_pressure(self, pressure: Pressure) -> None:
+        """Follow the evaluator's thresholds, and sample sooner if its result calls for that."""
         self._watcher.on_pressure(pressure)
         self._watches_starvation = any(item.signal == PSI_STARVED for item in pressure.thresholds)
         self._scans.on_pressure(pressure)
+
         if self._pacer.last_seconds is not None:
             wait = schedule.delay_after_pressure(pressure, self._pacer.intervals)
             self._schedule_sample(self._pacer.last_seconds + wait)
 
     def _on_decision(self, decision: Decision, *, is_retained: bool) -> None:
+        """Sample when the evictor asks for it, but at the latest after the normal interval."""
         self._scans.on_decision(decision, is_retained=is_retained)
-        if is_retained:
+
+        requested_seconds = decision.next_observation_seconds
+        if is_retained or requested_seconds is None:
             return
-        if (seconds := decision.next_observation_seconds) is not None:
-            wait = min(self._pacer.intervals.interval_seconds, max(0.0, seconds))
-            self._schedule_sample(self._context.clock.now().boot_seconds + wait)
+        wait = min(self._pacer.intervals.interval_seconds, max(0.0, requested_seconds))
+        self._schedule_sample(self._context.clock.now().boot_seconds + wait)
 
     def _schedule_sample(self, boot_seconds: float) -> None:
         """Schedule a sample at the given boot time, unless an earlier one is already scheduled."""
@@ -364,7 +408,10 @@ class Collector:
             )
 
     def _is_job_exit(self, change: Change) -> bool:
-        """Nothing waits for an unnamed job. Its eviction or OOM kill causes a sample anyway."""
+        """Return whether an unnamed job has exited, which needs no early sample.
+
+        Nothing waits for such a job. Its eviction or OOM kill causes a sample anyway.
+        """
         return change.kind is ChangeKind.ENDED and any(
             item.pod.runtime_id == change.runtime_id and is_unnamed_job(item.pod)
             for item in self.sampler.workloads
@@ -379,12 +426,15 @@ class Collector:
         return is_admitted
 
     async def _arm_psi_trigger(self, now_seconds: float) -> None:
-        if not self._psi_trigger.armed and now_seconds >= self._arm_seconds:
-            self._arm_seconds = now_seconds + PSI_RETRY_SECONDS
-            with suppress(HostError):  # The PSI source reports the same error.
-                path = await self._context.run_blocking(self.sampler.host.stall_file)
-                if path is not None:
-                    await self._psi_trigger.arm(path, lambda: self._request_sample("memory stalls"))
+        """Ask the kernel to wake the collector when tasks stall on memory."""
+        if self._psi_trigger.armed or now_seconds < self._psi_retry_seconds:
+            return
+
+        self._psi_retry_seconds = now_seconds + PSI_RETRY_SECONDS
+        with suppress(HostError):  # The PSI source reports the same error.
+            path = await self._context.run_blocking(self.sampler.host.stall_file)
+            if path is not None:
+                await self._psi_trigger.arm(path, lambda: self._request_sample("memory stalls"))
 
     def _read_boot_id(self) -> str | None:
         """Return the kernel's boot ID, or None, in which case readers compare wall-clock times."""

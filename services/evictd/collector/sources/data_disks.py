@@ -43,14 +43,18 @@ class DiskQuery(Struct, frozen=True, kw_only=True):
 def build_query(
     workloads: Sequence[Workload], devices: Mapping[str, str], enforced: frozenset[str]
 ) -> DiskQuery:
-    paths = [workload.whereabouts for workload in workloads]
-    data_root = next((one.data_root for one in paths if one.data_root), None)
+    """Collect the host paths that the workloads write to."""
+    locations = [workload.whereabouts for workload in workloads]
+    layer = next((one.writable_layer for one in locations if one.writable_layer), None)
+    log_file = next((one.log_file for one in locations if one.log_file), None)
+    data_root = next((one.data_root for one in locations if one.data_root), None)
+
     return DiskQuery(
         devices=devices,
-        mounts=frozenset(mount.source for one in paths for mount in one.mounts),
+        mounts=frozenset(mount.source for one in locations for mount in one.mounts),
         enforced=enforced,
-        layer=next((one.writable_layer for one in paths if one.writable_layer), None),
-        logs=next((one.log_file for one in paths if one.log_file), data_root),
+        layer=layer,
+        logs=log_file or data_root,
     )
 
 
@@ -71,10 +75,13 @@ class DataDiskReader:
     """Measures the data disks, and searches again once the query or the mount table changes."""
 
     def __init__(self, sources: Sources) -> None:
-        self._root, self._proc = Path(sources.root_path), Path(sources.proc_path)
+        self._root = Path(sources.root_path)
+        self._proc = Path(sources.proc_path)
         self._excluded = tuple(map(os.path.normpath, sources.file_systems.exclude))
+
+        # The mount table of the latest search, and its results.
         self._mounts: Mapping[str, Mount] = {}
-        self._points: Sequence[str] = ()
+        self._watched_points: Sequence[str] = ()
         self._found = DataDisks()
 
     def read(self, query: DiskQuery) -> DataDisks:
@@ -82,8 +89,10 @@ class DataDiskReader:
         mounts = read_mounts(self._proc)
         if query != self._found.query or mounts != self._mounts:
             self._search(query, mounts)
-        watched, unwatched = {}, dict(self._found.unwatched)
-        for point in self._points:
+
+        watched = {}
+        unwatched = dict(self._found.unwatched)
+        for point in self._watched_points:
             path = str(disk.join_host_path(self._root, point))
             try:
                 watched[name_disk(point)] = disk.read(path, self._proc, mounts=mounts)
@@ -92,23 +101,40 @@ class DataDiskReader:
         return structs.replace(self._found, watched=watched, unwatched=unwatched)
 
     def _search(self, query: DiskQuery, mounts: Mapping[str, Mount]) -> None:
-        known = (*sorted(query.enforced), *self._excluded, *self._points)
+        """Decide which disks to watch, and why each of the others is not watched."""
+        # The order matters: an earlier mount point names its disk, and gets a place before the
+        # limit is reached. Those that are watched already stay, even without a container.
+        known = (*sorted(query.enforced), *self._excluded, *self._watched_points)
         table = _MountTable(self._root, mounts, query.devices, known)
-        layers, logs = (table.find(path) if path else None for path in (query.layer, query.logs))
-        used = [*map(table.points.get, known), layers, logs]
+        layers = table.find(query.layer) if query.layer else None
+        logs = table.find(query.logs) if query.logs else None
+
+        used = [table.points.get(point) for point in known]
+        used += (layers, logs)
         for source in sorted(query.mounts):
             used += (table.find(source), *table.list_nested(source))
+        disks = {table.name_point(mount): mount for mount in used if mount is not None}
+
+        # Invisible paths usually share one cause, so the first stands for all.
+        unwatched: dict[str, str] = {}
+        if invisible := table.missing & query.mounts:
+            unwatched[min(invisible)] = INVISIBLE
+
         points: list[str] = []
-        unwatched = dict.fromkeys(sorted(table.missing & query.mounts)[:1], INVISIBLE)
-        for point, mount in {table.name_point(one): one for one in used if one}.items():
-            if mount.device in query.devices.values() or not _stores_files(mount):
+        for point, mount in disks.items():
+            is_configured = mount.device in query.devices.values()
+            if is_configured or not _stores_files(mount):
                 continue
-            is_excluded = point in self._excluded and point not in query.enforced
-            if reason := EXCLUDED if is_excluded else _explain_unwatched(point, mount, points):
+            if point in self._excluded and point not in query.enforced:
+                unwatched[point] = EXCLUDED
+            elif reason := _explain_unwatched(point, mount, points):
                 unwatched[point] = reason
             else:
                 points.append(point)
-        self._mounts, self._points = mounts, points
+
+        # While no container shows where layers and logs are stored, the previous answer stands.
+        self._mounts = mounts
+        self._watched_points = points
         self._found = DataDisks(
             query=query,
             unwatched=unwatched,
@@ -124,6 +150,7 @@ def _stores_files(mount: Mount) -> bool:
 
 
 def _explain_unwatched(point: str, mount: Mount, watched: Collection[str]) -> str | None:
+    """Return why a disk cannot be watched in addition to `watched`, or None if it can."""
     if not mount.is_local:
         return f"its type is {mount.kind}, which can hang"
     if mount_point_of(name_disk(point)) != point:
@@ -150,25 +177,36 @@ class _MountTable:
         self._host = HostPaths(root, mounts, {**configured, **local})
         self._names = HostPaths(root, mounts, configured).file_systems
         self.missing: set[str] = set()
+
+        # The mount table has this process's paths, in which the host's are below `root`.
         prefix = str(root).rstrip("/")
         self.points = {
             point.removeprefix(prefix) or "/": mount
             for point, mount in mounts.items()
             if f"{point}/".startswith(f"{prefix}/")
         }
-        ordered = (*filter(self.points.get, preferred), *sorted(self.points, key=len))
-        self._first_points = {self.points[point].device: point for point in reversed(ordered)}
+
+        ordered = [point for point in preferred if point in self.points]
+        ordered += sorted(self.points, key=len)
+        self._points_by_device: dict[str, str] = {}
+        for point in ordered:
+            self._points_by_device.setdefault(self.points[point].device, point)
 
     def name_point(self, mount: Mount) -> str:
-        return self._first_points.get(mount.device, "/")
+        """Return the mount point by which a mount's file system is known."""
+        return self._points_by_device.get(mount.device, "/")
 
     def name(self, mount: Mount) -> str:
+        """Return the name of a configured file system, such as `nodefs`, or else of the disk."""
         return self._names.get(mount.device) or name_disk(self.name_point(mount))
 
     def find(self, source: str) -> Mount | None:
         """Return the mount that stores a host path; None if it is missing, a socket or a device."""
-        if (path := self._host.resolve(source)) is None:
+        path = self._host.resolve(source)
+        if path is None:
             return None
+
+        # A path that cannot be examined, or that could hang, counts as a directory.
         try:
             mode = path.stat().st_mode if self._host.may_touch(path) else stat.S_IFDIR
         except PermissionError:  # Only root may enter the engine's directories.
@@ -176,13 +214,17 @@ class _MountTable:
         except (OSError, ValueError):
             self.missing.add(source)
             return None
+
         can_grow = stat.S_ISDIR(mode) or stat.S_ISREG(mode)
         return find_mount(self._host.mounts, path) if can_grow else None
 
     def list_nested(self, source: str) -> Iterator[Mount]:
         """Yield the mounts that a bind mount includes, except the many small ones in memory."""
-        if (path := self._host.resolve(source)) is not None:
-            prefix = f"{str(path).rstrip('/')}/"
-            for point, mount in self._host.mounts.items():
-                if point.startswith(prefix) and mount.kind != "tmpfs":
-                    yield mount
+        path = self._host.resolve(source)
+        if path is None:
+            return
+
+        prefix = f"{str(path).rstrip('/')}/"
+        for point, mount in self._host.mounts.items():
+            if point.startswith(prefix) and mount.kind != "tmpfs":
+                yield mount
