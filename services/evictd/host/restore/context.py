@@ -61,3 +61,13 @@ class RestoreContext(Struct, frozen=True, kw_only=True, dict=True):
         pods = list(filter(is_active, self.update.observation.pods or ()))
         renamed = {former: pod for pod in pods if (former := find_former_name(pod))}
         return renamed | {qualified_name(pod): pod for pod in pods}
+
+    def list_unrecorded(self, seconds: float) -> set[str]:
+        """Name the victims that exited within `seconds`, and have no `Stopped` record yet."""
+        return {
+            name
+            for name, record in self.restores.records.items()
+            if (plan := record.plan) and plan.last_down_time and name not in self.pods
+            if record.stops is None or record.stops.published.pod.uid != plan.pod.uid
+            if (self.now.utc - plan.last_down_time).total_seconds() < seconds
+        }

@@ -22,6 +22,8 @@ MIN_UPTIME_SECONDS = 5.0
 
 This catches a dependency without a health check that exits right after starting.
 """
+RECORD_SECONDS = 30.0
+"""How long a dependency counts as stopping after its exit. A busy engine delays its record."""
 
 
 def find_dependency_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
@@ -36,6 +38,12 @@ def find_dependency_blockers(context: RestoreContext, name: str) -> Iterator[Blo
     plan = restores.plan_of(name)
     optional = plan.optional_dependencies if plan else ()
     until = min(workload.awaiting_boot_seconds, context.now.boot_seconds) + READY_SECONDS
+
+    # Between its exit and its record, a dependency is neither running nor known to be stopped.
+    if declared := set(workload.stopped.depends_on).difference(optional):
+        for other in sorted(declared & context.list_unrecorded(RECORD_SECONDS)):
+            yield Blocker(BlockerKind.READINESS, f"its dependency {other} is stopping")
+
     for other in _list_unmet(context, workload.stopped):
         is_ignored = plan is not None and plan.is_cause and other in optional
         if is_ignored or (is_requested(name) and not is_requested(other)):
@@ -55,7 +63,12 @@ def _list_unmet(context: RestoreContext, stopped: Stopped) -> Iterator[str]:
     """Yield the dependencies that are not ready, unless another replica can take their place."""
     pods = context.pods
     absent = context.restores.absent
-    running = pods.keys() & stopped.depends_on
+    # A late list can still have an instance that has stopped.
+    running = {
+        name
+        for name in pods.keys() & stopped.depends_on
+        if name not in absent or absent[name].stopped.uid != pods[name].uid
+    }
     ready = {name for name in running if is_ready(pods[name], context.update.observation.time)}
     served = {service_key(pods[name]) for name in ready}
     for name in stopped.depends_on:

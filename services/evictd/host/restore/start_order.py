@@ -27,7 +27,8 @@ def choose_starts(context: RestoreContext, blockers: Mapping[str, Sequence[Block
     incident = context.restores.incident_of(first)
     until = restores.absent[first].due_boot_seconds + ORDER_SECONDS
     may_wait = context.now.boot_seconds < until and not context.overrides.is_requested(first)
-    if may_wait and restores.absent[first].stopped.addresses and _is_record_missing(context):
+    has_addresses = bool(restores.absent[first].stopped.addresses)
+    if may_wait and has_addresses and context.list_unrecorded(ORDER_SECONDS):
         return []
 
     def is_ending(name: str, blocker: Blocker) -> bool:
@@ -47,16 +48,6 @@ def choose_starts(context: RestoreContext, blockers: Mapping[str, Sequence[Block
     if not blockers[starts[0]] and (is_unchecked or not any(lacks)):
         return starts
     return [] if may_wait else [first]
-
-
-def _is_record_missing(context: RestoreContext) -> bool:
-    """Return whether a victim has just exited, and its `Stopped` record is still on its way."""
-    return any(
-        (context.now.utc - plan.last_down_time).total_seconds() < ORDER_SECONDS
-        for name, record in context.restores.records.items()
-        if (plan := record.plan) and plan.last_down_time and name not in context.pods
-        if record.stops is None or record.stops.published.pod.uid != plan.pod.uid
-    )
 
 
 def _list_lower(context: RestoreContext, name: str, others: Iterable[str]) -> list[str]:

@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 import pytest
-from tests.unit.evictor.harnesses.evictor import NODE, START, uid_of
+from tests.unit.evictor.harnesses.evictor import NODE, START, StepResult, uid_of
 from tests.unit.evictor.harnesses.restore import RestoreHarness, only_order, restored_names
 
 from evictd.config import load_text, rules_of
@@ -273,6 +273,28 @@ def test_cause_waits_for_an_unready_dependency_only_if_that_is_explicit(inferred
     host.fields["db"] = {"ready": False}
     host.run(5)
     assert ("app" in host.usage) == is_restored
+
+
+@pytest.mark.parametrize(("delay", "is_restored"), [(5, False), (20, False), (60, True)])
+def test_dependent_waits_a_while_for_the_record_of_its_stopped_dependency(delay, is_restored):
+    host = RestoringHost(web=DEPENDENT)
+    record_stop = host.harness.record_stop
+    host.harness.record_stop = lambda name, **fields: (
+        StepResult(()) if name == "app" else record_stop(name, **fields)
+    )
+
+    host.leak()
+    host.run(delay)
+    assert [name for name, _ in host.stops] == ["web", "app"]
+    assert ("web" in host.usage) == is_restored
+
+
+def test_dependent_waits_for_a_stopped_dependency_that_a_late_list_still_has():
+    host = RestoringHost(web=DEPENDENT)
+    host.leak()
+    host.usage["app"] = 100
+    host.run(20)
+    assert "web" not in host.usage
 
 
 def test_cause_does_not_wait_for_the_previous_restore():
