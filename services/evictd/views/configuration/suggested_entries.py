@@ -220,7 +220,7 @@ def describe_effect(keys: Keys) -> str:
     """Say what a new entry allows."""
     protect = keys.get("enable") is False or keys.get("protect")
     if protect == UNLESS_CAUSE:
-        effect = "protected, but restarted if it causes the pressure"
+        effect = "protected, but may restart if it causes the pressure"
     elif protect:
         effect = "protected"
     else:
