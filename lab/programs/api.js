@@ -1,4 +1,4 @@
-// Usage: node api.js SIZE
+// Usage: node api.js SIZE [PORT]
 // An HTTP server that holds SIZE MiB, uses Redis and PostgreSQL, and answers with its name. It leaks
 // at the last rate in MiB/s that it has read from the file /faults/NAME.
 const { existsSync, readFileSync } = require("node:fs");
@@ -54,6 +54,6 @@ const server = createServer((_request, response) =>
       (result) => response.end(result.rows[0].name),
       (error) => response.writeHead(500).end(error.message),
     ),
-).listen(8000);
+).listen(Number(process.argv[3] ?? 8000));
 process.on("SIGTERM", () => server.close(() => process.exit()));
 setInterval(leak, 1000 / TICKS_PER_SECOND);

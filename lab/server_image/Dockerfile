@@ -10,3 +10,5 @@ RUN ln -s /usr/lib/postgresql/*/bin/* /usr/local/bin/ \
  && echo 'host all all samenet trust' >>/data/pg_hba.conf
 RUN apt-get update && apt-get install --yes --no-install-recommends apache2-bin libapache2-mod-php \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb
+RUN apt-get update && apt-get install --yes --no-install-recommends libnginx-mod-http-perl \
+ && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb

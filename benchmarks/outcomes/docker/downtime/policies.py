@@ -48,11 +48,11 @@ class MemLimit(Policy):
 
 
 class Earlyoom(Policy):
-    """Spares the proxy, the engine's programs, and the processes named `spared`."""
+    """Spares the engine's programs, and the processes named `spared`."""
 
     def __init__(self, title: str, *spared: str) -> None:
         super().__init__(title)
-        self._command = earlyoom_command("nginx", "docker.*", "runc.*", "iptables.*", *spared)
+        self._command = earlyoom_command("docker.*", "runc.*", "iptables.*", *spared)
 
     @contextmanager
     def run_daemon(self, _engine: DockerEngine, logs: Path, /) -> Iterator[int | None]:
@@ -80,11 +80,12 @@ class Evictd(Policy):
 POLICIES = {
     "evictd": Evictd("evictd"),
     "none": Policy("No daemon"),
-    "earlyoom": Earlyoom("earlyoom"),
-    "earlyoom-avoid": Earlyoom("earlyoom, sparing data stores", *DATA_STORES.values()),
+    "earlyoom": Earlyoom("earlyoom", "nginx"),
+    "earlyoom-any": Earlyoom("earlyoom, not sparing nginx"),
+    "earlyoom-avoid": Earlyoom("earlyoom, sparing data stores", "nginx", *DATA_STORES.values()),
     "mem-limit": MemLimit("`mem_limit`"),
 }
 WITHOUT_DAEMON = ("none", "mem-limit")
 """These wait for the kernel's kill, before which a host or a container can thrash."""
 DEFAULT_POLICIES = ("evictd", "none", "earlyoom", "mem-limit")
-"""Sparing the data stores matters only where one of them is the cause."""
+"""Whether nginx or the data stores are spared matters only where one of them is the cause."""

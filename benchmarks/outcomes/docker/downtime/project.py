@@ -47,7 +47,7 @@ def run_project(
     (directory / "nginx.conf").write_text(NGINX_CONFIGURATION % "\n".join(locations))
     definitions = {
         name: {**_define(name, service), **policy.configure(service)}
-        for name, service in {**services, PROXY: NGINX}.items()
+        for name, service in {**services, PROXY: services.get(PROXY, NGINX)}.items()
     }
     file = directory / "compose.yml"
     file.write_text(json.dumps({"services": definitions}))

@@ -14,8 +14,12 @@ from benchmarks.outcomes.docker.downtime.services import (
     JOB_RUNNER,
     LARGE_NEIGHBOR,
     LARGE_REDIS,
+    LEAKING_NGINX,
     PHP,
+    PROXY,
     SERVICES,
+    SHARED_NETWORK,
+    VPN,
     WEB,
     Service,
 )
@@ -66,6 +70,16 @@ SCENARIOS = {
         "Node.js leaks beside a larger, healthy service",
         partial(faults.leak_once, service=API, mib_per_second=20),
         SERVICES | LARGE_NEIGHBOR,
+    ),
+    "nginx-leaks": Scenario(
+        "A module of nginx leaks, for 30 s",
+        partial(faults.keep_leaking, service=PROXY, mib_per_second=20, seconds=30),
+        SERVICES | LEAKING_NGINX,
+    ),
+    "vpn-leaks": Scenario(
+        "A VPN leaks, and two applications share its network",
+        partial(faults.leak_once, service=VPN, mib_per_second=20),
+        SERVICES | SHARED_NETWORK,
     ),
     "recurring-leak": Scenario(
         "Node.js leaks after every start, for 60 s",

@@ -11,10 +11,10 @@ from benchmarks.outcomes.docker.downtime.template import POSTGRES_IMAGE
 from benchmarks.outcomes.docker.names import DB
 
 PROXY, WEB, API, BLOG, SEARCH, REDIS = "proxy", "web", "api", "blog", "search", "redis"
-JOBS = "jobs"
+JOBS, VPN = "jobs", "vpn"
 PROXY_PORT, REDIS_PORT = 8080, 6379
 DATA_STORES = {DB: "postgres", REDIS: "redis-server"}
-"""With their process names. `evictd init` protects these and the proxy."""
+"""With their process names. `evictd init` protects these."""
 PLAIN_PROXY = "proxy_pass http://{name}:8000/;"
 """nginx resolves such a name only when it loads its configuration."""
 FASTCGI_PROXY = (
@@ -70,3 +70,18 @@ LARGE_REDIS = {REDIS: replace(SERVICES[REDIS], limit_mib=440)}
 API_YIELDS_FIRST = {API: replace(SERVICES[API], keys={"labels": {"evictd.priority": "low"}})}
 """Among equals, chance decides. In this order, restoring in reverse would swap the addresses."""
 NGINX = Service("nginx -g 'daemon off;'", 64, keys={"ports": [f"127.0.0.1:{PROXY_PORT}:80"]})
+"""Starts last. A scenario can replace it with its own service `PROXY`."""
+LEAKING_NGINX = {
+    PROXY: replace(
+        NGINX,
+        command="nginx -g 'daemon off; load_module modules/ngx_http_perl_module.so;'",
+        location="""perl 'sub {{ require "/programs/nginx_leak.pl"; handle(@_) }}';""",
+    )
+}
+VPN_CLIENT = {"network_mode": f"service:{VPN}"}
+SHARED_NETWORK = {
+    VPN: Service("node api.js 20", 450),
+    BLOG: Service("node api.js 60 8001", 450, f"proxy_pass http://{VPN}:8001/;", VPN_CLIENT),
+    SEARCH: Service("node api.js 60 8002", 450, f"proxy_pass http://{VPN}:8002/;", VPN_CLIENT),
+}
+"""Node.js stands in for a VPN, in whose network namespace two applications listen."""
