@@ -117,7 +117,7 @@ async def test_waiting_notification_is_sent_once_after_the_upgrade(
 
 @for_releases_with("gateway-alarms.json")
 async def test_problem_that_was_notified_before_the_upgrade_is_not_notified_again(release):
-    """The release has sent the alarm for `shop/api`, and has mentioned that no entry covers `shop/cron`."""
+    """The release has sent the alarm for `shop/api`, and has mentioned the unlisted `shop/cron`."""
     stored = (release / "gateway-alarms.json").read_bytes()
     records = msgspec.json.decode(stored, type=dict[str, AlarmRecord])
     encoded = msgspec.json.encode(records)
