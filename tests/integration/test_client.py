@@ -5,6 +5,7 @@ A client may be read-only, so it detects the end of the retained snapshot by a p
 
 import asyncio
 import signal
+import time
 from typing import Any
 
 import pytest
@@ -50,6 +51,33 @@ async def test_snapshot_is_complete_if_the_broker_stalls(
     monkeypatch.setattr(Cache, "deliver", stall_broker_once)
     async with connect(broker.url) as cache:
         assert len(cache.objects(topics.OPERATOR_COMMAND)) == 500
+
+
+async def test_snapshot_may_take_longer_than_the_timeout(broker, monkeypatch):
+    """Decoding the messages of a large fleet takes many seconds, although the broker is up."""
+    await publish_holds(broker)
+    deliver = Cache.deliver
+
+    def deliver_slowly(cache, delivery):
+        end = time.monotonic() + 0.01
+        while time.monotonic() < end:
+            pass
+        deliver(cache, delivery)
+
+    monkeypatch.setattr(Cache, "deliver", deliver_slowly)
+    async with connect(broker.url, seconds=3) as cache:
+        assert len(cache.objects(topics.OPERATOR_COMMAND)) == 500
+
+
+async def test_broker_that_falls_silent_during_the_snapshot_is_an_error(broker, monkeypatch):
+    await publish_holds(broker)
+    monkeypatch.setattr(Cache, "deliver", lambda *_: broker.signal(signal.SIGSTOP))
+    try:
+        with pytest.raises(PeerError, match="no response"):
+            async with connect(broker.url, seconds=2):
+                pass
+    finally:
+        broker.signal(signal.SIGCONT)
 
 
 async def test_snapshot_completes_during_live_traffic(broker: Any) -> None:

@@ -35,7 +35,7 @@ ALL_NODES = "+"
 
 T = TypeVar("T")
 CONNECT_SECONDS = 5.0
-"""Time allowed to connect and receive retained messages, which normally takes under 1 s."""
+"""How long the broker may be silent until the command has received all retained messages."""
 INTERRUPTED = 130
 """Exit code after Ctrl-C."""
 READ_ONLY_USERS = frozenset(USERS) - {OPERATOR}

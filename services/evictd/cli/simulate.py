@@ -21,7 +21,7 @@ from evictd.cli.options import config_option, process_options
 from evictd.cli.output import output_option, print_result
 from evictd.cli.parameter_types import Duration
 from evictd.config import is_owned
-from evictd.core.errors import HostError, InputError, PeerError
+from evictd.core.errors import HostError, InputError
 from evictd.infra import logs
 from evictd.infra.bus import Router
 from evictd.infra.bus.address import Address
@@ -137,15 +137,8 @@ async def record(
     router.attach(recorder)
     header = encode_header(configuration, version("evictd"), datetime.now(UTC))
     await in_thread(lambda: stream.write(header))
-    async with anyio.create_task_group() as tasks:
-        tasks.start_soon(link.run)
-        with anyio.move_on_after(CONNECT_SECONDS):
-            await link.connected.wait()
-        complete = link.connected.is_set()
-        count = await _write_batches(stream, recorder, seconds) if complete else 0
-        tasks.cancel_scope.cancel()
-    if not complete:
-        raise PeerError(f"no broker at {address.url}: {link.problem or 'it does not answer'}")
+    async with link.running(CONNECT_SECONDS):
+        count = await _write_batches(stream, recorder, seconds)
     if recorder.dropped:
         click.echo(f"warning: dropped {recorder.dropped} messages that arrived too fast", err=True)
     return count

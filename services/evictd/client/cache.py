@@ -12,10 +12,8 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
-import anyio
 import msgspec
 
-from evictd.core.errors import PeerError
 from evictd.core.network import bridge_topics
 from evictd.core.protocol.constants import PresenceStatus
 from evictd.core.validation.decoding import Decoded, decode
@@ -35,7 +33,7 @@ UNREADABLE_MAX = 1_000
 """Maximum number of topics for which a decoding error is kept."""
 
 CONNECT_SECONDS = 10.0
-"""Timeout for connecting and receiving the retained messages, which normally takes under 1 s."""
+"""How long the broker may be silent until the client has received all retained messages."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -271,26 +269,12 @@ async def connect(
     Reconnects automatically, and flushes published messages when the block exits.
 
     Raises `InputError` for an invalid address. Raises `PeerError` if the broker is unreachable,
-    rejects the login, or does not deliver its retained messages within `seconds`.
+    rejects the login, or sends nothing for `seconds` before its retained messages are complete.
     """
     address = parse_address(broker) if isinstance(broker, str) else broker
     router = Router()
     link = MqttLink(router, address)
     cache = Cache(router, node)
     router.attach(cache)
-    link_task = asyncio.create_task(link.run())
-    try:
-        with anyio.move_on_after(seconds):
-            await cache.complete()
-        if not link.connected.is_set():
-            reason = link.problem or "no response"
-            if link.login_refused:
-                login = f"as {address.username}" if address.username else "without a user name"
-                raise PeerError(f"cannot log in to {address.url} {login}: {reason}")
-            summary = "cannot read from" if link.refused else "no broker at"
-            raise PeerError(f"{summary} {address.url}: {reason}")
+    async with link.running(seconds):
         yield cache
-    finally:
-        link.stop()
-        await asyncio.wait([link_task])
-    link_task.result()

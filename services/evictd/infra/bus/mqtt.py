@@ -10,8 +10,8 @@ brokers deliver retained messages asynchronously, so it then waits until they st
 
 import asyncio
 import random
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
 from uuid import uuid4
 
 import anyio
@@ -20,7 +20,7 @@ from aiomqtt import Client, MqttError, Will
 from aiomqtt.exceptions import MqttConnectError
 
 from evictd.core.backoff import BackOff
-from evictd.core.errors import EvictdError
+from evictd.core.errors import EvictdError, PeerError
 from evictd.core.protocol.constants import PresenceStatus
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.bridge_reconnect import BridgeReconnect, list_bridge_filters
@@ -67,6 +67,8 @@ PUBLISH_SECONDS = 60.0
 """Publish timeout. Longer than the keepalive, so that the keepalive detects dead connections."""
 SNAPSHOT_TIMEOUT_SECONDS = 30.0
 """Reconnect if the end of the retained message snapshot is not confirmed within this time."""
+DOWNLOAD_SECONDS_MAX = 60.0
+"""How much longer a command waits for the retained messages if the broker keeps sending."""
 PING_INTERVAL_SECONDS = 2.0
 STALL_SECONDS = 3.0
 """The broker is reported as unresponsive if a ping takes this long, so within 5 s of a stall."""
@@ -168,6 +170,45 @@ class MqttLink:
     def republish_status(self) -> None:
         """Republish this process's status immediately."""
         self.intake.status_outdated.set()
+
+    @asynccontextmanager
+    async def running(self, silence_seconds: float) -> AsyncIterator[None]:
+        """Run the link during a block, which begins when the retained messages have arrived.
+
+        That takes longer the more nodes there are, so the timeout applies to the broker's silence.
+        Raises `PeerError` if the broker cannot be used, or sends nothing for `silence_seconds`.
+        """
+        task = asyncio.create_task(self.run())
+        try:
+            await self._wait_until_connected(silence_seconds)
+            yield
+        finally:
+            self.stop()
+            await asyncio.wait([task])
+        task.result()
+
+    async def _wait_until_connected(self, silence_seconds: float) -> None:
+        async def give_up_after_silence(scope: anyio.CancelScope) -> None:
+            await wait_until_quiet(lambda: self._received_at, silence_seconds)
+            scope.cancel()
+
+        with anyio.move_on_after(silence_seconds + DOWNLOAD_SECONDS_MAX) as download:
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(give_up_after_silence, tasks.cancel_scope)
+                await self.connected.wait()
+                tasks.cancel_scope.cancel()
+        if self.connected.is_set():
+            return
+
+        url, reason = self._address.url, self.problem or "no response"
+        if download.cancelled_caught:
+            raise PeerError(f"{url} sends messages faster than they can be read; select one node")
+        if self.login_refused:
+            user = self._address.username
+            login = f"as {user}" if user else "without a user name"
+            raise PeerError(f"cannot log in to {url} {login}: {reason}")
+        summary = "cannot read from" if self.refused else "no broker at"
+        raise PeerError(f"{summary} {url}: {reason}")
 
     def stop(self) -> None:
         """Request a clean shutdown: send queued messages, publish `disconnected` and disconnect."""
