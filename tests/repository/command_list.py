@@ -42,7 +42,7 @@ def format_page() -> str:
 
 def list_commands(name: str, parent: click.Context | None = None) -> Iterator[click.Context]:
     """Yield the context of a command, or one for each of its subcommands."""
-    parent = parent or click.Context(evictd, info_name="evictd")
+    parent = parent or click.Context(evictd, info_name="evictd", **evictd.context_settings)
     command = parent.command.get_command(parent, name)
     context = click.Context(command, info_name=name, parent=parent)
     if not isinstance(command, click.Group):
