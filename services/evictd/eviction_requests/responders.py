@@ -82,8 +82,9 @@ def build_chain(
 ) -> tuple[Chain, bool]:
     """Return an Eviction's responder chain, and whether it was just built.
 
-    An existing chain never changes. A new one has the pod's declared responders, then matching
-    registered responders, then the built-in responder.
+    An existing chain never changes. A new one has the pod's declared responders, the matching
+    registered responders and the built-in responder. They are activated in the order of
+    `sort_chain`, highest priority first. The built-in responder has the priority 100.
 
     Extension: upstream knows only declared responders. A registered one that is lost is included,
     so that it can reconnect in time, or else is reported as skipped.
