@@ -5,6 +5,8 @@ theme:
   highlightjs: false  # it would be loaded from a CDN
 extra_javascript:
   - diagrams.js
+extra_css:
+  - tables.css
 
 validation:
   omitted_files: warn
