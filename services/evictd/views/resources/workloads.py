@@ -180,6 +180,8 @@ def format_verdict(pod: Pod, row: RankedPod | None) -> str:
         return "Not opted in" if row.code == VerdictCode.NOT_OPTED_IN else row.verdict
     if pod.critical:
         return "Critical"
+    if pod.restarts_as_cause:
+        return "Only as cause"
     return "Protected" if pod.protected else EMPTY_CELL
 
 

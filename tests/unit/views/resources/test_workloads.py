@@ -1,4 +1,4 @@
-"""Descriptions of pending restores and of the holds in the hold file."""
+"""Descriptions of workloads, pending restores and the holds in the hold file."""
 
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -9,7 +9,7 @@ import pytest
 from evictd.app import hold_file
 from evictd.core.errors import HostError
 from evictd.views.resources import workloads
-from evictd_schemas import OperatorCommand, PendingRestore, PodReference, Stopped
+from evictd_schemas import OperatorCommand, PendingRestore, Pod, PodReference, Stopped
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
 UID = "0d9f6a52-3a52-4f0e-9a43-1c8f6f2f2a11"
@@ -94,3 +94,9 @@ def test_unreadable_hold_file_fails_writes_and_lists_nothing(tmp_path: Path) -> 
     with pytest.raises(HostError, match="cannot read"):
         hold_file.add_hold(tmp_path / "hold", hold(None), NOW)
     assert list(workloads.summarize_file_holds(tmp_path, NOW)) == []
+
+
+@pytest.mark.parametrize(("restarts", "verdict"), [(False, "Protected"), (True, "Only as cause")])
+def test_workload_that_was_not_ranked_shows_its_kind_of_protection(restarts, verdict):
+    proxy = Pod(namespace="shop", name="proxy", uid=UID, protected=True, restarts_as_cause=restarts)
+    assert workloads.format_verdict(proxy, None) == verdict
