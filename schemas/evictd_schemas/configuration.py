@@ -115,8 +115,8 @@ class NodeSettings(Section, frozen=True, kw_only=True):
     """
     candidates: CandidatesName | None = None
     """Which workloads may be evicted. Default `labelled` (only those opted in) in profile host,
-    `all` in profile kubelet. `auto` adds to `labelled`: any other container with a restart policy
-    is stopped if it causes the pressure, unless it is a recognized data store or proxy.
+    `all` in profile kubelet. `auto` adds to `labelled`: any other service is stopped if it
+    causes the pressure, unless it is a recognized data store, proxy, DNS server or VPN.
     """
     eviction_hard: Signals | None = None
     """Thresholds (`500Mi`, `5%`) below which a workload is evicted immediately. Default: the
