@@ -67,7 +67,11 @@ def snapshot_options(command: Command) -> Command:
             help="Time to wait for the broker. Default: 3s.",
         ),
         click.option("--broker", help="Broker URL. Default: the configured broker."),
-        click.option("--node", help="Node to rank. Default: the local node."),
+        click.option(
+            "--node",
+            help="Node to rank. Default: the local node. With --observation, the file's node, "
+            f"or else {DEFAULT_FILE_NODE}.",
+        ),
         partial(config_option, default="the file that evictd last started with"),
     ):
         command = option(command)

@@ -11,6 +11,7 @@ from evictd.app import hold_file
 from evictd.client import Cache, CacheEntry
 from evictd.core.errors import HostError
 from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.workloads.classification import is_restarted_as_cause
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, is_active
 from evictd.core.workloads.policy import RestorePolicy, is_auto_restorable
@@ -180,7 +181,7 @@ def format_verdict(pod: Pod, row: RankedPod | None) -> str:
         return "Not opted in" if row.code == VerdictCode.NOT_OPTED_IN else row.verdict
     if pod.critical:
         return "Critical"
-    if pod.restarts_as_cause:
+    if is_restarted_as_cause(pod):
         return "Only as cause"
     return "Protected" if pod.protected else EMPTY_CELL
 

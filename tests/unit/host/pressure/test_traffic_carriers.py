@@ -105,7 +105,7 @@ def test_cache_that_filled_long_ago_keeps_running_on_a_full_host():
             {"stopped_upstreams": ("shop/web",)},
             "without shop/web: make sure that its upstreams run",
         ),
-        ({"restore": "manual"}, "protect"),
+        ({"restore": "manual"}, "`restore: manual` keeps evictd from restarting it"),
     ],
 )
 def test_proxy_that_would_stay_down_is_not_stopped(fields, why):

@@ -49,6 +49,11 @@ def omit_sidecars(unit: EvictionUnit) -> EvictionUnit:
     )
 
 
+def _mark_blocked(row: RankedPod, obstacle: str) -> RankedPod:
+    why = f"{obstacle}; {row.why}"
+    return structs.replace(row, code=VerdictCode.BLOCKED, obstacle=obstacle, why=why)
+
+
 class Admission:
     """Finds what may stop with a cause of one threshold's pressure, and what prevents that."""
 
@@ -100,6 +105,9 @@ class Admission:
         return find_relations(detach_inferred(self._context.active_pods))
 
     def _annotate_row(self, row: RankedPod, pod: Pod) -> RankedPod:
+        if pod.restarts_as_cause and pod.restore != RestorePolicy.AUTO:
+            return _mark_blocked(row, f"`restore: {pod.restore}` keeps evictd from restarting it")
+
         classification = classify(self._rules, pod)
         is_small = self._relations.count_members(pod.uid) <= SMALL_UNIT_MAX
         if not classification.is_stoppable or (classification.is_candidate and not is_small):
@@ -107,8 +115,7 @@ class Admission:
 
         obstacle = self.find_obstacle(pod)
         if obstacle and classification.is_only_cause:
-            why = f"{obstacle}; {row.why}"
-            return structs.replace(row, code=VerdictCode.BLOCKED, obstacle=obstacle, why=why)
+            return _mark_blocked(row, obstacle)
         if obstacle:  # The row may name another dependent, which would restart with it.
             why = row.why.replace(row.obstacle, obstacle, 1)
             return structs.replace(row, code="", obstacle=obstacle, why=why)

@@ -36,14 +36,12 @@ def describe_workload(
     """Say why the workload or host process behind the pressure is not evicted, and what to do."""
     usage = format_amount(signal, latest.usage_by(pod.uid))
     classification = classify(rules, pod)
-    if row is not None and classification.is_stoppable:
-        is_blocked = classification.is_candidate or row.code == VerdictCode.BLOCKED
-        if is_blocked and row.obstacle:
-            caution = "make sure that its upstreams run, then " if keeps_addresses(pod) else ""
-            return (
-                f"{qualified_name(pod)} uses {usage} and cannot be evicted, because "
-                f"{row.obstacle}: {caution}limit or restart it"
-            )
+    if row and row.obstacle and (classification.is_candidate or row.code == VerdictCode.BLOCKED):
+        caution = "make sure that its upstreams run, then " if keeps_addresses(pod) else ""
+        return (
+            f"{qualified_name(pod)} uses {usage} and cannot be evicted, because "
+            f"{row.obstacle}: {caution}limit or restart it"
+        )
     if classification.is_only_cause:
         return (
             f"{qualified_name(pod)} uses {usage}, and is evicted only as the cause at a hard "
