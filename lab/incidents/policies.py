@@ -19,9 +19,7 @@ from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
 from evictd.core.events.envelope import read_data
 from evictd.core.events.warnings import LeakSuspected
-from evictd.core.protocol.annotations import (
-    read_annotations,
-)
+from evictd.core.protocol.annotations import read_annotations
 from evictd.core.time import Now
 from evictd.core.workloads.host_processes import PROCESS_NAMESPACE
 from evictd.core.workloads.names import qualified_name

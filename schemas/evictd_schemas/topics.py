@@ -12,13 +12,7 @@ from typing import Any, Generic, TypeVar
 
 from evictd_schemas.decision import Decision
 from evictd_schemas.events import Event, WorkerStatus
-from evictd_schemas.eviction import (
-    Eviction,
-    EvictionRequest,
-    Registration,
-    Report,
-    RequestStatus,
-)
+from evictd_schemas.eviction import Eviction, EvictionRequest, Registration, Report, RequestStatus
 from evictd_schemas.inventory import DiskInventory
 from evictd_schemas.observation import Observation
 from evictd_schemas.orders import AcceptedHolds, Order, OrderStatus, Stopped, Wish

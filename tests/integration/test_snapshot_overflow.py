@@ -5,12 +5,7 @@ from pathlib import Path
 
 import pytest
 from tests.bus_recorder import BusRecorder
-from tests.integration.link_endpoints import (
-    NODE,
-    StubEvictor,
-    external_client,
-    running,
-)
+from tests.integration.link_endpoints import NODE, StubEvictor, external_client, running
 
 from evictd.infra.bus import Delivery
 from evictd_schemas import topics

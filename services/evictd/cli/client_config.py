@@ -9,12 +9,7 @@ from urllib.parse import quote
 
 import click
 
-from evictd.app.credentials import (
-    CLIENTS,
-    TLS_FLAGS,
-    client_options_directory,
-    operator_address,
-)
+from evictd.app.credentials import CLIENTS, TLS_FLAGS, client_options_directory, operator_address
 from evictd.app.single_container import is_single_container
 from evictd.cli.config_loading import load_client_config
 from evictd.cli.options import config_option

@@ -10,11 +10,7 @@ import click
 import msgspec
 
 from evictd.app.credentials import topic_responders
-from evictd.app.host_discovery import (
-    SHARED_IDENTITY,
-    local_node_name,
-    node_name_for_checks,
-)
+from evictd.app.host_discovery import SHARED_IDENTITY, local_node_name, node_name_for_checks
 from evictd.app.host_sample import HostSample, sample_host
 from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
 from evictd.app.startup_requirements import find_startup_problems

@@ -27,9 +27,7 @@ from evictd.config import rules_of
 from evictd.core import structs
 from evictd.core.compiled_config import Candidates, Rules
 from evictd.core.errors import EvictdError, HostError, NotFoundError
-from evictd.core.protocol.annotations import (
-    RequestAnnotations,
-)
+from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.constants import CENTRAL_NODE, RequestType
 from evictd.core.protocol.drains import format_names, format_restore_command
 from evictd.core.text.formatting import sanitize_text

@@ -14,12 +14,7 @@ from pathlib import Path
 
 from msgspec import inspect
 
-from evictd.config.errors import (
-    ConfigProblem,
-    ConfigurationError,
-    SourceLocation,
-    did_you_mean,
-)
+from evictd.config.errors import ConfigProblem, ConfigurationError, SourceLocation, did_you_mean
 from evictd.config.kubelet.flags import SEPARATORS, signal_map
 from evictd.config.parser import Items, Mapping, Node, Scalar, is_blank, parse_document
 from evictd.config.referenced_files import ReferencedFiles

@@ -18,11 +18,7 @@ from msgspec import Struct, json
 
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules, PodList
-from evictd.core.observations import (
-    is_duplicate,
-    merge_observation,
-    observation_problems,
-)
+from evictd.core.observations import is_duplicate, merge_observation, observation_problems
 from evictd.core.protocol.constants import ONLINE_STATUSES, PRESSURE_REQUESTERS, PresenceStatus
 from evictd.core.time import Now, observation_moment
 from evictd.core.validation.authorship import is_hand_published

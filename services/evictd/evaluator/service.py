@@ -7,10 +7,7 @@ import msgspec
 
 from evictd.core.effects import BusEffect, BusEffects, Tick
 from evictd.core.events.evictions import Evicted
-from evictd.core.observations import (
-    merge_observation,
-    observation_problems,
-)
+from evictd.core.observations import merge_observation, observation_problems
 from evictd.core.time import Now
 from evictd.core.validation.decoding import Decoded
 from evictd.core.validation.problem import Problem

@@ -17,11 +17,7 @@ from evictd.eviction_manager.evaluation.observations import (
     note_reclaim,
     record_arrival,
 )
-from evictd.eviction_manager.evaluation.pressure import (
-    mark_stale,
-    record_conditions,
-    stale_event,
-)
+from evictd.eviction_manager.evaluation.pressure import mark_stale, record_conditions, stale_event
 from evictd.eviction_manager.evaluation.state import (
     EvaluatorInput,
     EvaluatorState,

@@ -8,9 +8,7 @@ from evictd.core.protocol.holds import format_hold_expiry
 from evictd.core.signals.names import DISK_RESOURCES, Resource, resource_of
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.time import Now
-from evictd.core.workloads.classification import (
-    classify,
-)
+from evictd.core.workloads.classification import classify
 from evictd.core.workloads.pods import pod_reference
 from evictd.eviction_manager.eligibility import (
     ELIGIBLE_VERDICTS,

@@ -4,10 +4,7 @@ from collections.abc import Sequence
 from enum import StrEnum
 
 from evictd.core.compiled_config import Rules
-from evictd.core.workloads.classification import (
-    classify,
-    describe_auto_coverage,
-)
+from evictd.core.workloads.classification import classify, describe_auto_coverage
 from evictd.core.workloads.pods import is_critical
 from evictd_schemas import Pod, RankedPod
 

@@ -19,9 +19,7 @@ from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.offender import Offender
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import DISK_RESOURCES, PSI_STARVED, resource_of
-from evictd.core.text.causes import (
-    describe_cause,
-)
+from evictd.core.text.causes import describe_cause
 from evictd.core.text.formatting import abbreviate, describe_breach, threshold_kind
 from evictd.core.text.log_advice import AFTER_TRUNCATION
 from evictd.core.text.plain_words import describe_cause_first

@@ -13,9 +13,7 @@ from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import BusEffect, WakeAt
 from evictd.core.observations import active_conditions
-from evictd.core.protocol.annotations import (
-    add_annotations,
-)
+from evictd.core.protocol.annotations import add_annotations
 from evictd.core.signals.names import resource_of
 from evictd.core.text.formatting import describe_breach
 from evictd.core.workloads.names import qualified_name

@@ -6,9 +6,7 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.events.pressure import NothingLeftToEvict
-from evictd.core.protocol.annotations import (
-    RequestAnnotations,
-)
+from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.text.formatting import abbreviate
 from evictd.core.text.reclaim_descriptions import describe_kept, list_releasable

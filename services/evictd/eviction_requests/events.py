@@ -30,10 +30,7 @@ from evictd.core.events.evictions import (
     ResponderTransition,
     find_failure_event,
 )
-from evictd.core.protocol.annotations import (
-    read_annotations,
-    truncate_annotations,
-)
+from evictd.core.protocol.annotations import read_annotations, truncate_annotations
 from evictd.core.protocol.constants import (
     DEFAULT_RESPONDER,
     PRESSURE_REQUESTERS,
@@ -54,19 +51,13 @@ from evictd.core.text.plain_words import (
     name_participant,
     name_participants,
 )
-from evictd.core.text.restore_outlook import (
-    Outlook,
-    describe_outlook,
-    describe_own_exit,
-)
+from evictd.core.text.restore_outlook import Outlook, describe_outlook, describe_own_exit
 from evictd.core.time import Now
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.core.workloads.policy import EvictionAction
-from evictd.core.workloads.processes import (
-    find_process_workload,
-)
+from evictd.core.workloads.processes import find_process_workload
 from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd.eviction_requests import responders
 from evictd.eviction_requests.conditions import (

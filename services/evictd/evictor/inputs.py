@@ -15,12 +15,7 @@ from evictd.eviction_manager.inputs import (
     RequestStatusUpdate,
     RetainedRequest,
 )
-from evictd_schemas import (
-    Decision,
-    OperatorCommand,
-    Registration,
-    Stopped,
-)
+from evictd_schemas import Decision, OperatorCommand, Registration, Stopped
 
 
 class CommandUpdate(Struct, frozen=True, kw_only=True):

@@ -5,10 +5,7 @@ from evictd.core.compiled_config import Mode, Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now, observation_moment
 from evictd.eviction_manager import manager
-from evictd.eviction_manager.inputs import (
-    PassContext,
-    PressureUpdate,
-)
+from evictd.eviction_manager.inputs import PassContext, PressureUpdate
 from evictd.eviction_manager.requests import progress
 from evictd.host import operator_commands
 from evictd.host.attribution.disk import growth as disk_growth

@@ -8,10 +8,7 @@ from evictd.eviction_requests.conditions import is_request_finished
 from evictd.host.operator_commands import FINAL_COMMAND_STATES
 from evictd.infra.broker.acl import GATEWAY
 from evictd.operations.holds import clear_holds, find_retained_holds, find_unretained_holds
-from evictd.operations.operator_commands import (
-    AddressedCommand,
-    build_command_name,
-)
+from evictd.operations.operator_commands import AddressedCommand, build_command_name
 from evictd_schemas import OperatorCommand, topics
 
 

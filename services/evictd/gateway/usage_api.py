@@ -25,12 +25,7 @@ from evictd.gateway.usage_recorder import WORKLOADS_MAX
 from evictd.gateway.usage_steps import SteppedHistory, build_grid, list_end_times, read_peaks
 from evictd.infra import storage
 from evictd.infra.concurrency import in_thread
-from evictd.operations.name_lookup import (
-    find_one,
-    list_known_pods,
-    list_stopped_pods,
-    resolve_name,
-)
+from evictd.operations.name_lookup import find_one, list_known_pods, list_stopped_pods, resolve_name
 from evictd.views.reports.history import find_journal
 from evictd.views.resources.usage_trend import find_usage_trend
 from evictd_schemas import topics

@@ -7,11 +7,7 @@ from evictd.core.signals.names import Resource, resource_of
 from evictd.eviction_manager.inputs import PassContext
 from evictd.eviction_manager.reclaim import steps_for
 from evictd.host.state import EvictorState
-from evictd_schemas import (
-    Order,
-    OrderStatus,
-    StepOutcome,
-)
+from evictd_schemas import Order, OrderStatus, StepOutcome
 
 
 def list_reclaim_steps(context: PassContext, signal: str) -> tuple[str, ...]:

@@ -4,16 +4,12 @@ from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit
 from evictd.core.events.evictions import EvictionLoop, ProcessEvictionFailed
-from evictd.core.events.pressure import (
-    EvictionDidNotHelp,
-)
+from evictd.core.events.pressure import EvictionDidNotHelp
 from evictd.core.events.restores import Forgotten, Restored, StillStopped, StoppedEvent
 from evictd.core.events.warnings import LeakSuspected
 from evictd.core.events.workers import WishAnswered
 from evictd.core.signals.names import PID_AVAILABLE
-from evictd.core.text.causes import (
-    describe_leak,
-)
+from evictd.core.text.causes import describe_leak
 from evictd.core.text.formatting import format_period
 from evictd.core.text.restore_outlook import suggest_restore
 from evictd.core.time import Now
@@ -23,12 +19,7 @@ from evictd.core.workloads.restore_waits import WaitCode
 from evictd.eviction_manager.events import build_event, build_workload_event
 from evictd.host.state.records import EXPIRY_SECONDS, Fate
 from evictd.host.state.restores import StoppedWorkload
-from evictd_schemas import (
-    OperatorCommandStatus,
-    PodReference,
-    Stopped,
-    SuspectedLeak,
-)
+from evictd_schemas import OperatorCommandStatus, PodReference, Stopped, SuspectedLeak
 from evictd_schemas.relief import Beneficiary, ProcessEviction
 
 

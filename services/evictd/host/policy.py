@@ -9,17 +9,13 @@ from typing import assert_never
 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
-from evictd.core.protocol.annotations import (
-    RequestAnnotations,
-)
+from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.offender import Offender
 from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
 from evictd.core.text.plain_words import threshold_annotations
 from evictd.core.time import Now
 from evictd.eviction_manager.eviction_pass import is_unreported, list_due_reclaim_steps
-from evictd.eviction_manager.inputs import (
-    PassContext,
-)
+from evictd.eviction_manager.inputs import PassContext
 from evictd.eviction_manager.policy import (
     EvictionFailed,
     Fact,

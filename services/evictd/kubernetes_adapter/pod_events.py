@@ -17,11 +17,7 @@ from evictd.core.events.evictions import (
     ResponderInterrupted,
     find_failure_event,
 )
-from evictd.core.protocol.constants import (
-    DEFAULT_RESPONDER,
-    ConditionStatus,
-    RequestConditionType,
-)
+from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionStatus, RequestConditionType
 from evictd.kubernetes_adapter.resources import Resource
 from evictd_schemas import Eviction, topics
 

@@ -14,9 +14,7 @@ from evictd.core.errors import InputError
 from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import read_data
 from evictd.core.events.workers import MessageRejected
-from evictd.core.protocol.annotations import (
-    RequestAnnotations,
-)
+from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.constants import (
     CLI_PARTICIPANT,
     DEFAULT_RESPONDER,
@@ -39,17 +37,8 @@ from evictd.eviction_requests.conditions import (
 )
 from evictd.eviction_requests.outcomes import is_restarting, list_warnings, summarize_warnings
 from evictd.eviction_requests.responders import active_responder_status
-from evictd.operations.name_lookup import (
-    find_workload,
-    list_known_pods,
-    pod_names,
-    resolve_name,
-)
-from evictd.operations.reply_watcher import (
-    ChangeWatcher,
-    TimedOutError,
-    explain_early_expiry,
-)
+from evictd.operations.name_lookup import find_workload, list_known_pods, pod_names, resolve_name
+from evictd.operations.reply_watcher import ChangeWatcher, TimedOutError, explain_early_expiry
 from evictd.views.health.node_health import explain_unresponsive, list_protecting_workers
 from evictd.views.text.formatting import format_age, format_deadline, format_duration
 from evictd_schemas import (

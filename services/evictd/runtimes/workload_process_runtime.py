@@ -28,12 +28,7 @@ from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes.oom_scores import is_cgroup_of
 from evictd.runtimes.process_runtime import SingleProcessRuntime
-from evictd.runtimes.processes import (
-    OWN_PROC,
-    PROCESS_ERRORS,
-    ProcessHandle,
-    open_process,
-)
+from evictd.runtimes.processes import OWN_PROC, PROCESS_ERRORS, ProcessHandle, open_process
 from evictd_schemas import Observation, Pod, PodReference
 from evictd_schemas.processes import WorkloadProcess
 

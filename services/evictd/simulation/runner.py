@@ -35,9 +35,7 @@ from evictd.core.workloads.policy import is_restarted
 from evictd.eviction_manager.admission import is_admitted
 from evictd.eviction_manager.inputs import OrderStatusUpdate, RequestStatusUpdate
 from evictd.eviction_manager.reclaim import RECLAIM_ORDER_NAME
-from evictd.eviction_manager.requests.waiting import (
-    cleanup_wait_seconds,
-)
+from evictd.eviction_manager.requests.waiting import cleanup_wait_seconds
 from evictd.evictor.inputs import CommandUpdate, StoppedUpdate
 from evictd.host.restore.orders import FORGET_ORDER_NAME, RESTORE_ORDER_NAME
 from evictd.simulation.clock import VirtualTime

@@ -8,9 +8,7 @@ from typing import Any
 
 import anyio
 import pytest
-from tests.lab.cgroup_bench import (
-    CgroupBench,
-)
+from tests.lab.cgroup_bench import CgroupBench
 from tests.unit.runtimes.runtime_contract import RuntimeContract, killed_after, listed, running
 
 from evictd.core.effects import StopResult

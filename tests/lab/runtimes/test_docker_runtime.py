@@ -9,10 +9,7 @@ from typing import Any
 import anyio
 import msgspec
 import pytest
-from tests.lab.docker_bench import (
-    DockerBench,
-    allow_slow_engine,
-)
+from tests.lab.docker_bench import DockerBench, allow_slow_engine
 from tests.unit.responder.builtin.fake_node import NODE, FakeNode, eviction
 from tests.unit.runtimes.runtime_contract import RuntimeContract, listed, running
 

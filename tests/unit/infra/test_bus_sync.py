@@ -19,11 +19,7 @@ from evictd.infra.bus.presence import (
     StatusVerdict,
     output_filters,
 )
-from evictd.infra.bus.retained_loss_detection import (
-    Revision,
-    RevisionLedger,
-    read_revision,
-)
+from evictd.infra.bus.retained_loss_detection import Revision, RevisionLedger, read_revision
 from evictd.infra.bus.retained_message_sync import OVERWRITTEN_MAX, Intake, Outbox
 from evictd.infra.bus.tombstones import TOMBSTONES_MAX
 from evictd.infra.revision_counter import Epoch

@@ -8,9 +8,7 @@ import pytest
 
 from evictd.core.errors import HostError
 from evictd.infra import concurrency, thread_pool
-from evictd.infra.concurrency import (
-    in_thread,
-)
+from evictd.infra.concurrency import in_thread
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.responder.builtin import disk_reclaim
 from evictd.responder.builtin.disk_reclaim import Disks

@@ -13,10 +13,7 @@ from tests.unit.problems.modeled_host import NODE, ModeledHost
 
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.config import load_text
-from evictd.gateway.notifications import (
-    apprise_process,
-    delivery,
-)
+from evictd.gateway.notifications import apprise_process, delivery
 from evictd.gateway.notifications.notifier import Notifier
 from evictd.gateway.state import GatewayState
 from evictd.infra.bus import Router

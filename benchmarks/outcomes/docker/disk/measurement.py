@@ -28,12 +28,7 @@ from benchmarks.outcomes.docker.disk.settings import edit_configuration
 from benchmarks.outcomes.docker.disk.template import DISK_IMAGE, STARTER_CONFIGURATION
 from benchmarks.outcomes.docker.outages import find_outages
 from benchmarks.outcomes.docker.single_container import CONFIGURATION, run_single_container
-from benchmarks.outcomes.docker.suite import (
-    EVICTD,
-    NO_DAEMON,
-    BaseRun,
-    write_result,
-)
+from benchmarks.outcomes.docker.suite import EVICTD, NO_DAEMON, BaseRun, write_result
 from benchmarks.outcomes.runs import run_logged
 from lab.docker_engine import DockerEngine
 

@@ -20,10 +20,7 @@ from benchmarks.outcomes.docker.downtime.services import PROXY_PORT
 from benchmarks.outcomes.docker.downtime.store import count_lost_keys, store_keys
 from benchmarks.outcomes.docker.downtime.template import install_template
 from benchmarks.outcomes.docker.engine import is_running, start_dockerd
-from benchmarks.outcomes.docker.suite import (
-    BaseRun,
-    write_result,
-)
+from benchmarks.outcomes.docker.suite import BaseRun, write_result
 from benchmarks.outcomes.host import Host, count_oom_kills, enter_host
 from lab.cgroups import CGROUPS, MEMORY_CGROUPS
 

@@ -23,11 +23,7 @@ from benchmarks.outcomes.docker.disk.template import DISK_IMAGE
 from benchmarks.outcomes.docker.names import APP, DB, WORKER
 from benchmarks.outcomes.docker.outages import Outage, find_outages
 from benchmarks.outcomes.docker.single_container import CONFIGURATION, run_single_container
-from benchmarks.outcomes.docker.suite import (
-    EVICTD,
-    BaseRun,
-    write_result,
-)
+from benchmarks.outcomes.docker.suite import EVICTD, BaseRun, write_result
 from benchmarks.outcomes.docker.thrashing import database
 from benchmarks.outcomes.docker.thrashing.project import DATABASE_FILES, Project
 from benchmarks.outcomes.docker.thrashing.recording import Row, read_row, write_rows

@@ -17,10 +17,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.advice import advise, build_offender, suggest_setting
 from evictd.core.text.causes import format_amount
 from evictd.core.text.formatting import format_period
-from evictd.core.workloads.classification import (
-    Lifetime,
-    classify,
-)
+from evictd.core.workloads.classification import Lifetime, classify
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.image_roles import needs_protection
 from evictd.core.workloads.kinds import is_replaced

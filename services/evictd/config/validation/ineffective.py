@@ -4,9 +4,7 @@ from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
 
 from evictd.config.compile import supports_last_resort
-from evictd.config.errors import (
-    Note,
-)
+from evictd.config.errors import Note
 from evictd.config.named_thresholds import list_values
 from evictd.config.profiles import (
     configured_thresholds,

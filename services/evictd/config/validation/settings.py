@@ -48,9 +48,7 @@ from evictd.config.validation.integrations import (
 from evictd.config.validation.quantities import describe_invalid_duration
 from evictd.config.validation.thresholds import describe_suspicious_threshold
 from evictd.core.network.hosts import ALL_INTERFACES
-from evictd.core.signals.names import (
-    is_byte_signal,
-)
+from evictd.core.signals.names import is_byte_signal
 from evictd.core.signals.quantities import (
     DURATION_OUT_OF_RANGE,
     NANOS,

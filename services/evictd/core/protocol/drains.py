@@ -3,9 +3,7 @@
 import shlex
 from collections.abc import Iterable, Mapping
 
-from evictd.core.protocol.annotations import (
-    read_annotations,
-)
+from evictd.core.protocol.annotations import read_annotations
 from evictd.core.text.formatting import abbreviate, sanitize_text
 from evictd_schemas import Reason, Stopped
 from evictd_schemas.orders import DrainRecord

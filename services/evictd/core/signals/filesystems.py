@@ -24,9 +24,7 @@ from evictd.core.signals.names import (
     NODEFS_INODES_FREE,
 )
 from evictd.core.signals.thresholds import Threshold
-from evictd_schemas import (
-    Layout,
-)
+from evictd_schemas import Layout
 from evictd_schemas.sources import FileSystemSources
 
 NODEFS = "nodefs"

@@ -7,10 +7,7 @@ The evictor writes its plan into the request's annotations, from which the contr
 import shlex
 from enum import StrEnum
 
-from evictd.core.protocol.annotations import (
-    RequestAnnotations,
-    read_annotations,
-)
+from evictd.core.protocol.annotations import RequestAnnotations, read_annotations
 from evictd.core.text.formatting import format_period
 from evictd.core.workloads.host_processes import PROCESS_RUNTIME
 from evictd.core.workloads.kinds import Kind

@@ -7,9 +7,7 @@ from collections.abc import Iterable
 from enum import StrEnum
 from typing import Final, Literal, TypeAlias
 
-from evictd.core.protocol.annotations import (
-    read_annotations,
-)
+from evictd.core.protocol.annotations import read_annotations
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd_schemas import Pod, Reason

@@ -7,15 +7,10 @@ eviction and checks the result, and the responder signals it like a host process
 from enum import StrEnum
 
 from evictd.core.compiled_config import Rules
-from evictd.core.protocol.annotations import (
-    read_annotations,
-)
+from evictd.core.protocol.annotations import read_annotations
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.workloads.classification import (
-    classify,
-    is_excluded,
-)
+from evictd.core.workloads.classification import classify, is_excluded
 from evictd.core.workloads.host_processes import is_host_process, name_process
 from evictd.core.workloads.identity import list_exact_names
 from evictd.core.workloads.image_roles import is_postgresql

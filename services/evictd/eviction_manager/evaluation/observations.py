@@ -10,9 +10,7 @@ from evictd.eviction_manager.evaluation.pressure import (
     condition_events,
     record_conditions,
 )
-from evictd.eviction_manager.evaluation.state import (
-    EvaluatorState,
-)
+from evictd.eviction_manager.evaluation.state import EvaluatorState
 from evictd.eviction_manager.evaluation.thresholds import (
     Evaluation,
     evaluate_thresholds,

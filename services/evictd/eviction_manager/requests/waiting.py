@@ -9,10 +9,7 @@ from math import ceil
 from evictd.core.signals.names import resource_of
 from evictd.core.time import Now, elapsed_seconds, has_rebooted
 from evictd.core.workloads.names import qualified_name
-from evictd.eviction_manager.inputs import (
-    PassContext,
-    is_hard_threshold,
-)
+from evictd.eviction_manager.inputs import PassContext, is_hard_threshold
 from evictd.eviction_manager.state import ManagerState
 from evictd.eviction_manager.state.evictions import TrackedRequest
 from evictd_schemas import ThresholdStatus

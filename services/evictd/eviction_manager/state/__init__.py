@@ -15,21 +15,9 @@ from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name as qualified_name
 from evictd.eviction_manager.state.evictions import EvictionRecords, TrackedRequest
 from evictd.eviction_manager.state.reclaims import ReclaimRecords
-from evictd_schemas import (
-    Decision,
-    Layout,
-    Moment,
-    OperatorCommand,
-    Pod,
-    PodReference,
-    Pressure,
-)
-from evictd_schemas import (
-    OperatorCommandStatus as OperatorCommandStatus,
-)
-from evictd_schemas import (
-    Registration as Registration,
-)
+from evictd_schemas import Decision, Layout, Moment, OperatorCommand, Pod, PodReference, Pressure
+from evictd_schemas import OperatorCommandStatus as OperatorCommandStatus
+from evictd_schemas import Registration as Registration
 from evictd_schemas.concerns import Concern as Concern
 
 ENTRIES_MAX = 1_000

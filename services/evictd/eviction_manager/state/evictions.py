@@ -4,17 +4,11 @@ import math
 
 from msgspec import Struct
 
-from evictd.core.protocol.annotations import (
-    read_annotations,
-)
+from evictd.core.protocol.annotations import read_annotations
 from evictd.core.protocol.constants import Intent, RequestType
 from evictd.core.signals.names import Resource, resource_of
 from evictd.eviction_manager.state.failures import Failure
-from evictd_schemas import (
-    EvictionRequest,
-    Moment,
-    PodReference,
-)
+from evictd_schemas import EvictionRequest, Moment, PodReference
 
 
 class TrackedRequest(Struct, frozen=True, kw_only=True):

@@ -3,12 +3,7 @@
 from msgspec import Struct
 
 from evictd.eviction_manager.inputs import PressureUpdate
-from evictd_schemas import (
-    Number,
-    OrderStatus,
-    ReclaimOutcome,
-    ThresholdStatus,
-)
+from evictd_schemas import Number, OrderStatus, ReclaimOutcome, ThresholdStatus
 
 
 class PendingReclaim(Struct, frozen=True, kw_only=True):

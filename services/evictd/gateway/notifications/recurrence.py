@@ -2,11 +2,7 @@
 
 from evictd.core.bounded import store_recent
 from evictd.core.events.definition import EventData
-from evictd.core.events.evictions import (
-    Evicted,
-    EvictionLoop,
-    ProcessEvicted,
-)
+from evictd.core.events.evictions import Evicted, EvictionLoop, ProcessEvicted
 from evictd.core.events.warnings import LeakSuspected
 from evictd.core.protocol.offender import Excess, Offender
 from evictd.core.signals.names import PID_AVAILABLE

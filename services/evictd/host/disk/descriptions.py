@@ -8,9 +8,7 @@ from evictd.core import structs
 from evictd.core.events.pressure import GrowingWorkload, NothingLeftToEvict
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.text.formatting import format_period
-from evictd.core.workloads.classification import (
-    classify,
-)
+from evictd.core.workloads.classification import classify
 from evictd.core.workloads.identity import format_workload_key, name_entry
 from evictd.core.workloads.image_roles import needs_protection
 from evictd.core.workloads.names import qualified_name

@@ -10,13 +10,7 @@ from evictd.eviction_manager.inputs import PassContext
 from evictd.host.attribution.disk import growth as disk_growth
 from evictd.host.attribution.disk.forecast import find_writers
 from evictd.host.state import EvictorState
-from evictd_schemas import (
-    DiskDecline,
-    DiskGrowth,
-    Layout,
-    Pod,
-    ThresholdStatus,
-)
+from evictd_schemas import DiskDecline, DiskGrowth, Layout, Pod, ThresholdStatus
 
 SCAN_TIMEOUT_SECONDS = 30.0
 """How long to wait for a disk usage scan after a breach before reporting that no pod is writing.

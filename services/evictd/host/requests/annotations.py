@@ -1,9 +1,7 @@
 """Write a workload's restore plan into its request, for the responder and the controller."""
 
 from evictd.core.compiled_config import Rules
-from evictd.core.protocol.annotations import (
-    RequestAnnotations,
-)
+from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.holds import format_hold_expiry
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import format_rounded

@@ -2,17 +2,13 @@
 
 from evictd.core.backoff import back_off_seconds
 from evictd.core.compiled_config import Rules
-from evictd.core.protocol.annotations import (
-    read_annotations,
-)
+from evictd.core.protocol.annotations import read_annotations
 from evictd.core.signals.names import DISK_RESOURCES
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import allows_restart
 from evictd.core.workloads.restart_level import RESTART_SIGNAL
-from evictd.eviction_manager.inputs import (
-    PressureUpdate,
-)
+from evictd.eviction_manager.inputs import PressureUpdate
 from evictd.eviction_manager.state.evictions import TrackedRequest
 from evictd.eviction_manager.state.failures import delay_retry
 from evictd.host.requests import loops

@@ -15,9 +15,7 @@ from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Retract
 from evictd.core.events.pressure import WouldEvict
 from evictd.core.events.warnings import RestartAboveIgnored
-from evictd.core.protocol.annotations import (
-    RequestAnnotations,
-)
+from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.protocol.constants import RESTART_ABOVE
 from evictd.core.signals.names import MEMORY_AVAILABLE

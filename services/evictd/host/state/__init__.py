@@ -35,15 +35,9 @@ from evictd_schemas import (
     PodReference,
     Registration,
 )
-from evictd_schemas import (
-    Layout as Layout,
-)
-from evictd_schemas import (
-    Moment as Moment,
-)
-from evictd_schemas import (
-    Pressure as Pressure,
-)
+from evictd_schemas import Layout as Layout
+from evictd_schemas import Moment as Moment
+from evictd_schemas import Pressure as Pressure
 from evictd_schemas.concerns import Concern
 
 

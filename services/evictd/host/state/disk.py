@@ -6,10 +6,7 @@ from msgspec import Struct
 
 from evictd.host.attribution.disk.growth import GrowthTracker
 from evictd.host.attribution.disk.trend import DiskTrend
-from evictd_schemas import (
-    DiskDecline,
-    PodReference,
-)
+from evictd_schemas import DiskDecline, PodReference
 
 
 class DiskWarning(Struct, frozen=True, kw_only=True):

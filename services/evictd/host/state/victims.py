@@ -6,9 +6,7 @@ from typing import TypeAlias
 from msgspec import Struct
 
 from evictd.core.bounded import keep_newest
-from evictd.core.protocol.annotations import (
-    RequestAnnotations,
-)
+from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.time import Now
 from evictd.core.workloads.kinds import is_replaced
 from evictd.core.workloads.names import qualified_name
@@ -16,11 +14,7 @@ from evictd.core.workloads.pods import is_active
 from evictd.core.workloads.policy import EvictionAction
 from evictd.eviction_manager.state.failures import Failure, build_failure
 from evictd.host.state.restores import NAMES_MAX, RestoreState
-from evictd_schemas import (
-    Pod,
-    PodReference,
-    Relief,
-)
+from evictd_schemas import Pod, PodReference, Relief
 from evictd_schemas.relief import ProcessEviction
 
 EXTERNAL_RESTART_SECONDS = 60.0

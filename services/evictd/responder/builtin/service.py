@@ -50,10 +50,7 @@ from evictd.responder.builtin.policy.state import (
 )
 from evictd.responder.builtin.policy.stop_state_machine import respond
 from evictd.responder.builtin.process_stops import ProcessStops
-from evictd.responder.builtin.runtime_executor import (
-    NetworkReattacher,
-    is_reattach_key,
-)
+from evictd.responder.builtin.runtime_executor import NetworkReattacher, is_reattach_key
 from evictd.responder.builtin.steering import Steering
 from evictd.runtimes import Runtime
 from evictd_schemas import Eviction, Observation, OperatorCommand, Order, Pod, Stopped, topics

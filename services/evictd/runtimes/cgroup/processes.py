@@ -19,10 +19,7 @@ from evictd.infra.kernel_values import read_boot_id
 from evictd.infra.procfs import parse_process_stat
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.cgroup.mounts import Hierarchies, is_directory, try_read_text, unique_paths
-from evictd.runtimes.interface import (
-    WorkloadPaths,
-    instance_uid,
-)
+from evictd.runtimes.interface import WorkloadPaths, instance_uid
 from evictd.runtimes.pidfds import open_pidfd, signal_pidfd
 
 PROCESSES_MAX = 50_000

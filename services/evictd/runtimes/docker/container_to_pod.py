@@ -4,10 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 
 from evictd.core import structs
-from evictd.core.workloads.classification import (
-    Lifetime,
-    find_lifetime,
-)
+from evictd.core.workloads.classification import Lifetime, find_lifetime
 from evictd.core.workloads.kinds import apply_kind
 from evictd.core.workloads.pods import is_one_off
 from evictd.core.workloads.policy import UNLESS_CAUSE, EvictionAction, RestorePolicy

@@ -1,20 +1,12 @@
 """Find containers that have lost a shared network namespace."""
 
-from collections.abc import (
-    Awaitable,
-    Callable,
-    Sequence,
-)
+from collections.abc import Awaitable, Callable, Sequence
 
 from evictd.core.errors import EvictdError, PeerError
 from evictd.runtimes.docker import container_to_pod, naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.listing import EngineCache
-from evictd.runtimes.docker.models import (
-    ContainerDetails,
-    ContainerSummary,
-    parse_timestamp,
-)
+from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary, parse_timestamp
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.start import find_by_name
 from evictd.runtimes.interface import DetachedWorkloads

@@ -1,12 +1,6 @@
 """Implement `Runtime` for Docker and Podman containers."""
 
-from collections.abc import (
-    AsyncIterator,
-    Collection,
-    Iterable,
-    Sequence,
-    Set,
-)
+from collections.abc import AsyncIterator, Collection, Iterable, Sequence, Set
 from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
@@ -18,9 +12,7 @@ from evictd.core import structs
 from evictd.core.backoff import BackOff
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError, PeerError
-from evictd.core.workloads.classification import (
-    is_restarted_as_cause,
-)
+from evictd.core.workloads.classification import is_restarted_as_cause
 from evictd.core.workloads.kinds import Kind
 from evictd.core.workloads.outages import ExitStatus
 from evictd.core.workloads.restart_level import is_stop_forbidden
@@ -39,10 +31,7 @@ from evictd.runtimes.docker.listing import (
     ContainerDiscovery,
     EngineCache,
 )
-from evictd.runtimes.docker.models import (
-    ContainerDetails,
-    parse_timestamp,
-)
+from evictd.runtimes.docker.models import ContainerDetails, parse_timestamp
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.networks import SharedNetworks
 from evictd.runtimes.docker.paths import DockerPaths
@@ -50,10 +39,7 @@ from evictd.runtimes.docker.proxies import find_proxies
 from evictd.runtimes.docker.reclaim.image_usage_file import ImageUsageStore
 from evictd.runtimes.docker.reclaim.reclaimer import EngineReclaimer
 from evictd.runtimes.docker.reclaim.retention import RetentionReader
-from evictd.runtimes.docker.start import (
-    ContainerStarter,
-    find_by_name,
-)
+from evictd.runtimes.docker.start import ContainerStarter, find_by_name
 from evictd.runtimes.docker.stats import StatsReader
 from evictd.runtimes.docker.storage import StorageReader
 from evictd.runtimes.docker.surroundings import SurroundingsReader

@@ -1,8 +1,6 @@
 """Query the engine's slow stats endpoint, for containers whose cgroups are not visible."""
 
-from collections.abc import (
-    Mapping,
-)
+from collections.abc import Mapping
 from datetime import datetime
 
 import anyio
@@ -10,10 +8,7 @@ from msgspec import Struct
 
 from evictd.core.errors import PeerError
 from evictd.runtimes.docker.client import Engine
-from evictd.runtimes.docker.models import (
-    EngineInfo,
-    to_memory_statistics,
-)
+from evictd.runtimes.docker.models import EngineInfo, to_memory_statistics
 from evictd_schemas import MemoryStatistics
 
 CONCURRENT_STATS_CALLS = 4

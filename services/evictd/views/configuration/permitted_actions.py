@@ -13,9 +13,7 @@ from evictd.core.protocol.orders import (
 )
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.formatting import sanitize_text
-from evictd.core.workloads.classification import (
-    classify,
-)
+from evictd.core.workloads.classification import classify
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS
 from evictd.core.workloads.restart_level import has_restart_level

@@ -17,9 +17,7 @@ from evictd.config.workload_entries import (
 )
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.workloads.classification import (
-    is_restarted_as_cause,
-)
+from evictd.core.workloads.classification import is_restarted_as_cause
 from evictd.core.workloads.identity import group_by_service, matches_name, name_entry, service_key
 from evictd.core.workloads.image_roles import (
     find_reload_command,

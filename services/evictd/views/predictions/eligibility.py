@@ -5,9 +5,7 @@ from collections.abc import Iterator
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.workloads.classification import (
-    describe_auto_coverage,
-)
+from evictd.core.workloads.classification import describe_auto_coverage
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS, is_active
 from evictd.core.workloads.processes import Scope, find_scope

@@ -12,11 +12,7 @@ from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, Resource
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.core.text.causes import describe_cause, format_amount
 from evictd.core.text.formatting import abbreviate, sanitize_text
-from evictd.core.workloads.classification import (
-    COVERED_AUTOMATICALLY,
-    classify,
-    find_last_resort,
-)
+from evictd.core.workloads.classification import COVERED_AUTOMATICALLY, classify, find_last_resort
 from evictd.core.workloads.identity import format_workload_key, name_entry
 from evictd.core.workloads.kinds import BUILD_ENTRY, is_build
 from evictd.core.workloads.names import qualified_name

@@ -12,10 +12,7 @@ from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.names import SIGNALS as KNOWN_SIGNALS
 from evictd.core.signals.names import condition_of
 from evictd.core.text.formatting import format_limit
-from evictd.views.health.node_health import (
-    get_bridge_state,
-    get_current_pressure,
-)
+from evictd.views.health.node_health import get_bridge_state, get_current_pressure
 from evictd.views.resources.demo_nodes import get_current_observation, list_simulated_stops
 from evictd.views.resources.evictions import build_message_document, end_time
 from evictd.views.resources.workloads import find_evicting_uids

@@ -7,10 +7,7 @@ import pytest
 from hypothesis import given, strategies
 from msgspec import structs
 
-from evictd.core.protocol.annotations import (
-    RequestAnnotations,
-    read_annotations,
-)
+from evictd.core.protocol.annotations import RequestAnnotations, read_annotations
 from evictd.core.protocol.offender import Excess
 from evictd.core.text.advice import (
     advise,

@@ -21,10 +21,7 @@ from evictd.infra.journal.interface import MemoryJournal
 from evictd.infra.revision_counter import Epoch
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.inbox import Inbox
-from evictd_schemas import (
-    Pressure,
-    ThresholdStatus,
-)
+from evictd_schemas import Pressure, ThresholdStatus
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 GI = 2**30

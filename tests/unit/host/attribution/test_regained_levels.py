@@ -13,9 +13,7 @@ from tests.unit.evictor.harnesses.default_host import (
     ramp,
 )
 
-from evictd.core.protocol.annotations import (
-    read_annotations,
-)
+from evictd.core.protocol.annotations import read_annotations
 
 START, MODEL, HEADROOM = 200, 6_000, 500
 LOADED_AT = DAY

@@ -4,9 +4,7 @@ import pytest
 from tests.unit.evictor.harnesses.default_host import HARD, DefaultHost, flat, leak
 from tests.unit.evictor.harnesses.pool_host import PoolHost
 
-from evictd.core.protocol.annotations import (
-    read_annotations,
-)
+from evictd.core.protocol.annotations import read_annotations
 from evictd.core.workloads.processes import Scope, find_scope
 from evictd.eviction_manager.eligibility import is_evictable
 from evictd.evictor.inputs import CommandUpdate

@@ -15,9 +15,7 @@ from tests.unit.evictor.harnesses.default_host import (
 )
 from tests.unit.evictor.harnesses.pool_host import PoolHost
 
-from evictd.core.protocol.annotations import (
-    read_annotations,
-)
+from evictd.core.protocol.annotations import read_annotations
 from evictd.core.text.advice import advise
 from evictd.core.usage.history import Series, UsageHistory
 from evictd.host.attribution.growth import Timeline

@@ -13,13 +13,7 @@ from evictd.core.errors import PeerError
 from evictd.infra.clock import LoopClock
 from evictd.runtimes.interface import Proxy
 from evictd.testing.fake_runtime import FakeRuntime
-from evictd_schemas import (
-    Observation,
-    Pod,
-    PodReference,
-    SignalReading,
-    topics,
-)
+from evictd_schemas import Observation, Pod, PodReference, SignalReading, topics
 
 
 def addresses(number: int) -> dict[str, str]:

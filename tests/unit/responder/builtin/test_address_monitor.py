@@ -11,13 +11,7 @@ from tests.unit.responder.builtin.proxied_node import Shop, addresses
 from evictd.core.compiled_config import Mode, Rules
 from evictd.responder.builtin.address_monitor import OVERLAPPING_ATTEMPTS_MAX, RELOAD_SECONDS
 from evictd.responder.builtin.policy.addresses import TIMEOUTS_MAX
-from evictd_schemas import (
-    AddressChange,
-    Order,
-    OrderStatus,
-    Pod,
-    topics,
-)
+from evictd_schemas import AddressChange, Order, OrderStatus, Pod, topics
 
 pytestmark = pytest.mark.looptime
 

@@ -12,13 +12,7 @@ from tests.waiting import until
 
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
-from evictd.infra.scheduling import (
-    THREADS_PER_URGENCY,
-    URGENCY,
-    SharedRead,
-    Urgency,
-    limit_threads,
-)
+from evictd.infra.scheduling import THREADS_PER_URGENCY, URGENCY, SharedRead, Urgency, limit_threads
 from evictd.responder.builtin.hold_file import HoldFile
 
 T = TypeVar("T")

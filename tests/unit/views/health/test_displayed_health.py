@@ -6,11 +6,7 @@ import pytest
 
 from evictd.gateway.static_files import DIRECTORY
 from evictd.problems import Code, Problem
-from evictd.views.health.displayed_health import (
-    DisplayedHealth,
-    assess_health,
-    display_health,
-)
+from evictd.views.health.displayed_health import DisplayedHealth, assess_health, display_health
 
 STATES = {
     Code.SILENT: "Unknown",

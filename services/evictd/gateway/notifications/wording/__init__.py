@@ -13,11 +13,7 @@ from evictd.core import structs
 from evictd.core.events.definition import EventData
 from evictd.gateway.notifications.notices import TEXT_LENGTH_MAX, Wording
 from evictd.gateway.notifications.wording import disks, limits, pressure, restores, stops
-from evictd.gateway.notifications.wording.sentences import (
-    Subject,
-    capitalize,
-    quote_message,
-)
+from evictd.gateway.notifications.wording.sentences import Subject, capitalize, quote_message
 from evictd_schemas.integrations import NotificationKind
 
 URGENT_KINDS: tuple[NotificationKind, ...] = ("unrelieved", "degraded", "oomKill")

@@ -2,16 +2,9 @@
 
 from evictd.core.events.definition import EventData
 from evictd.core.events.evictions import EvictionFailed, EvictionRequested
-from evictd.core.events.pressure import (
-    EvictionDidNotHelp,
-    GrowthAccelerated,
-    WouldEvict,
-)
+from evictd.core.events.pressure import EvictionDidNotHelp, GrowthAccelerated, WouldEvict
 from evictd.core.events.workers import ProtectionDegraded
-from evictd.core.signals.names import (
-    PID_AVAILABLE,
-    resource_of,
-)
+from evictd.core.signals.names import PID_AVAILABLE, resource_of
 from evictd.core.text.acceleration import CAVEAT, compare_rates, suggest_restores
 from evictd.core.text.formatting import format_period
 from evictd.core.workloads.names import qualified_name

@@ -1,9 +1,7 @@
 """Stop the workloads that are filling a disk, whatever their rank, since a stop frees no space."""
 
 from evictd.core import structs
-from evictd.core.protocol.annotations import (
-    RequestAnnotations,
-)
+from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.text.formatting import format_period

@@ -8,9 +8,7 @@ from evictd.core.compiled_config import Mode
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.restore_outlook import NOTABLE_WAIT_SECONDS
 from evictd.core.time import add_seconds
-from evictd.core.workloads.classification import (
-    classify,
-)
+from evictd.core.workloads.classification import classify
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, pod_reference

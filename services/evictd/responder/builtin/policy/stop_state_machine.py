@@ -25,9 +25,7 @@ from evictd.core.effects import (
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS, RetryCause
 from evictd.core.text.restore_outlook import explain_unrestartable
 from evictd.core.time import Now, truncate_to_second
-from evictd.core.workloads.classification import (
-    is_protected_from,
-)
+from evictd.core.workloads.classification import is_protected_from
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_critical, is_never_evicted

@@ -13,14 +13,7 @@ from tests.unit.responder.builtin.policy.driver import (
     report,
 )
 
-from evictd.core.effects import (
-    Assigned,
-    PodEvictionOutcome,
-    Stop,
-    StopOutcome,
-    StopResult,
-    Tick,
-)
+from evictd.core.effects import Assigned, PodEvictionOutcome, Stop, StopOutcome, StopResult, Tick
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.responder.builtin.policy.state import (
     LookupResult,

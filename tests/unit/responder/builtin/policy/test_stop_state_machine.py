@@ -29,12 +29,7 @@ from evictd.core.effects import (
     Tick,
     WakeAt,
 )
-from evictd.responder.builtin.policy.state import (
-    LookupResult,
-    LookUpWorkload,
-    StopEnded,
-    StopState,
-)
+from evictd.responder.builtin.policy.state import LookupResult, LookUpWorkload, StopEnded, StopState
 from evictd_schemas import Pod, Stopped
 
 

@@ -6,9 +6,7 @@ from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.text.causes import format_amount
 from evictd.core.text.formatting import sanitize_text
-from evictd.core.workloads.classification import (
-    classify,
-)
+from evictd.core.workloads.classification import classify
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.image_roles import guess_role, keeps_addresses, needs_protection
 from evictd.core.workloads.kinds import BUILD_ENTRY, is_build

@@ -3,16 +3,11 @@
 from collections.abc import Sequence
 
 from evictd.core import structs
-from evictd.core.protocol.annotations import (
-    RequestAnnotations,
-)
+from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.cause_growth import summarize_cause
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import Resource, resource_of
-from evictd.core.workloads.classification import (
-    COVERED_AUTOMATICALLY,
-    classify,
-)
+from evictd.core.workloads.classification import COVERED_AUTOMATICALLY, classify
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.processes import (

@@ -3,9 +3,7 @@
 from collections.abc import Sequence
 
 from evictd.core import structs
-from evictd.core.protocol.annotations import (
-    RequestAnnotations,
-)
+from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.victim_rules import Rule
 from evictd.eviction_manager.candidates import mark_victim, next_victim
 from evictd.eviction_manager.ranking import RankingEntry
