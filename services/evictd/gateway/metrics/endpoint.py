@@ -61,9 +61,10 @@ class Metrics:
         for node in sorted(self._state.nodes):
             if node in self._state.nodes:  # A node can be removed during the loop.
                 samples = chain(read_gauges(self._state, node), self._counts[node].read())
+                node_label = _format_label("node", node)
                 for name, labels, value in samples:
-                    pairs = ",".join(map(_format_label, sorted([("node", node), *labels.items()])))
-                    metrics[name] += f"evictd_{name}{{{pairs}}} {float(value)}\n".encode()
+                    before, after = _format_series(name, *labels.items())
+                    metrics[name] += f"{before}{node_label}{after} {float(value)}\n".encode()
             await asyncio.sleep(0)
         return metrics.values()
 
@@ -85,8 +86,15 @@ async def _iterate(parts: Iterable[bytes | bytearray]) -> AsyncIterator[bytes]:
         yield bytes(part)
 
 
-@lru_cache(256)
-def _format_label(label: tuple[str, str]) -> str:
-    name, value = label
+@lru_cache(1024)
+def _format_series(metric: str, *labels: tuple[str, str]) -> tuple[str, str]:
+    """Return the text before and after the label `node`, which is the same for most nodes."""
+    ordered = sorted(labels)
+    before = "".join(f"{_format_label(name, value)}," for name, value in ordered if name < "node")
+    after = "".join(f",{_format_label(name, value)}" for name, value in ordered if name > "node")
+    return f"evictd_{metric}{{{before}", f"{after}}}"
+
+
+def _format_label(name: str, value: str) -> str:
     escaped = value.replace("\\", r"\\").replace("\n", r"\n").replace('"', r"\"")
     return f'{name}="{escaped}"'
