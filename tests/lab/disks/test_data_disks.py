@@ -188,8 +188,8 @@ def test_database_is_named_in_time_and_stopped_only_with_a_threshold(
         page.goto("http://127.0.0.1:18880/")
         expect(panel(page, "Disk usage")).to_contain_text(f"What uses the disk at {disk.path}")
         health = panel(page, "Health")
-        expect(health).to_contain_text(f"Data disk lowUrgent: The disk at {disk.path} is full")
-        expect(health).to_contain_text(f"Running low on disk space at {disk.path}")
+        expect(health).to_contain_text(f"Needs attentionUrgent: The disk at {disk.path} is full")
+        expect(health).not_to_contain_text("Running low")  # It would repeat the urgent problem.
         check_layout(page, "data-disk")
         assert "Evict" not in shop.read_log()
 
