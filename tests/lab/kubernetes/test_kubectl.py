@@ -28,6 +28,7 @@ def release(
     control_plane: ControlPlane, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Release]:
     created = Release(control_plane, tmp_path_factory.mktemp("release"))
+    control_plane.call("POST", "/api/v1/nodes", {"metadata": {"name": created.name}})
     hook = {
         "name": FLUSH,
         "command": ["sh", "-c", "echo flushed; sleep 1"],
