@@ -292,9 +292,12 @@ def test_dependent_waits_a_while_for_the_record_of_its_stopped_dependency(delay,
 def test_dependent_waits_for_a_stopped_dependency_that_a_late_list_still_has():
     host = RestoringHost(web=DEPENDENT)
     host.leak()
-    host.usage["app"] = 100
-    host.run(20)
+    host.usage["app"] = 100  # The next sample lists the instance that has stopped.
+    host.run(5)
     assert "web" not in host.usage
+
+    host.run(15)
+    assert [name for name, _ in host.starts] == ["app", "web"]
 
 
 def test_cause_does_not_wait_for_the_previous_restore():
