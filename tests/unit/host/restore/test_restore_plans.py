@@ -4,7 +4,12 @@ from datetime import timedelta
 
 import pytest
 from tests.unit.evictor.harnesses.evictor import NODE, START, StepResult, uid_of
-from tests.unit.evictor.harnesses.restore import RestoreHarness, only_order, restored_names
+from tests.unit.evictor.harnesses.restore import (
+    RestoreHarness,
+    only_order,
+    restore_harness,
+    restored_names,
+)
 
 from evictd.config import load_text, rules_of
 from evictd.core.workloads.pods import pod_reference
@@ -298,6 +303,20 @@ def test_dependent_waits_for_a_stopped_dependency_that_a_late_list_still_has():
 
     host.run(15)
     assert [name for name, _ in host.starts] == ["app", "web"]
+
+
+def test_stopped_instance_in_a_late_list_does_not_stand_in_for_a_dependency():
+    harness = restore_harness()
+    harness.record_stop("app", restore="manual")
+    harness.record_stop("web", used="100Mi", depends_on=("shop/app",))
+    harness.pod("app", uid=uid_of("app 1"))
+    assert restored_names(harness.observe_healthy(after=600)) == []
+    assert restored_names(harness.observe_healthy()) == []
+
+    harness.clear_record("app")
+    harness.pods = []
+    harness.pod("app", uid=uid_of("app 2"))
+    assert restored_names(harness.observe_healthy()) == ["web"]
 
 
 def test_cause_does_not_wait_for_the_previous_restore():
