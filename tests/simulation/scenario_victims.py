@@ -25,6 +25,7 @@ VICTIMS: dict[str, list[str]] = {
     "dry-run": ["web", "web"],
     "grace-cut-when-pressure-worsens": ["web"],
     "grace-maximum-does-not-extend": ["web"],
+    "grace-maximum-of-zero": ["web"],
     "grace-overridden-by-storage-limit": ["scratch"],
     "group-eviction": ["shop/batch", "blog/web"],
     "hard-acts-while-soft-waits": ["shop/batch"],

@@ -27,6 +27,7 @@ from evictd.core.protocol.constants import (
     RequestType,
     ResponderState,
 )
+from evictd.core.protocol.grace import effective_grace_seconds
 from evictd.core.time import Now, add_seconds
 from evictd.eviction_requests import conditions, request_sync, responders, targets
 from evictd.eviction_requests.conditions import (
@@ -290,7 +291,7 @@ def _merge_terms(active_requests: Sequence[ReceivedRequest], now: datetime) -> R
 
     deadlines = [tracked.deadline_time for tracked in active_requests]
     grace_periods = [
-        spec.grace_period_seconds for spec in specs if spec.grace_period_seconds is not None
+        seconds for seconds in map(effective_grace_seconds, specs) if seconds is not None
     ]
 
     # The Eviction expires with its last request, and never if one of them does not expire.

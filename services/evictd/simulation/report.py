@@ -11,6 +11,7 @@ from evictd.core.compiled_config import Rules
 from evictd.core.events.envelope import read_data
 from evictd.core.observations import conditions_with_status
 from evictd.core.protocol.constants import ConditionStatus, Intent, RequestType
+from evictd.core.protocol.grace import effective_grace_seconds
 from evictd.core.protocol.orders import OrderKind
 from evictd.core.signals.names import SIGNALS
 from evictd.core.signals.quantities import Format, format_canonical, format_reading
@@ -121,7 +122,7 @@ class Timeline:
         spec = request.spec
         summary = RequestSummary(
             pod=display_name(pod),
-            grace_seconds=spec.grace_period_seconds,
+            grace_seconds=effective_grace_seconds(spec),
             hard=spec.type == RequestType.HARD,
             dry_run=spec.dry_run,
             withdrawn=spec.intent == Intent.WITHDRAWN,

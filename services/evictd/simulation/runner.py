@@ -22,6 +22,7 @@ from evictd.core.protocol.constants import (
     Intent,
     RequestConditionType,
 )
+from evictd.core.protocol.grace import effective_grace_seconds
 from evictd.core.protocol.orders import OrderKind, OrderState
 from evictd.core.signals.names import PSI_STARVED, ConditionType, Resource, resource_of
 from evictd.core.time import Now
@@ -237,8 +238,9 @@ class SimulatedExecutor:
         self, topic: str, pod: PodReference, spec: EvictionRequestSpec
     ) -> PendingStop:
         form = self._pods.form(pod) or PodForm(name=pod.name)
-        pod_grace, grace_seconds = form.termination_grace_period_seconds, spec.grace_period_seconds
+        grace_seconds = effective_grace_seconds(spec)
         if grace_seconds is None:
+            pod_grace = form.termination_grace_period_seconds
             grace_seconds = DEFAULT_GRACE_SECONDS if pod_grace is None else pod_grace
         duration = grace_seconds if form.stop_fails else min(form.stop_seconds, grace_seconds)
         self.stop_durations.append(None if form.stop_fails else duration)

@@ -345,6 +345,17 @@ async def test_only_hard_requester_may_shorten_grace_period(harness: ControllerH
     assert "acme.io/mover" not in [item.name for item in eviction.status.requesters]
 
 
+@pytest.mark.parametrize(("kind", "seconds"), [("Soft", 1), ("Hard", 0)])
+async def test_soft_eviction_for_pressure_gets_at_least_a_second(
+    harness: ControllerHarness, kind: str, seconds: int
+) -> None:
+    await harness.begin()
+    await harness.request(requester="evictd.io/node-pressure", type=kind, gracePeriodSeconds=0)
+    eviction = harness.eviction()
+    assert eviction is not None
+    assert eviction.status.grace_period_seconds == seconds
+
+
 async def test_changed_statistics_cause_no_journal_write(harness: ControllerHarness) -> None:
     await harness.begin()
     await harness.request()
