@@ -4573,25 +4573,14 @@ components:
       - time
     Outage:
       title: Outage
-      description: 'A workload that should run, but has been found down at `since`.
-
-
-        `cause` is what happened at `time`, and `pod` is the instance that had ended
-        by then:
-
-
-        - `Start`: evictd started the workload.
-
-        - `OomKill`: the kernel killed it, or probably did if `likely` is set.
-
-        - `Stop`: evictd stopped it, and meant to restore it. The `failure` is then
-        `Removed`.
-
-
-        `recovering` means that it is ready again, but has not been so for long enough.
-        `runtime` and
-
-        `runtimeName` are as in its pod, or empty if unknown.'
+      description: "A workload that should run, but has been found down at `since`.\n\n`cause`
+        is what happened at `time`, and `pod` is the instance that had ended by then:\n\n-
+        `Start`: evictd started the workload.\n- `OomKill`: the kernel killed it,
+        or probably did if `likely` is set.\n- `Stop`: evictd stopped it, and meant
+        to restore it. The `failure` is then `Removed`, and\n  `projectStopped` means
+        that the rest of its project was stopped, as by `compose down`.\n\n`recovering`
+        means that it is ready again, but has not been so for long enough. `runtime`
+        and\n`runtimeName` are as in its pod, or empty if unknown."
       type: object
       properties:
         pod:
@@ -4625,6 +4614,9 @@ components:
           type: string
           default: ''
         likely:
+          type: boolean
+          default: false
+        projectStopped:
           type: boolean
           default: false
       required:

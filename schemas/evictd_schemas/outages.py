@@ -14,7 +14,8 @@ class Outage(Struct, frozen=True, kw_only=True, rename="camel"):
 
     - `Start`: evictd started the workload.
     - `OomKill`: the kernel killed it, or probably did if `likely` is set.
-    - `Stop`: evictd stopped it, and meant to restore it. The `failure` is then `Removed`.
+    - `Stop`: evictd stopped it, and meant to restore it. The `failure` is then `Removed`, and
+      `project_stopped` means that the rest of its project was stopped, as by `compose down`.
 
     `recovering` means that it is ready again, but has not been so for long enough. `runtime` and
     `runtime_name` are as in its pod, or empty if unknown.
@@ -29,6 +30,7 @@ class Outage(Struct, frozen=True, kw_only=True, rename="camel"):
     runtime: str = ""
     runtime_name: str = ""
     likely: bool = False
+    project_stopped: bool = False
 
 
 class StaleProxy(Struct, frozen=True, kw_only=True, rename="camel"):

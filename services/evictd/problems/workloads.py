@@ -70,9 +70,12 @@ def find_removed_victims(state: NodeState) -> Iterator[Problem]:
         yield Problem(
             code=Code.REMOVED,
             subject=name,
+            severity=Severity.ROUTINE if outage.project_stopped else Severity.URGENT,
             since=outage.since,
             message=f"{name} was removed and cannot be restored",
-            detail="something, such as a prune, deleted it while evictd kept it stopped",
+            detail="the rest of its project was stopped too"
+            if outage.project_stopped
+            else "something, such as a prune, deleted it while evictd kept it stopped",
             remedy=f"deploy it again, as with `docker compose up -d`; {_suggest_forget(name)}",
         )
 

@@ -1,5 +1,6 @@
 """Crashes, stops and finished jobs, as the engine and systemd describe them."""
 
+from datetime import datetime
 from unittest.mock import AsyncMock
 
 import msgspec
@@ -84,6 +85,26 @@ async def test_exit_under_a_restart_policy(state, actions, is_presumed, is_clean
 
     status = await docker.read_exit(engine, None, "1" * 64)
     assert (status.is_presumed, status.follows_clean_exit) == (is_presumed, is_clean)
+
+
+@pytest.mark.parametrize("restarting", [False, True])
+@pytest.mark.parametrize(("seconds", "is_brief"), [(0, True), (9, True), (10, False), (50, False)])
+async def test_run_is_brief_if_the_restart_policy_backs_off(restarting, seconds, is_brief):
+    start = "2026-01-01T00:00:00Z"
+    state = {
+        "Running": True,
+        "Restarting": restarting,
+        "StartedAt": start if restarting else "2026-01-01T00:00:55Z",
+        "FinishedAt": f"2026-01-01T00:00:{seconds:02}Z",
+    }
+    start_nano = int(datetime.fromisoformat(start).timestamp()) * 10**9
+    event = EngineEvent(action="start", actor=EventActor(), time_nano=start_nano)
+    engine = AsyncMock()
+    engine.inspect.return_value = msgspec.convert({"Id": "1", "State": state}, ContainerDetails)
+    engine.past_exits.return_value = [] if restarting else [event]
+
+    assert (await docker.read_exit(engine, None, "1" * 64)).follows_brief_run is is_brief
+    assert "start" in engine.past_exits.call_args.args[-1]
 
 
 @pytest.mark.parametrize(

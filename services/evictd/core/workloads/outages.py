@@ -49,6 +49,8 @@ class ExitStatus(Struct, frozen=True, kw_only=True):
     """It counts as stopped only because its restart policy has not started it again."""
     follows_clean_exit: bool = False
     """It is running or about to, and its last exit is known to have had code 0."""
+    follows_brief_run: bool = False
+    """That exit came so soon after the start that a restart policy backs off."""
     was_terminated: bool = False
     """Its exit code shows that SIGTERM ended it, which the OOM killer never sends."""
     was_oom_killed: bool = False

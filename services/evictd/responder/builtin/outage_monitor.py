@@ -20,7 +20,7 @@ from evictd.core.events.restarts import FAILURE_PHRASES, RestartFailed, RestartF
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import ExitStatus
 from evictd.core.workloads.pods import is_active
-from evictd.core.workloads.restore_waits import is_left_by_operator
+from evictd.core.workloads.restore_waits import WaitCode
 from evictd.infra.state_file import StateFile
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
@@ -121,11 +121,12 @@ class OutageMonitor:
             self._report(watch, RestartFailure(watch.failure or ""))
 
     def _list_records(self) -> dict[str, Stopped]:
+        """Return the `Stopped` records, except those of releases that another one has replaced."""
         return {
             parsed.namespaced_name: record
             for topic, record in self._publisher.published.items()
             if isinstance(record, Stopped) and (parsed := topics.parse(topic)) is not None
-            if not is_left_by_operator(record)
+            if not (record.wait and record.wait.code == WaitCode.OTHER_RELEASE)
         }
 
     def _update(self, state: OutageState) -> None:

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from contextlib import suppress
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 
 from evictd.core.errors import PeerError
 from evictd.core.workloads.outages import ExitKind, ExitStatus
@@ -21,6 +21,8 @@ OOM_EXIT_NANOSECONDS = 2 * 10**9
 """An exit this close to an OOM kill in the container is attributed to that kill."""
 RESTART_DELAY_MAX = timedelta(seconds=70)
 """A restart policy starts the next instance within about a minute."""
+BRIEF_RUN_TIME = timedelta(seconds=10)
+"""Docker doubles its delay after each run that is shorter than this, whatever the exit code."""
 
 
 async def read_exit(engine: Engine, name: WorkloadName, container_id: str) -> ExitStatus | None:
@@ -38,7 +40,9 @@ async def read_exit(engine: Engine, name: WorkloadName, container_id: str) -> Ex
     if started is not None and not container.state.has_never_run:
         since = started - RESTART_DELAY_MAX if container.state.running else started
         with suppress(PeerError):
-            events = await engine.past_exits(container_id, since, ("die", "kill", "oom", "stop"))
+            events = await engine.past_exits(
+                container_id, since, ("start", "die", "kill", "oom", "stop")
+            )
 
     codes = [event.actor.exit_code for event in events if event.action == "die"]
     state = container.state
@@ -51,6 +55,7 @@ async def read_exit(engine: Engine, name: WorkloadName, container_id: str) -> Ex
         uid=container_uid(container),
         is_presumed=kind is ExitKind.STOPPED and not any(map(is_stop_request, events)),
         follows_clean_exit=state.running and was_clean,
+        follows_brief_run=state.running and _was_last_run_brief(container, events),
         was_terminated=state.exit_code == TERMINATED_EXIT_CODE,
         was_oom_killed=was_oom_killed,
         is_oom_uncertain=was_oom_killed and not is_oom_exit(events),
@@ -79,6 +84,16 @@ def classify_exit(container: ContainerDetails, events: Sequence[EngineEvent]) ->
     if state.exit_code == KILLED_EXIT_CODE and not (state.oom_killed or has_died):
         return ExitKind.ENDED
     return ExitKind.ENDED if state.exit_code in (0, TERMINATED_EXIT_CODE) else ExitKind.FAILED
+
+
+def _was_last_run_brief(container: ContainerDetails, events: Sequence[EngineEvent]) -> bool:
+    """Whether a start shortly preceded the last exit. Only the events show an earlier start."""
+    exited = parse_timestamp(container.state.finished_at)
+    starts = (
+        parse_timestamp(container.state.started_at),
+        *(datetime.fromtimestamp(e.time_nano / 1e9, UTC) for e in events if e.action == "start"),
+    )
+    return any(exited and start and start <= exited < start + BRIEF_RUN_TIME for start in starts)
 
 
 def is_oom_exit(events: Sequence[EngineEvent]) -> bool:

@@ -21,9 +21,10 @@ from evictd.config import load_text, rules_of
 from evictd.core import structs
 from evictd.core.events.restarts import RestartFailure
 from evictd.core.workloads.outages import ExitKind, ExitStatus
+from evictd.core.workloads.restore_waits import Surroundings
 from evictd.infra.clock import LoopClock
 from evictd.problems.node_state import NodeState
-from evictd.problems.workloads import find_killed_services
+from evictd.problems.workloads import find_killed_services, find_removed_victims
 from evictd.responder.builtin.service import DefaultResponder
 from evictd_schemas import OomKill, Order, Pod, PodReference, topics
 
@@ -262,6 +263,43 @@ async def test_clean_exit_ends_a_crash_loop(node, restarting):
             assert list_failures(responder) == ([] if is_clean else ["Crashing"])
 
 
+BRIEF_CLEAN_EXIT = ExitStatus(
+    kind=ExitKind.RUNNING, follows_clean_exit=True, follows_brief_run=True
+)
+
+
+@pytest.mark.parametrize("incident", ["restore", "kill"])
+@pytest.mark.parametrize("ending", ["stays up", "works and exits"])
+async def test_loop_of_clean_exits_is_one_outage_once_the_policy_backs_off(node, incident, ending):
+    async with node.run_responder() as responder:
+        if incident == "restore":
+            await order(node, "Restore", await stop_web(node))
+        else:
+            await sample(node, kills=await kill(node, structs.replace(WEB, protected=True)))
+        node.runtime.read_exit = AsyncMock(return_value=BRIEF_CLEAN_EXIT)
+
+        # Short delays are harmless, as for a worker that is busy with a burst of jobs.
+        for restarting in (False, True, False, False):
+            node.runtime.begin(AFTER_CRASH)
+            await sample(node, restarting=restarting, ready=not restarting)
+            assert list_outages(responder) == []
+
+        outages = []
+        for _ in range(15):
+            await sample(node, 6, restarting=True, ready=False)
+            node.runtime.begin(AFTER_CRASH)
+            await sample(node)
+            outages += [(item.failure, item.since) for item in responder.list_outages()]
+        assert outages == [("Crashing", outages[0][1])] * 15
+
+        if ending == "works and exits":
+            status = structs.replace(BRIEF_CLEAN_EXIT, follows_brief_run=False)
+            node.runtime.read_exit = AsyncMock(return_value=status)
+            node.runtime.begin(AFTER_CRASH)
+        await sample(node, 7 if ending == "stays up" else 1)
+        assert list_outages(responder) == []
+
+
 FAILING = {"has_health_check": True, "ready": False, "unhealthy": True}
 
 
@@ -371,7 +409,7 @@ async def test_pruned_victim_is_listed_until_it_has_a_successor(node, has_projec
         assert list_outages(responder) == []
 
 
-@pytest.mark.parametrize("case", ["project down", "forgotten", "no promise", "started by hand"])
+@pytest.mark.parametrize("case", ["forgotten", "no promise", "started by hand"])
 async def test_other_removals_are_no_outage(node, case):
     node.runtime.begin(DB)
     async with node.run_responder() as responder:
@@ -380,9 +418,7 @@ async def test_other_removals_are_no_outage(node, case):
         )
         node.publish(eviction(web))
         await sample(node, 2)
-        if case == "project down":
-            node.runtime.end("shop", "db", ending=ExitKind.STOPPED)
-        elif case == "forgotten":
+        if case == "forgotten":
             await order(node, "Forget", web)
         elif case == "started by hand":
             node.runtime.begin(WEB)
@@ -392,6 +428,57 @@ async def test_other_removals_are_no_outage(node, case):
         for _ in range(10):
             await sample(node)
             assert list_outages(responder) == []
+
+
+def list_removals(responder: DefaultResponder) -> list[str]:
+    state = NodeState(node=NODE, time=START, outages=responder.list_outages())
+    return [f"{item.subject} {item.severity.lower()}" for item in find_removed_victims(state)]
+
+
+@pytest.mark.parametrize("has_waited", [False, True])
+@pytest.mark.parametrize("ending", ["deployed", "forgotten", "project returns without it"])
+async def test_victim_that_is_removed_with_its_project_is_a_routine_problem(
+    node, has_waited, ending
+):
+    node.runtime.begin(DB)
+    async with node.run_responder() as responder:
+        web = await stop_web(node)
+        node.runtime.end("shop", "db", ending=ExitKind.STOPPED)
+        if has_waited:
+            surroundings = Surroundings(project_stop_time=LoopClock(START).now().utc)
+            node.runtime.read_surroundings = AsyncMock(return_value=surroundings)
+            await sample(node, 10)
+            assert node.stopped().wait.code == "ProjectStopped"
+        node.runtime.remove("shop", "web")
+        for _ in range(10):
+            await sample(node)
+            assert "shop/web urgent" not in list_removals(responder)
+
+    async with node.run_responder() as responder:
+        await sample(node, 100)
+        assert list_removals(responder) == ["shop/web routine"]
+        if ending == "forgotten":
+            await order(node, "Forget", web)
+        else:
+            node.runtime.begin(WEB if ending == "deployed" else DB)
+        await sample(node, 5)
+        assert list_removals(responder) == ["shop/web routine"] * ending.startswith("project")
+
+
+@pytest.mark.parametrize(("samples", "severity"), [(2, "urgent"), (5, "routine")])
+async def test_only_a_lasting_stop_of_the_project_ends_the_alarm(node, samples, severity):
+    node.runtime.begin(DB)
+    async with node.run_responder() as responder:
+        await stop_web(node)
+        node.runtime.remove("shop", "web")
+        await sample(node, 10)
+        assert list_removals(responder) == ["shop/web urgent"]
+
+        node.runtime.end("shop", "db", ending=ExitKind.STOPPED)
+        await sample(node, samples)
+        node.runtime.begin(DB)
+        await sample(node, 5)
+        assert list_removals(responder) == [f"shop/web {severity}"]
 
 
 async def test_project_that_evictd_has_stopped_altogether_is_missed_after_a_prune(node):

@@ -33,7 +33,7 @@ from evictd_schemas.outages import Outage
 
 FILE_NAME = "restarts.json"
 WATCHES_MAX = 200
-"""Beyond this, the oldest watch is dropped, if possible one without a failure."""
+"""Beyond this, the oldest watch is dropped, if possible one without an urgent failure."""
 KILLS_MAX = 100
 PEERS_MAX = 50
 
@@ -212,6 +212,7 @@ def list_outages(state: OutageState) -> tuple[Outage, ...]:
             runtime=item.watch.runtime,
             runtime_name=item.watch.runtime_name,
             likely=item.watch.likely,
+            project_stopped=item.watch.project_stopped,
         )
         for item in state.followed.values()
         if item.watch.failure
@@ -266,8 +267,12 @@ def _find_watch(state: OutageState, pod: Pod) -> Watch | None:
     return next((watch for watch in watches if is_same_workload(watch, pod)), None)
 
 
+def _is_urgent(watch: Watch) -> bool:
+    return watch.failure is not None and not watch.project_stopped
+
+
 def _put(state: OutageState, progress: Progress) -> OutageState:
     followed, name = dict(state.followed), qualified_name(progress.watch.pod)
     if name not in followed and len(followed) >= WATCHES_MAX:
-        del followed[min(followed, key=lambda key: bool(followed[key].watch.failure))]
+        del followed[min(followed, key=lambda key: _is_urgent(followed[key].watch))]
     return structs.replace(state, followed=followed | {name: progress})

@@ -58,6 +58,7 @@ class Watch(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=Tru
     """For a stop, the runtime IDs of the service's other replicas, which are no successors."""
     peers: frozenset[str] = frozenset()
     """For a stop, the names of the project's workloads that last ran."""
+    project_stopped: bool = False
 
 
 class Progress(Struct, frozen=True, kw_only=True):
@@ -66,7 +67,7 @@ class Progress(Struct, frozen=True, kw_only=True):
     watch: Watch
     ready_since_seconds: float | None = None
     absent_since_seconds: float | None = None
-    project_absent_since_seconds: float | None = None
+    is_project_stopped: bool = False
     is_starting: bool = False
     """The latest sample showed it absent or not ready."""
     is_recovering: bool = False
@@ -112,11 +113,13 @@ def advance_running(
         return progress
 
     # A worker may exit cleanly after some work, and leave the next start to its restart policy.
-    if status and status.follows_clean_exit:
+    # A brief run is no crash, but no proof of work either: the policy's back-off decides below.
+    is_clean = status is not None and status.follows_clean_exit
+    if status and is_clean and not status.follows_brief_run:
         return _record_success(structs.replace(watch, latest_uid=pod.uid, crashes=0), now, None)
 
     if pod.uid not in (watch.latest_uid, watch.pod.uid):
-        progress = _record_instance(watch, pod, now)
+        progress = _record_instance(watch, pod, now, is_clean=is_clean)
     if pod.restarting:
         progress, has_settled = _record_absence(progress, now)
         return _with_failure(progress, OutageFailure.CRASHING, now) if has_settled else progress
@@ -137,16 +140,22 @@ def advance_stopped(
         return _wait_for_answer(progress, sample)
     if status.kind is not ExitKind.REMOVED:
         return None
+
+    # `compose down` leaves the same state as a stop of the other services and a prune.
     is_deserted = all(pod.namespace != watch.pod.namespace for pod in sample.pods)
-    if is_deserted and watch.peers.difference(victims):  # An operator has stopped the project.
-        if not sample.is_complete:
-            return progress
-        since = _keep_start(progress.project_absent_since_seconds, now)
-        waiting = Progress(watch=watch, project_absent_since_seconds=since)
-        return waiting if now.boot_seconds - since < SUCCESSOR_SECONDS else None
-    since = _keep_start(progress.absent_since_seconds, now)
-    progress = Progress(watch=watch, absent_since_seconds=since)
+    is_project_stopped = is_deserted and bool(watch.peers.difference(victims))
+    if is_project_stopped and not sample.is_complete:
+        return progress
+
+    # The wait begins anew when the project stops or returns, so a peer's restart changes nothing.
+    is_unchanged = is_project_stopped == progress.is_project_stopped
+    since = _keep_start(progress.absent_since_seconds if is_unchanged else None, now)
     is_due = now.boot_seconds - since >= SUCCESSOR_SECONDS
+    if is_due and is_project_stopped:
+        watch = structs.replace(watch, project_stopped=True)
+    progress = Progress(
+        watch=watch, absent_since_seconds=since, is_project_stopped=is_project_stopped
+    )
     return _with_failure(progress, OutageFailure.REMOVED, now) if is_due else progress
 
 
@@ -155,9 +164,9 @@ def _is_successor(watch: Watch, pod: Pod) -> bool:
     return is_related and pod.uid != watch.pod.uid and pod.runtime_id not in watch.siblings
 
 
-def _record_instance(watch: Watch, pod: Pod, now: Now) -> Progress:
-    """Count a crash. An instance that an operator has started resets the count."""
-    crashes = min(watch.crashes + 1, LOOP_CRASHES) if pod.follows_crash else 0
+def _record_instance(watch: Watch, pod: Pod, now: Now, *, is_clean: bool) -> Progress:
+    """Count a crash. An exit with code 0, or a start by an operator, resets the count."""
+    crashes = min(watch.crashes + 1, LOOP_CRASHES) if pod.follows_crash and not is_clean else 0
     watch = structs.replace(
         watch, latest_uid=pod.uid, crashes=crashes, was_stable=False, runtime=pod.runtime
     )
