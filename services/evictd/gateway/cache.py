@@ -4,13 +4,12 @@ Under `evictd up` the bus calls its listeners from inside the other workers. Thi
 each message, and decodes it after the burst of messages that an eviction causes has ended.
 
 Decoded workloads would take most of a central gateway's memory, and are rarely read. Cached
-observations therefore have no `pods` and a compressed payload, except in the views from `select`.
-The same goes for the items of disk inventories.
+observations therefore have no `pods`, and `select` decodes them from the payload on request. The
+same goes for the items of disk inventories.
 """
 
 import asyncio
 import time
-import zlib
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -82,12 +81,8 @@ class DeferredCache(Cache):
         entries = self._nodes.get(node, {})
         for kind in (topics.OBSERVATION, topics.DISK) if with_workloads else ():
             if (entry := entries.get(kind.at(node))) is not None:
-                payload = zlib.decompress(entry.payload)
-                complete = msgspec.json.decode(payload, type=kind.message)
-                entries = {
-                    **entries,
-                    entry.topic: replace(entry, message=complete, payload=payload),
-                }
+                complete = msgspec.json.decode(entry.payload, type=kind.message)
+                entries = {**entries, entry.topic: replace(entry, message=complete)}
         return self._build_view(node, entries)
 
     async def run(self) -> None:
@@ -137,7 +132,7 @@ class DeferredCache(Cache):
         elif change.place.kind is topics.DISK and change.found is not None:
             inventory = change.found.message
             totals = tuple(structs.replace(disk, items=()) for disk in inventory.file_systems)
-            self._compress(change.found, structs.replace(inventory, file_systems=totals))
+            self._abridge(change.found, structs.replace(inventory, file_systems=totals))
         super()._dispatch(change)
         self._on_change(change)
 
@@ -147,9 +142,7 @@ class DeferredCache(Cache):
             del self.workload_counts[node]
             return
         self.workload_counts[node] = len(found.message.pods or ())
-        self._compress(found, structs.replace(found.message, pods=None))
+        self._abridge(found, structs.replace(found.message, pods=None))
 
-    def _compress(self, entry: CacheEntry[Any], summary: object) -> None:
-        self._nodes[entry.place.node][entry.topic] = replace(
-            entry, message=summary, payload=zlib.compress(entry.payload, level=1)
-        )
+    def _abridge(self, entry: CacheEntry[Any], summary: object) -> None:
+        self._nodes[entry.place.node][entry.topic] = replace(entry, message=summary)

@@ -174,7 +174,7 @@ class GatewayState:
         return classify_node(self.cache, node)
 
     def _count_simulated_stops(self, node: str) -> int:
-        if not find_simulated_stops(self.cache, node):  # Avoid decompressing the pods.
+        if not find_simulated_stops(self.cache, node):  # Avoid decoding the pods.
             return 0
         return len(list_simulated_stops(self.cache.select(node), node))
 
