@@ -50,14 +50,19 @@ class PublishReader:
         """Process what has arrived on the socket, unless the queue is full."""
         if self._queue.is_full:
             return
-        try:
-            data = self._receive(READ_BYTES)
-        except BlockingIOError:
-            return
-        except OSError:
-            data = b""
-        self._is_closed = not data
-        self._incomplete += data
+
+        # TLS returns one record per call, and a broker sends even a small message in its own.
+        limit = len(self._incomplete) + READ_BYTES
+        while len(self._incomplete) < limit and not self._is_closed:
+            try:
+                data = self._receive(READ_BYTES)
+            except BlockingIOError:
+                break
+            except OSError:
+                data = b""
+            self._is_closed = not data
+            self._incomplete += data
+
         if acknowledgements := self._split_packets():
             self._acknowledge(acknowledgements)
         while self._other_packets or self._is_closed:
