@@ -3,7 +3,8 @@
 The work for a message does not depend on the number of nodes. Views are built only on request.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+import asyncio
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 
@@ -167,6 +168,13 @@ class GatewayState:
             items=tuple(self.summarize(node) for node in selected if node in self.nodes),
             removed=tuple(node for node in selected if node not in self.nodes),
         )
+
+    async def iterate_nodes(self) -> AsyncIterator[str]:
+        """Yield the sorted node names, and let arriving messages be applied between them."""
+        for node in sorted(self.nodes):
+            if node in self.nodes:  # A node can be removed during the loop.
+                yield node
+            await asyncio.sleep(0)
 
     def _get_kind(self, node: str) -> NodeKind:
         if node == self.local_node:

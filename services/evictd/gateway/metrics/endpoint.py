@@ -58,14 +58,12 @@ class Metrics:
             for kind, descriptions in (("gauge", GAUGES), ("counter", COUNTERS))
             for name, text in descriptions.items()
         }
-        for node in sorted(self._state.nodes):
-            if node in self._state.nodes:  # A node can be removed during the loop.
-                samples = chain(read_gauges(self._state, node), self._counts[node].read())
-                node_label = _format_label("node", node)
-                for name, labels, value in samples:
-                    before, after = _format_series(name, *labels.items())
-                    metrics[name] += f"{before}{node_label}{after} {float(value)}\n".encode()
-            await asyncio.sleep(0)
+        async for node in self._state.iterate_nodes():
+            samples = chain(read_gauges(self._state, node), self._counts[node].read())
+            node_label = _format_label("node", node)
+            for name, labels, value in samples:
+                before, after = _format_series(name, *labels.items())
+                metrics[name] += f"{before}{node_label}{after} {float(value)}\n".encode()
         return metrics.values()
 
     def _handle_change(self, change: Change) -> None:
