@@ -9,6 +9,7 @@ import argparse
 import asyncio
 import itertools
 import json
+import math
 import re
 import resource
 import secrets
@@ -41,7 +42,8 @@ from lab.worker_processes import WorkerProcesses, until
 HOST = "127.0.0.1"
 INTERVAL_SECONDS = 10
 SCRAPE_SECONDS = 15
-WARM_UP_SECONDS = 2 * INTERVAL_SECONDS
+JOINS_PER_INTERVAL = 2_000
+"""With more TLS handshakes than this, the load generator itself falls behind."""
 PASSWORD = new_password()
 SEQUENCE = 1_111_111_111_111
 """Stands for the sequence number and revision in a template."""
@@ -136,18 +138,20 @@ async def measure(
     load: Load, logins: list[Login], evictd: WorkerProcesses, pids: dict[str, int], seconds: float
 ) -> None:
     url = f"http://{evictd.settings['gateway']['listen']}"
+    # Whole intervals keep the nodes' samples evenly spread.
+    join_seconds = math.ceil(len(logins) / JOINS_PER_INTERVAL) * INTERVAL_SECONDS
     async with (
         ClientSession(url, raise_for_status=True) as session,
         anyio.create_task_group() as nodes,
     ):
         for number, login in enumerate(logins):
-            nodes.start_soon(load.run_node, login, INTERVAL_SECONDS * number / len(logins))
+            nodes.start_soon(load.run_node, login, join_seconds * number / len(logins))
         async with anyio.create_task_group() as clients:
             clients.start_soon(load.follow_stream, session)
             clients.start_soon(load.poll, session, "/metrics", SCRAPE_SECONDS)
             clients.start_soon(load.poll, session, "/api/v1/nodes", SCRAPE_SECONDS)
             clients.start_soon(load.poll, session, "/api/v1/nodes/node-0", INTERVAL_SECONDS)
-            await asyncio.sleep(WARM_UP_SECONDS)
+            await asyncio.sleep(join_seconds + INTERVAL_SECONDS)
             load.seconds.clear()
             load.sent_bytes = 0
             await _print_usage(pids, seconds)
