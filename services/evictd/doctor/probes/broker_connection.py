@@ -4,6 +4,7 @@ The test message is not retained and uses a topic that no worker reads.
 """
 
 import asyncio
+import math
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -14,15 +15,17 @@ from aiomqtt import Client, MqttError
 from msgspec import Struct
 
 from evictd.core.text.diagnosis import Diagnosis
+from evictd.infra.bus import Delivery
 from evictd.infra.bus.address import Address
-from evictd.infra.bus.client import HandshakeError, connect, subscribe, wait_until_quiet
+from evictd.infra.bus.client import HandshakeError, connect, receive, subscribe, wait_for_snapshot
 from evictd.infra.bus.presence import read_status
+from evictd.infra.bus.receive_queue import ReceiveQueue
 from evictd.infra.concurrency import cancel_and_wait
 from evictd_schemas import topics
 from evictd_schemas.topics import ROOT, TOPICS, WORKER
 
 TRIAL_SECONDS = 12.0
-"""Timeout for the whole broker test. A healthy broker needs less than a second."""
+"""Timeout for the broker test. Each retained message restarts it, since a fleet has many."""
 RECOUNT_THRESHOLD = 900
 """With this many retained messages, count them again one topic type at a time.
 
@@ -64,20 +67,20 @@ class _Receiver:
     """Collects the messages received during a broker test."""
 
     test_topic: str
+    timeout: anyio.CancelScope
     echoed: asyncio.Event = field(default_factory=asyncio.Event)
     last_seconds: float = 0.0
     retained: set[str] = field(default_factory=set)
     workers: dict[str, WorkerSummary] = field(default_factory=dict)
 
-    async def listen(self, client: Client) -> None:
-        async for message in client.messages:
-            topic = str(message.topic)
-            if topic == self.test_topic:
-                self.echoed.set()
-            elif message.retain and isinstance(message.payload, bytes | bytearray):
-                self.last_seconds = anyio.current_time()
-                self.retained.add(topic)
-                self._record_worker(topic, bytes(message.payload))
+    def take(self, message: Delivery) -> None:
+        if message.topic == self.test_topic:
+            self.echoed.set()
+        elif message.listed:
+            self.last_seconds = anyio.current_time()
+            self.timeout.deadline = self.last_seconds + TRIAL_SECONDS
+            self.retained.add(message.topic)
+            self._record_worker(message.topic, message.payload)
 
     def _record_worker(self, topic: str, payload: bytes) -> None:
         parsed_topic = topics.parse(topic)
@@ -92,18 +95,18 @@ class _Receiver:
                 machine=status.machine,
             )
 
-    async def wait_for_snapshot(self) -> None:
+    async def wait_for_snapshot(self, client: Client) -> None:
         """Wait until the broker has stopped sending retained messages. Live ones never stop."""
-        await wait_until_quiet(lambda: self.last_seconds)
+        await wait_for_snapshot(client, lambda: self.last_seconds, math.inf)
 
 
 async def probe_broker(address: Address) -> BrokerProbe:
     """Test the broker. Connection errors and timeouts are returned in the result, not raised."""
     name = f"doctor-{uuid4().hex[:8]}"
-    receiver = _Receiver(test_topic=f"{ROOT}/{name}/trial")
     start_seconds = anyio.current_time()
     try:
-        with anyio.fail_after(TRIAL_SECONDS):
+        with anyio.fail_after(TRIAL_SECONDS) as timeout:
+            receiver = _Receiver(test_topic=f"{ROOT}/{name}/trial", timeout=timeout)
             async with (
                 connect(address, f"evictd-{name}", log_refusals=False) as client,
                 _listening(receiver, client),
@@ -120,13 +123,14 @@ async def probe_broker(address: Address) -> BrokerProbe:
 
 async def _run_checks(client: Client, receiver: _Receiver, connect_seconds: float) -> BrokerProbe:
     await subscribe(client, (f"{ROOT}/#",), no_local=False)
-    await client.publish(receiver.test_topic, b"?", qos=1, retain=False)
-    await receiver.wait_for_snapshot()
+    # The acknowledgement may be queued behind the retained messages.
+    await client.publish(receiver.test_topic, b"?", qos=1, retain=False, timeout=math.inf)
+    await receiver.wait_for_snapshot(client)
     listed, parts = len(receiver.retained), None
     if listed >= RECOUNT_THRESHOLD:
         for kind in RETAINED_TOPICS:
             await subscribe(client, (kind.everywhere(),), no_local=False)
-            await receiver.wait_for_snapshot()
+            await receiver.wait_for_snapshot(client)
         parts = len(receiver.retained)
     return BrokerProbe(
         seconds=round(connect_seconds, 3),
@@ -139,7 +143,7 @@ async def _run_checks(client: Client, receiver: _Receiver, connect_seconds: floa
 
 @asynccontextmanager
 async def _listening(receiver: _Receiver, client: Client) -> AsyncIterator[None]:
-    reading = asyncio.ensure_future(receiver.listen(client))
+    reading = asyncio.ensure_future(receive(client, ReceiveQueue(), receiver.take))
     try:
         yield
     finally:

@@ -31,6 +31,7 @@ from evictd.infra.bus.read_pause import ReadPause
 from evictd.infra.bus.receive_queue import ReceiveQueue
 from evictd.infra.bus.router import Delivery
 from evictd.infra.concurrency import in_thread, seconds_until_tick
+from evictd_schemas.topics import ROOT
 
 KEEPALIVE_SECONDS = 15
 """Exceeds the time a broker blocks while saving its database. `MqttLink` detects stalls sooner."""
@@ -45,6 +46,7 @@ QUIET_SECONDS = 0.3
 REFUSALS_MAX = 20
 """Refused publishes are logged for at most this many topics per connection."""
 CLOSED_DURING_LOGIN = "the connection was closed during login; a TLS port needs an mqtts:// URL"
+UNUSED_FILTER = f"{ROOT}/unused"
 LOGGER = logging.getLogger("evictd.mqtt")
 NO_DELAY = ((socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),)
 
@@ -309,6 +311,23 @@ def drop_connection(client: Client) -> None:
     connection = client._client.socket()
     if isinstance(connection, socket.socket):
         socket.socket.shutdown(connection, socket.SHUT_RDWR)  # bypasses TLS
+
+
+async def wait_for_snapshot(
+    client: Client, last_seconds: Callable[[], float], reply_seconds: float
+) -> None:
+    """Wait for a pause in the retained messages that lasts through a round trip to the broker.
+
+    `last_seconds` returns the event loop time of the latest one. A pause alone may only mean that
+    the broker or this process got no CPU time. A read-only client cannot publish a marker, but a
+    broker acknowledges any UNSUBSCRIBE.
+    """
+    while True:
+        await wait_until_quiet(last_seconds)
+        latest_seconds = last_seconds()
+        await client.unsubscribe(UNUSED_FILTER, timeout=reply_seconds)
+        if last_seconds() == latest_seconds:
+            return
 
 
 async def wait_until_quiet(

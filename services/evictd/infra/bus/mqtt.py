@@ -33,6 +33,7 @@ from evictd.infra.bus.client import (
     ping,
     receive,
     subscribe,
+    wait_for_snapshot,
     wait_until_quiet,
 )
 from evictd.infra.bus.presence import NodeTaken, Presence, ProcessIdentity, Replaced
@@ -61,7 +62,6 @@ MARKER_RETRY_SECONDS = 1.0
 REFETCH_TOPICS_MAX = 16
 """Topics fetched at a time, few enough to fit in the broker's queue even at 1 MiB each."""
 ALL_REQUESTS = REQUEST.everywhere().removeprefix(f"{ROOT}/+")
-UNUSED_FILTER = f"{ROOT}/unused"
 
 PUBLISH_SECONDS = 60.0
 """Publish timeout. Longer than the keepalive, so that the keepalive detects dead connections."""
@@ -364,7 +364,7 @@ class MqttLink:
         if all_filters := (*peer_topics, *filters):
             await subscribe(client, all_filters, no_local=True, seconds=SNAPSHOT_TIMEOUT_SECONDS)
         if self._presence is None:
-            await self._await_confirmed_pause(client)
+            await wait_for_snapshot(client, lambda: self.intake.listed_at, SNAPSHOT_TIMEOUT_SECONDS)
         else:
             await self._await_marker(client, self._presence, status)
             await wait_until_quiet(lambda: self.intake.listed_at, MARKER_QUIET_SECONDS)
@@ -373,19 +373,6 @@ class MqttLink:
             await self._load_snapshot(client, status)
         else:
             self.intake.finish_snapshot((*peer_topics, *filters))
-
-    async def _await_confirmed_pause(self, client: Client) -> None:
-        """Wait for a pause in the retained messages that lasts through a round trip to the broker.
-
-        A pause alone may only mean that the broker or this process got no CPU time. A read-only
-        client cannot publish a marker, but a broker acknowledges any UNSUBSCRIBE.
-        """
-        while True:
-            await wait_until_quiet(lambda: self.intake.listed_at)
-            listed_at = self.intake.listed_at
-            await client.unsubscribe(UNUSED_FILTER, timeout=SNAPSHOT_TIMEOUT_SECONDS)
-            if self.intake.listed_at == listed_at:
-                return
 
     async def _refetch_missing(
         self, client: Client, presence: Presence, status: str, filters: Sequence[str]
