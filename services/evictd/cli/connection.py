@@ -20,16 +20,20 @@ import click
 from evictd.app.credentials import broker_address, connect_client
 from evictd.cli.config_loading import load_running_config
 from evictd.cli.options import config_option
+from evictd.cli.output import print_notice
 from evictd.cli.parameter_types import Command, Duration
 from evictd.client import Cache
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.infra import logs
 from evictd.infra.broker.acl import OPERATOR, USERS
+from evictd.infra.bus import Router
+from evictd.infra.bus.address import Address
+from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.concurrency import in_thread
 from evictd.infra.tuning.gc_tuning import raise_gc_threshold
 from evictd_schemas.configuration import Configuration
-from evictd_schemas.topics import segment_problem
+from evictd_schemas.topics import DECISION, segment_problem
 
 ALL_NODES = "+"
 
@@ -37,6 +41,8 @@ ALL_NODES = "+"
 T = TypeVar("T")
 CONNECT_SECONDS = 5.0
 """How long the broker may be silent until the command has received all retained messages."""
+CHECKED_NODES_MIN = 10
+"""With fewer nodes, a command does not spend another connection on looking for missing ones."""
 INTERRUPTED = 130
 """Exit code after Ctrl-C."""
 READ_ONLY_USERS = frozenset(USERS) - {OPERATOR}
@@ -83,12 +89,33 @@ class BusOptions:
         logs.configure(worker="reader", node=self.node or "", level=logging.CRITICAL)
         raise_gc_threshold()  # halves the time to decode a large fleet's messages
         async with connect_client(configuration, address, self.node or ALL_NODES, timeout) as cache:
+            await warn_about_missing_nodes(cache, address, timeout)
             yield cache
 
     @property
     def connect_seconds(self) -> float:
         """The connection timeout for commands whose `--timeout` applies to the broker."""
         return CONNECT_SECONDS if self.timeout is None else self.timeout
+
+
+async def warn_about_missing_nodes(cache: Cache, address: Address, seconds: float) -> None:
+    """Warn if the broker has dropped the retained messages that overflowed its queue.
+
+    MQTT does not report that. Every node has one small Decision, so those alone still fit.
+    """
+    received = {entry.topic for entry in cache.objects(DECISION)}
+    if len(received) < CHECKED_NODES_MIN:
+        return
+
+    link = MqttLink(Router(), address, filters=[DECISION.everywhere()])
+    async with link.running(seconds):
+        # A node may have joined in the meantime.
+        received.update(cache.unreadable, (entry.topic for entry in cache.objects(DECISION)))
+        if missing := link.ledger.received.keys() - received:
+            print_notice(
+                f"warning: {address.url} dropped the messages of at least {len(missing)} nodes; "
+                "raise its max_queued_messages and max_queued_bytes"
+            )
 
 
 def bus_options(

@@ -70,7 +70,7 @@ persistent_client_expiration 90d
 
 # Must exceed the retained messages of all nodes, which a client receives at once.
 max_queued_messages 1000000
-max_queued_bytes 268435456
+max_queued_bytes 1073741824
 max_inflight_messages 100
 max_packet_size 4194304
 max_keepalive 300
