@@ -14,6 +14,7 @@ import pytest
 from tests.integration.deployment import ROLES, TIMEOUT_SECONDS, Deployment, until
 from tests.pressure_examples import EXAMPLES, PressureExample
 
+from evictd.core.protocol.constants import COLLECTION_SECONDS
 from lab.mosquitto import Mosquitto
 
 ROOT = Path(__file__).parents[2]
@@ -274,6 +275,30 @@ def test_remote_host_with_a_demo_name_is_not_served(
     assert all_evictions(deployment, f"{node}-other") == []
     kinds = {topic.split("/")[3] for topic in deployment.subscriber.below(f"evictd/v1/{node}/")}
     assert kinds == {"workers", "observation"}
+
+
+@pytest.mark.slow
+def test_requested_stop_outlasts_its_eviction(deployment: Deployment, node: str) -> None:
+    listing = example("workload")
+    listing["pods"].append({"namespace": "shop", "name": "cache", "priority": 1})
+    publish_burst(deployment, node, [listing])
+    topic = f"evictd/v1/{node}/evictionrequests/example.com/admin/shop/stop"
+    deployment.publish(topic, example("request"))
+    until("the eviction", lambda: deployment.subscriber.events(node, "Evicted"))
+
+    def find_next() -> str:
+        status = json.loads(deployment.ends("status", "--node", node, "-o", "json").stdout)
+        return str(status["next"]["name"])
+
+    assert find_next() == "cache"
+    deployment.publish(topic, b"", retain=True)
+    until(
+        "the Eviction is collected",
+        lambda: not deployment.subscriber.below(f"evictd/v1/{node}/evictions/"),
+        seconds=COLLECTION_SECONDS + TIMEOUT_SECONDS,
+    )
+    assert find_next() == "cache"
+    assert len(deployment.subscriber.events(node, "Evicted")) == 1
 
 
 def test_status_does_not_name_a_stopped_pod_as_next(deployment: Deployment, node: str) -> None:

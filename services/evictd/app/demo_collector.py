@@ -13,13 +13,14 @@ import msgspec
 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
-from evictd.core.demo.samples import sample_after_period, sample_after_reclaim
+from evictd.core.demo.samples import repeat_sample, sample_after_period, sample_after_reclaim
+from evictd.core.protocol.constants import COLLECTION_SECONDS
 from evictd.core.protocol.orders import OrderKind
 from evictd.core.validation.authorship import is_hand_published
 from evictd.infra.bus import Bus, Delivery
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.infra.worker.node_ownership import NODES_MAX
-from evictd_schemas import Observation, Order, Pressure, topics
+from evictd_schemas import Eviction, Observation, Order, Pressure, topics
 from evictd_schemas.topics import ParsedTopic
 
 IDLE_SECONDS = 1_800.0
@@ -35,6 +36,7 @@ class _Node:
     last: Observation
     """The newest observation, without its pods."""
     expiry: asyncio.Handle
+    accepts_samples: bool
     next_sample: asyncio.Handle | None = None
 
     def cancel_sample(self) -> None:
@@ -65,7 +67,9 @@ class DemoCollector:
         `samples` is false if the publisher numbers its observations, as another would collide.
         """
         if parsed.kind is topics.OBSERVATION:
-            self._record(parsed.node, delivery)
+            self._record(parsed.node, delivery, accepts_samples=samples)
+        elif parsed.kind is topics.EVICTION and (node := self._nodes.get(parsed.node)):
+            self._sample_after_stop(node, try_decode(delivery.payload, Eviction))
         elif samples and (node := self._nodes.get(parsed.node)) is not None:
             if parsed.kind is topics.PRESSURE and (
                 pressure := try_decode(delivery.payload, Pressure)
@@ -74,7 +78,7 @@ class DemoCollector:
             elif parsed.kind is topics.ORDER and (order := try_decode(delivery.payload, Order)):
                 self._reclaim(node, order)
 
-    def _record(self, name: str, delivery: Delivery) -> None:
+    def _record(self, name: str, delivery: Delivery, *, accepts_samples: bool) -> None:
         observation = try_decode(delivery.payload, Observation)
         if delivery.payload and (observation is None or observation.node != name):
             return  # The evaluator rejects it, or republishes it in complete form.
@@ -88,14 +92,15 @@ class DemoCollector:
             self._nodes[name] = _Node(
                 last=structs.replace(observation, pods=None, layout=layout),
                 expiry=asyncio.get_running_loop().call_later(seconds, self._expire, name),
+                accepts_samples=accepts_samples,
             )
 
     def _schedule_sample(self, node: _Node, pressure: Pressure) -> None:
         rules = self._rules(node.last.node)
         if rules is None or pressure.sequence != node.last.sequence:
             return
-        node.cancel_sample()
         if (sample := sample_after_period(rules, node.last, pressure)) is not None:
+            node.cancel_sample()
             seconds = (sample.time - node.last.time).total_seconds()
             node.next_sample = asyncio.get_running_loop().call_later(seconds, self._submit, sample)
 
@@ -104,6 +109,22 @@ class DemoCollector:
             node.cancel_sample()
             sample = sample_after_reclaim(node.last, order.signal)
             node.next_sample = asyncio.get_running_loop().call_soon(self._submit, sample)
+
+    def _sample_after_stop(self, node: _Node, eviction: Eviction | None) -> None:
+        """Let a sample drop a pod before its Eviction, the only record of its stop, is collected.
+
+        An eviction for a signal needs none, since the Decision records its victim.
+        """
+        is_requested_stop = (
+            eviction is not None
+            and any(responder.simulated for responder in eviction.status.responders)
+            and not (eviction.status.reason and eviction.status.reason.signal)
+        )
+        if is_requested_stop and node.accepts_samples and node.next_sample is None:
+            sample = repeat_sample(node.last, node.last.time, renewed=())
+            node.next_sample = asyncio.get_running_loop().call_later(
+                COLLECTION_SECONDS / 2, self._submit, sample
+            )
 
     def _expire(self, name: str) -> None:
         self._nodes.pop(name).cancel_sample()

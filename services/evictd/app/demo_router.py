@@ -82,6 +82,7 @@ class DemoRouter(Router):
         topics.OBSERVATION.everywhere(),
         topics.PRESSURE.everywhere(),
         topics.ORDER.everywhere(),
+        topics.EVICTION.everywhere(),
         topics.DECISION.everywhere(),
         topics.REQUEST.everywhere(domain="evictd.io"),
         topics.REQUEST_STATUS.everywhere(domain="evictd.io"),
@@ -112,7 +113,12 @@ class DemoRouter(Router):
         if parsed_topic is None or self._demo_rules(parsed_topic.node) is None:
             return
         queue = None if delivery.listed else self._queues.get(parsed_topic.node)
-        if parsed_topic.kind in (topics.OBSERVATION, topics.PRESSURE, topics.ORDER):
+        if parsed_topic.kind in (
+            topics.OBSERVATION,
+            topics.PRESSURE,
+            topics.ORDER,
+            topics.EVICTION,
+        ):
             self._collector.follow(parsed_topic, delivery, samples=queue is not None)
         elif queue is not None:
             self._track_result(queue, parsed_topic, delivery)

@@ -10,11 +10,22 @@ from evictd.app.demo_collector import IDLE_SECONDS, STARTUP_SECONDS, DemoCollect
 from evictd.config import rules_of
 from evictd.core import structs
 from evictd.core.demo.detection import TRY_IT_NODE, NodeKind
+from evictd.core.protocol.constants import COLLECTION_SECONDS
 from evictd.core.time import Now
 from evictd.evaluator.step import evaluate
 from evictd.eviction_manager.evaluation.state import EvaluatorState, ObservationUpdate
 from evictd.infra.bus import Delivery, Router
-from evictd_schemas import Layout, Observation, Order, SignalReading, topics
+from evictd_schemas import (
+    Eviction,
+    EvictionStatus,
+    Layout,
+    Observation,
+    Order,
+    Reason,
+    ResponderStatus,
+    SignalReading,
+    topics,
+)
 from evictd_schemas.configuration import Configuration
 
 pytestmark = pytest.mark.looptime
@@ -116,6 +127,32 @@ async def test_reclaim_frees_its_file_system_once(reclaimable, is_dedicated, exp
         node.receive(topics.ORDER.at(TRY_IT_NODE, name="reclaim"), order)
         await asyncio.sleep(1)
         assert [item.available // GIB for item in node.state.last.signals.values()] == expected
+
+
+@pytest.mark.parametrize(
+    ("is_stopped", "signal", "samples", "count"),
+    [
+        (True, None, True, 2),
+        (False, None, True, 1),
+        (True, "memory.available", True, 1),
+        (True, None, False, 1),
+    ],
+    ids=["stopped on request", "not stopped", "stopped for pressure", "numbered"],
+)
+async def test_requested_stop_is_sampled_before_its_eviction_is_collected(
+    is_stopped, signal, samples, count
+):
+    node = Node(samples=samples)
+    node.publish(memory(2000))
+    status = EvictionStatus(
+        responders=(ResponderStatus(simulated=is_stopped),), reason=Reason(signal=signal)
+    )
+    topic = topics.EVICTION.at(TRY_IT_NODE, namespace="shop", name="web")
+    for _ in range(2):
+        node.receive(topic, Eviction(status=status))
+
+    await asyncio.sleep(COLLECTION_SECONDS - 1)
+    assert node.passes == [[]] * count
 
 
 async def test_idle_node_is_removed():

@@ -1,7 +1,8 @@
 """Supply the samples that a demo node lacks, because it has no collector.
 
 A node keeps the readings that were last published. It is sampled again when a grace period or a
-transition period ends, and after a simulated reclaim. The workers then decide as for any sample.
+transition period ends, and after a simulated reclaim or a requested stop. The workers then decide
+as for any sample.
 
 As in the kubelet, a threshold acts only on a reading that is newer than the last one. A repeated
 reading therefore keeps its time, unless its grace period is the reason for the sample. Otherwise
@@ -45,7 +46,7 @@ def sample_after_period(rules: Rules, last: Observation, pressure: Pressure) -> 
     time = min((end for end in ends if end > last.time), default=None)
     if time is None:
         return None
-    return _repeat(last, time, renewed={signal for signal, end in grace_ends if end == time})
+    return repeat_sample(last, time, renewed={signal for signal, end in grace_ends if end == time})
 
 
 def sample_after_reclaim(last: Observation, signal: str) -> Observation:
@@ -56,7 +57,7 @@ def sample_after_reclaim(last: Observation, signal: str) -> Observation:
     for name in same_disk:
         available = min(signals[name].available + freed, signals[name].capacity)
         signals[name] = structs.replace(signals[name], available=available, reclaimable=0)
-    return _repeat(structs.replace(last, signals=signals), last.time, renewed=())
+    return repeat_sample(structs.replace(last, signals=signals), last.time, renewed=())
 
 
 def _list_grace_ends(rules: Rules, pressure: Pressure) -> Iterator[tuple[str, datetime]]:
@@ -77,7 +78,7 @@ def _list_transition_ends(rules: Rules, pressure: Pressure) -> Iterator[datetime
             yield add_seconds(condition.last_observed.time, rules.transition_seconds)
 
 
-def _repeat(last: Observation, time: datetime, renewed: Collection[str]) -> Observation:
+def repeat_sample(last: Observation, time: datetime, renewed: Collection[str]) -> Observation:
     """Repeat the readings just after `time`. Only the `renewed` signals count as measured again."""
     signals = {
         name: structs.replace(reading, time=None if name in renewed else reading.time or last.time)

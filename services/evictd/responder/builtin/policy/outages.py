@@ -267,12 +267,9 @@ def _find_watch(state: OutageState, pod: Pod) -> Watch | None:
     return next((watch for watch in watches if is_same_workload(watch, pod)), None)
 
 
-def _is_urgent(watch: Watch) -> bool:
-    return watch.failure is not None and not watch.project_stopped
-
-
 def _put(state: OutageState, progress: Progress) -> OutageState:
     followed, name = dict(state.followed), qualified_name(progress.watch.pod)
     if name not in followed and len(followed) >= WATCHES_MAX:
-        del followed[min(followed, key=lambda key: _is_urgent(followed[key].watch))]
+        urgent = {k for k, p in followed.items() if p.watch.failure and not p.watch.project_stopped}
+        del followed[min(followed, key=urgent.__contains__)]
     return structs.replace(state, followed=followed | {name: progress})

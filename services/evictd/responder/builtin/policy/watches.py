@@ -142,8 +142,9 @@ def advance_stopped(
         return None
 
     # `compose down` leaves the same state as a stop of the other services and a prune.
-    is_deserted = all(pod.namespace != watch.pod.namespace for pod in sample.pods)
-    is_project_stopped = is_deserted and bool(watch.peers.difference(victims))
+    is_project_stopped = bool(watch.peers.difference(victims)) and all(
+        pod.namespace != watch.pod.namespace for pod in sample.pods
+    )
     if is_project_stopped and not sample.is_complete:
         return progress
 
@@ -151,10 +152,11 @@ def advance_stopped(
     is_unchanged = is_project_stopped == progress.is_project_stopped
     since = _keep_start(progress.absent_since_seconds if is_unchanged else None, now)
     is_due = now.boot_seconds - since >= SUCCESSOR_SECONDS
-    if is_due and is_project_stopped:
-        watch = structs.replace(watch, project_stopped=True)
+    is_routine = watch.project_stopped or (is_due and is_project_stopped)
     progress = Progress(
-        watch=watch, absent_since_seconds=since, is_project_stopped=is_project_stopped
+        watch=structs.replace(watch, project_stopped=is_routine),
+        absent_since_seconds=since,
+        is_project_stopped=is_project_stopped,
     )
     return _with_failure(progress, OutageFailure.REMOVED, now) if is_due else progress
 
