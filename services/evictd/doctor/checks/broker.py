@@ -153,8 +153,8 @@ def _check_latency(facts: BrokerFacts, probe: BrokerProbe) -> Finding:
 def _check_retained_messages(probe: BrokerProbe) -> Finding:
     expected = probe.listed_in_parts
     remedy = (
-        "raise max_queued_messages and max_queued_bytes in mosquitto.conf; "
-        "100000 and 67108864 are enough for about 1,000 nodes"
+        "set max_queued_messages 100000 and max_queued_bytes 67108864 in mosquitto.conf; "
+        "a fleet needs that much for every 1,000 nodes"
     )
     if expected is not None and expected > probe.listed:
         return problem(
