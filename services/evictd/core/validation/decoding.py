@@ -63,8 +63,9 @@ _SCALARS: dict[type, tuple[Any, object]] = {
 }
 """The Python type of each scalar, and the placeholder that replaces an invalid value."""
 _NOT_AN_AMOUNT = re.compile(r"(Seconds|\.priority|\.sequence)$")
-_DIGITS_TO_ZERO = bytes.maketrans(b"123456789", b"0" * 9)
-_LONG_NUMBER = b"0" * len(str(quantities.AMOUNT_MAX))
+_NUMBER_SHAPES = bytes.maketrans(b"123456789,[-", b"000000000:::")
+"""Turns each digit into `0`, and each character that can precede a number's digits into `:`."""
+_LONG_NUMBER = b":" + b"0" * len(str(quantities.AMOUNT_MAX))
 _EXPONENT = re.compile(rb"e(?<=[0-9]e)\+?[0-9]+[,\]}]")  # A leading literal is found quickly.
 _ZERO_FRACTION = re.compile(rb"\.0(?=[,\]}])")
 _WITH_ESTIMATES = (Pressure, Decision)
@@ -157,11 +158,11 @@ def _needs_walk(message: object, payload: bytes) -> bool:
 
 
 def _may_be_out_of_range(message: object, payload: bytes) -> bool:
-    """Search compact JSON for large numbers.
+    """Search compact JSON for large numbers, but not for the digits inside an ID or a hash.
 
     Exponents are slow to find, so in observations they are left to `observation_problems`.
     """
-    return _LONG_NUMBER in payload.translate(_DIGITS_TO_ZERO) or (
+    return _LONG_NUMBER in payload.translate(_NUMBER_SHAPES) or (
         not isinstance(message, Observation) and _EXPONENT.search(payload) is not None
     )
 

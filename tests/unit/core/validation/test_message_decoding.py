@@ -28,6 +28,7 @@ from evictd_schemas import (
     Order,
     Registration,
     Report,
+    SignalReading,
     topics,
 )
 
@@ -258,6 +259,21 @@ def test_decoder_agrees_with_msgspec_unless_shorthand(entry: Any, data: st.DataO
             assert all("must not exceed" in problem.reason for problem in decoded.problems)
         else:
             assert decoded == Decoded(message=expected)
+
+
+@pytest.mark.parametrize("number", [2**63, -(2**63), 10**30])
+@pytest.mark.parametrize("field", ["available", "capacity"])
+def test_large_number_in_a_workers_encoding_is_rejected(field: str, number: int) -> None:
+    reading = SignalReading(**{"available": 1, "capacity": 1, field: number})
+    observation = Observation(node="edge", time=NOW, signals={"memory.available": reading})
+    (problem,) = decode(Observation, msgspec.json.encode(observation), "edge").problems
+    assert "must not exceed" in problem.reason
+
+
+def test_digits_in_an_id_do_not_cause_a_walk() -> None:
+    observation = Observation(node="edge", time=NOW, signals={}, boot_id="7f" + "1234567890" * 3)
+    with patch.object(decoding, "_Walker", side_effect=AssertionError):
+        assert decode(Observation, msgspec.json.encode(observation), "edge").message == observation
 
 
 def test_generated_uid_changes_only_after_the_instance_ends() -> None:
