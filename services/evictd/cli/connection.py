@@ -22,13 +22,12 @@ from evictd.cli.config_loading import load_running_config
 from evictd.cli.options import config_option
 from evictd.cli.output import print_notice
 from evictd.cli.parameter_types import Command, Duration
-from evictd.client import Cache
+from evictd.client import Address, Cache
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.infra import logs
 from evictd.infra.broker.acl import OPERATOR, USERS
 from evictd.infra.bus import Router
-from evictd.infra.bus.address import Address
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.concurrency import in_thread
 from evictd.infra.tuning.gc_tuning import raise_gc_threshold
@@ -103,14 +102,12 @@ async def warn_about_missing_nodes(cache: Cache, address: Address, seconds: floa
 
     MQTT does not report that. Every node has one small Decision, so those alone still fit.
     """
-    received = {entry.topic for entry in cache.objects(DECISION)}
-    if len(received) < CHECKED_NODES_MIN:
+    if len(cache.objects(DECISION)) < CHECKED_NODES_MIN:
         return
 
     link = MqttLink(Router(), address, filters=[DECISION.everywhere()])
     async with link.running(seconds):
-        # A node may have joined in the meantime.
-        received.update(cache.unreadable, (entry.topic for entry in cache.objects(DECISION)))
+        received = {*cache.unreadable, *(entry.topic for entry in cache.objects(DECISION))}
         if missing := link.ledger.received.keys() - received:
             print_notice(
                 f"warning: {address.url} dropped the messages of at least {len(missing)} nodes; "

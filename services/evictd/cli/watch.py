@@ -1,5 +1,6 @@
 """`evictd watch KIND`: print resources as they are created, changed and deleted."""
 
+import time
 from collections.abc import AsyncIterator, Iterator, Sequence
 from typing import Any
 
@@ -171,8 +172,18 @@ async def watch_rebuilt_items(cache: Cache, kind: str) -> AsyncIterator[Item]:
     for item in composed.items(cache, utc_now()):
         known[_row_key(item)] = item
         yield item
-    async for _ in cache.watch(*parts):
+
+    start_seconds = end_seconds = 0.0
+    async for change in cache.watch(*parts):
+        # In a fleet, messages arrive faster than the rows are built. Skip those that the last rows
+        # include, and leave as much time for receiving as for building.
+        if change.found is not None and change.found.received_seconds < start_seconds:
+            continue
+        await anyio.sleep(end_seconds - start_seconds)
+
+        start_seconds = time.monotonic()
         current = {_row_key(item): item for item in composed.items(cache, utc_now())}
+        end_seconds = time.monotonic()
         for key, item in current.items():
             if key not in known or _has_changed(kind, known[key], item):
                 yield item

@@ -89,9 +89,8 @@ async def list_signals(_call: Call) -> SignalList:
 
 async def list_nodes(call: Call) -> NodeList:
     """List the nodes and their health."""
-    state = call.state
-    items = [state.summarize(node) async for node in state.iterate_nodes()]
-    return structs.replace(state.list_nodes(()), items=tuple(items))
+    items = [call.state.summarize(node) async for node in call.state.iterate_nodes()]
+    return structs.replace(call.state.list_nodes(()), items=tuple(items))
 
 
 async def get_node(call: Call) -> NodeDetail:

@@ -1,7 +1,10 @@
 """`evictd watch` prints existing resources, then changes."""
 
 import asyncio
+from dataclasses import replace
+from unittest.mock import Mock
 
+import pytest
 from tests.unit.views.bus import EVICTED, NODE, FakeBus, ago
 
 from evictd.cli import watch
@@ -68,6 +71,24 @@ async def test_responders_are_added_updated_and_deleted() -> None:
     pending = asyncio.ensure_future(anext(items))
     bus.publish(topics.REGISTRATION, None, domain="acme.io", key="copy")
     assert (await pending).cells[-1] == "Deleted"
+
+
+async def test_burst_of_messages_builds_the_rows_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    build = Mock(wraps=watch.KINDS["nodes"].items)
+    monkeypatch.setattr(watch, "KINDS", {"nodes": replace(watch.KINDS["nodes"], items=build)})
+    bus = FakeBus()
+    items = watch.watch_items(bus.cache, "nodes")
+    names = [f"edge-{number}" for number in range(10)]
+
+    for burst in (names, ["late"]):
+        pending = asyncio.ensure_future(anext(items))
+        await asyncio.sleep(0)
+        for name in burst:
+            bus.observe(node=name)
+        rows = [await pending, *[await anext(items) for _ in burst[1:]]]
+        assert [row.name for row in rows] == burst
+
+    assert build.call_count == 3  # at the start, and for each burst
 
 
 async def test_events_are_streamed_as_rows() -> None:
