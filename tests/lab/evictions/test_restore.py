@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.lab.conftest import until
 from tests.lab.projects import Compose, act_mode_settings, compose_project, service
 
 from evictd.core.workloads.outages import ExitKind, ExitStatus
@@ -311,6 +312,35 @@ def test_crash_after_a_reload_signal_is_no_stop(docker_engine: Any) -> None:
         status = asyncio.run(read_exit())
         assert status is not None
         assert status.kind is ExitKind.FAILED
+    finally:
+        engine.docker("rm", "--force", container)
+
+
+@pytest.mark.parametrize(("seconds", "is_brief"), [(2, True), (11, False)])
+def test_clean_exit_is_told_from_a_brief_one(
+    docker_engine: Any, seconds: int, *, is_brief: bool
+) -> None:
+    engine = docker_engine
+    script = f"[ -e /ran ] && exec sleep 100; touch /ran; sleep {seconds}"
+    options = ("--detach", "--network=none", "--restart=always", "--name=worker")
+    container = engine.docker("run", *options, engine.image, "sh", "-c", script).strip()
+
+    def has_restarted() -> bool:
+        state = engine.docker("inspect", "--format={{.RestartCount}} {{.State.Status}}", container)
+        return bool(state.strip() == "1 running")
+
+    async def read_exit() -> ExitStatus | None:
+        runtime = DockerRuntime(Engine(engine.host))
+        try:
+            return await runtime.read_exit("_", "worker", container)
+        finally:
+            await runtime.close()
+
+    try:
+        until(has_restarted, seconds + 10)
+        status = asyncio.run(read_exit())
+        assert status is not None
+        assert (status.follows_clean_exit, status.follows_brief_run) == (True, is_brief)
     finally:
         engine.docker("rm", "--force", container)
 
