@@ -95,10 +95,6 @@ class _Receiver:
                 machine=status.machine,
             )
 
-    async def wait_for_snapshot(self, client: Client) -> None:
-        """Wait until the broker has stopped sending retained messages. Live ones never stop."""
-        await wait_for_snapshot(client, lambda: self.last_seconds, math.inf)
-
 
 async def probe_broker(address: Address) -> BrokerProbe:
     """Test the broker. Connection errors and timeouts are returned in the result, not raised."""
@@ -125,12 +121,12 @@ async def _run_checks(client: Client, receiver: _Receiver, connect_seconds: floa
     await subscribe(client, (f"{ROOT}/#",), no_local=False)
     # The acknowledgement may be queued behind the retained messages.
     await client.publish(receiver.test_topic, b"?", qos=1, retain=False, timeout=math.inf)
-    await receiver.wait_for_snapshot(client)
+    await wait_for_snapshot(client, lambda: receiver.last_seconds, math.inf)
     listed, parts = len(receiver.retained), None
     if listed >= RECOUNT_THRESHOLD:
         for kind in RETAINED_TOPICS:
             await subscribe(client, (kind.everywhere(),), no_local=False)
-            await receiver.wait_for_snapshot(client)
+            await wait_for_snapshot(client, lambda: receiver.last_seconds, math.inf)
         parts = len(receiver.retained)
     return BrokerProbe(
         seconds=round(connect_seconds, 3),
