@@ -2,7 +2,8 @@
 
 Run `python -m benchmarks.load drain|flood|budget` as root from the repository root.
 
-- `drain`: CPU time to evict 100 and 1,000 workloads that are all requested at once.
+- `drain`: CPU time to evict 100 and 1,000 workloads that are all requested at once. With
+  `--baseline`, an earlier commit takes turns with this checkout.
 - `flood`: time for a workload to breach a hard threshold and be stopped, just after a flood.
 - `budget`: the controller's peak memory with 150 MB of retained requests, also after a restart.
 """
@@ -21,6 +22,7 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
+from benchmarks.comparison import BASELINE, CURRENT, ORDER, format_ratio, prepare_baseline
 from lab.cgroups import CappedCgroup, make_capped_cgroup
 from lab.mosquitto import Mosquitto
 from lab.mqtt_packets import CONNECT, encode_publish
@@ -30,6 +32,7 @@ from lab.worker_processes import ROLES, WorkerProcesses, until
 Message = tuple[str, bytes]
 """A topic relative to the node, and a payload."""
 
+DRAIN_SIZES = (100, 1_000)
 FLOOD_MESSAGES = 20_000
 HOG = "first = b'x' * (75 << 20); input(); second = b'x' * (50 << 20); input()"
 """Breaches the threshold after reading a line."""
@@ -101,7 +104,10 @@ class Rig:
 
 
 @contextmanager
-def run_rig(roles: Iterable[str], workloads: int, threshold: str = "1Mi") -> Iterator[Rig]:
+def run_rig(
+    roles: Iterable[str], workloads: int, threshold: str = "1Mi", checkout: Path | None = None
+) -> Iterator[Rig]:
+    """Start the workers, with the code of another `checkout` if one is given."""
     cgroup = make_capped_cgroup(f"evictd-load-{os.getpid()}")
     runtimes = {"docker": {"enabled": False}, "cgroup": {"parent": f"/{cgroup.name}"}}
     settings = {
@@ -118,6 +124,8 @@ def run_rig(roles: Iterable[str], workloads: int, threshold: str = "1Mi") -> Ite
         workers = WorkerProcesses(
             directory=Path(directory), settings=settings, broker=broker.url, node=NAME
         )
+        if checkout is not None:
+            workers.beside = ("env", f"PYTHONPATH={checkout}/services:{checkout}/schemas")
         watched = ("observation", "decision", "workers/+", "events/controller/Evicted")
         command = workers.subscribe_command
         for topic in watched:
@@ -142,8 +150,8 @@ def run_rig(roles: Iterable[str], workloads: int, threshold: str = "1Mi") -> Ite
             cgroup.remove()
 
 
-def measure_drain(roles: Iterable[str], count: int) -> float:
-    with run_rig(roles, count) as rig:
+def measure_drain(roles: Iterable[str], count: int, checkout: Path | None = None) -> float:
+    with run_rig(roles, count, checkout=checkout) as rig:
         pods = rig.wait_for_pods(count)
         before = rig.cpu_seconds()
         rig.publish(map(encode_request, pods))
@@ -154,6 +162,14 @@ def measure_drain(roles: Iterable[str], count: int) -> float:
             f" {rig.read_maximum('VmHWM') >> 10} MiB, {len(rig.cgroup.processes())} still running"
         )
         return seconds
+
+
+def compare_drains(roles: Iterable[str], count: int, baseline: Path) -> None:
+    seconds = dict.fromkeys((BASELINE, CURRENT), 0.0)
+    for name in ORDER:
+        print(name, end=", ")
+        seconds[name] += measure_drain(roles, count, baseline if name == BASELINE else None)
+    print(format_ratio(seconds))
 
 
 def measure_flood(roles: Iterable[str], name: str) -> None:
@@ -200,10 +216,16 @@ def main() -> None:
     parser.add_argument("scenario", choices=("drain", "flood", "budget"))
     parser.add_argument("--separate", action="store_true", help="run one process per worker")
     parser.add_argument("--floods", nargs="+", choices=("none", *FLOODS), default=("none", *FLOODS))
+    parser.add_argument(
+        "--baseline", type=prepare_baseline, metavar="COMMIT", help="compare `drain` with this"
+    )
     options = parser.parse_args()
     roles = ROLES if options.separate else ("up",)
-    if options.scenario == "drain":
-        small, large = (measure_drain(roles, count) for count in (100, 1_000))
+    if options.scenario == "drain" and options.baseline:
+        for count in DRAIN_SIZES:
+            compare_drains(roles, count, options.baseline)
+    elif options.scenario == "drain":
+        small, large = (measure_drain(roles, count) for count in DRAIN_SIZES)
         print(f"ratio: {large / small:.1f}")
     elif options.scenario == "flood":
         for name in options.floods:

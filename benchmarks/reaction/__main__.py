@@ -2,13 +2,14 @@
 
 import argparse
 import math
-from contextlib import nullcontext
+import tempfile
+from contextlib import AbstractContextManager, nullcontext
 from importlib import import_module
 from pathlib import Path
 
 from benchmarks.comparison import BASELINE, CURRENT, ORDER, format_ratio
 from benchmarks.deployment import SETTINGS, build_parser, prepare_host, run_evictd
-from benchmarks.reaction import compose
+from benchmarks.reaction import compose, cpu_time, relay_chain
 from benchmarks.reaction.measurement import (
     Run,
     measure_earlyoom,
@@ -19,8 +20,21 @@ from benchmarks.reaction.measurement import (
 from benchmarks.reaction.stages import report_stages
 from benchmarks.workloads import BUSY, Launcher
 from lab.docker_engine import DockerEngine
+from lab.worker_processes import WorkerProcesses
 
 EARLYOOM = "earlyoom"
+
+
+def deploy(
+    launcher: Launcher,
+    engine: DockerEngine | None,
+    options: argparse.Namespace,
+    *,
+    is_baseline: bool,
+) -> AbstractContextManager[WorkerProcesses | compose.ComposeDeployment]:
+    if engine is None:
+        return run_evictd(launcher, options, is_baseline=is_baseline)
+    return compose.run_stack(engine, options, SETTINGS | options.settings, is_baseline=is_baseline)
 
 
 def measure_turn(
@@ -33,19 +47,27 @@ def measure_turn(
     """Start one checkout or earlyoom, and measure one run per rate."""
     if name == EARLYOOM:
         return measure_earlyoom(launcher, rates)
-    is_baseline = name == BASELINE
-    deployment = (
-        run_evictd(launcher, options, is_baseline=is_baseline)
-        if engine is None
-        else compose.run_stack(
-            engine, options, SETTINGS | options.settings, is_baseline=is_baseline
-        )
-    )
+
+    deployment = deploy(launcher, engine, options, is_baseline=name == BASELINE)
     runs: list[Run] = []
     with deployment as evictd, report_stages(evictd, runs) if options.stages else nullcontext():
-        runs.extend(measure_run(launcher, rate) for rate in rates)
+        processes = cpu_time.find_stack_processes()
+        runs.extend(measure_run(launcher, rate, processes=processes) for rate in rates)
         print(f"{name}, one turn: median {median_ms(runs):.1f} ms")
     return runs
+
+
+def measure_relays(
+    launcher: Launcher, engine: DockerEngine | None, options: argparse.Namespace
+) -> None:
+    """Record the messages of one stop, and pass them through bare relays."""
+    directory = Path(tempfile.mkdtemp())
+    with (
+        deploy(launcher, engine, options, is_baseline=False) as evictd,
+        relay_chain.record_payloads(evictd, directory),
+    ):
+        measure_run(launcher, options.rates[0])
+    relay_chain.measure_chain(directory, options.rounds * len(options.rates))
 
 
 def plan_turns(options: argparse.Namespace) -> list[tuple[str, list[float]]]:
@@ -69,6 +91,7 @@ def main() -> None:
     add("--busy", type=int, default=0, metavar="N", help="add N workloads that each use a core")
     add("--no-earlyoom", action="store_true", help="measure only evictd")
     add("--stages", action="store_true", help="print when each message follows the breach")
+    add("--relays", action="store_true", help="also time the same messages through bare relays")
     add("--plot", type=Path, metavar="FILE", help="plot every run")
     options = compose.parse_options(parser)
     launcher = prepare_host(options)
@@ -86,6 +109,8 @@ def main() -> None:
             print(f"{name} / {EARLYOOM}: {medians[name] / medians[EARLYOOM]:.2f}")
     if options.baseline:
         print(format_ratio(medians))
+    if options.relays:
+        measure_relays(launcher, engine, options)
     if options.plot:
         # Imported last, so that matplotlib takes no memory from the measured host.
         plot = import_module("benchmarks.reaction.plot")

@@ -9,13 +9,14 @@ import subprocess
 import sys
 import time
 from collections import Counter
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from enum import StrEnum
 from pathlib import Path
 from statistics import median
 
 from benchmarks.deployment import THRESHOLD_MIB, run_in_background
+from benchmarks.reaction import cpu_time
 from benchmarks.workloads import Launcher
 from evictd.infra.tuning.process_protection import NICE
 
@@ -44,6 +45,8 @@ class Run:
     outcome: Outcome
     reaction_ms: float = math.inf
     breach_unix_seconds: float = math.inf
+    cpu_ms: Mapping[str, float] = field(default_factory=dict, compare=False)
+    """By process, the CPU time between the breach and the signal."""
 
 
 def read_counter(file: str, key: str) -> int:
@@ -51,8 +54,17 @@ def read_counter(file: str, key: str) -> int:
     return int(words[words.index(key) + 1])
 
 
-def measure_run(launcher: Launcher, rate: float, pause: tuple[float, float] = PAUSE_SECONDS) -> Run:
-    """Start a workload that allocates `rate` MiB/s, and poll available memory until it ends."""
+def measure_run(
+    launcher: Launcher,
+    rate: float,
+    pause: tuple[float, float] = PAUSE_SECONDS,
+    processes: Mapping[int, str] | None = None,
+) -> Run:
+    """Start a workload that allocates `rate` MiB/s, and poll available memory until it ends.
+
+    `processes` names, by PID, those whose CPU time is recorded.
+    """
+    processes = processes or {}
     total_mib = read_counter("/proc/meminfo", "MemTotal:") >> 10
     python = (PYTHON, "-Sc", HOG.read_text(), str(rate), str(total_mib))
     command = (*launcher.prefix(next(HOG_NAMES)), *python)
@@ -68,14 +80,18 @@ def measure_run(launcher: Launcher, rate: float, pause: tuple[float, float] = PA
             now = time.monotonic()
             if read_counter("/proc/meminfo", "MemAvailable:") < THRESHOLD_MIB << 10:
                 breach = now
-        os.setpriority(os.PRIO_PROCESS, 0, 0)
+        cpu_before = cpu_time.read_cpu_ms(processes)
         signalled = hog.stdout.readline()
+        cpu_ms = cpu_time.subtract(cpu_time.read_cpu_ms(processes), cpu_before)
+        os.setpriority(os.PRIO_PROCESS, 0, 0)
+
     if not signalled:
         is_oom = read_counter("/proc/vmstat", "oom_kill") > oom_kills
         return Run(rate, Outcome.OOM if is_oom else Outcome.KILLED)
     if (seconds := float(signalled) - breach) < 0:
         return Run(rate, Outcome.EARLY)
-    return Run(rate, Outcome.TERMINATED, 1000 * seconds, breach + time.time() - time.monotonic())
+    breach_unix_seconds = breach + time.time() - time.monotonic()
+    return Run(rate, Outcome.TERMINATED, 1000 * seconds, breach_unix_seconds, cpu_ms)
 
 
 def measure_earlyoom(launcher: Launcher, rates: Sequence[float]) -> list[Run]:
@@ -98,3 +114,5 @@ def print_runs(name: str, runs: Sequence[Run]) -> None:
     for rate in sorted({run.rate for run in runs}):
         times = [run.reaction_ms for run in runs if run.rate == rate]
         print(f"{rate:6g} MiB/s: median {median(times):.1f} ms of", *(f"{ms:.0f}" for ms in times))
+    if accounted := [run.cpu_ms for run in runs if run.cpu_ms]:
+        cpu_time.print_cpu_time(accounted)
