@@ -44,6 +44,7 @@ class StubEvictor:
         *,
         epoch: int = 100,
         machine: str = "",
+        role: Role = Role.EVICTOR,
         known: dict[str, Revision] | None = None,
     ) -> None:
         self.router = Router()
@@ -52,8 +53,8 @@ class StubEvictor:
         self.newer_revisions: list[Revision] = []
         identity = ProcessIdentity(
             node=NODE,
-            worker="evictor",
-            roles=(Role.EVICTOR,),
+            worker=role.value,
+            roles=(role,),
             start_time=datetime.now(UTC),
             machine=machine,
         )
@@ -61,7 +62,7 @@ class StubEvictor:
             self.router,
             parse_address(url),
             Presence(identity, self.epoch),
-            filters=output_filters(Role.EVICTOR, NODE),
+            filters=output_filters(role, NODE),
             known=known,
             on_conflict=self._on_newer_revision,
         )

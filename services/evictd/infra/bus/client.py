@@ -7,10 +7,12 @@ capped in `pyproject.toml`.
 import asyncio
 import logging
 import socket
+from collections import deque
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from contextvars import copy_context
 from functools import partial
+from types import SimpleNamespace
 from typing import Any
 
 import anyio
@@ -27,7 +29,6 @@ from evictd.core.text.diagnosis import Diagnosis
 from evictd.infra.bus import tls
 from evictd.infra.bus.address import Address
 from evictd.infra.bus.publish_reader import PublishReader
-from evictd.infra.bus.read_pause import ReadPause
 from evictd.infra.bus.receive_queue import ReceiveQueue
 from evictd.infra.bus.router import Delivery
 from evictd.infra.concurrency import in_thread, seconds_until_tick
@@ -40,7 +41,9 @@ CONNECT_SECONDS = 5.0
 RECEIVE_MAX = 200_000
 """Capacity of the receive queue; far more than any realistic number of retained messages."""
 IN_FLIGHT_MAX = 20
-"""Number of concurrent publishes. Measured throughput peaks here and drops above 100."""
+"""Number of unacknowledged publishes. Later ones can still be replaced or overtaken."""
+JOINED_BYTES_MAX = 256 << 10
+"""Larger writes are not joined, because paho copies the rest of a packet after each partial one."""
 QUIET_SECONDS = 0.3
 """A read-only client assumes it has all retained messages once none has arrived for this long."""
 REFUSALS_MAX = 20
@@ -106,6 +109,7 @@ class _Client(Client):
         wait_until_writable = partial(super()._on_socket_register_write, client, userdata, sock)
 
         def write() -> None:
+            _join_packets(client._out_packet)
             try:
                 client.loop_write()
             except Exception as error:  # It is raised in the tasks that use the client.
@@ -150,6 +154,19 @@ class _Client(Client):
             return
         self._refused[topic] = None
         log.error("the broker refused a publish; check its access list", topic=topic, reason=reason)
+
+
+def _join_packets(packets: deque[dict[str, Any]]) -> None:
+    """Make paho write its queued packets at once, since each write wakes the broker.
+
+    paho does nothing else when it has written a packet that it has marked with QoS 1.
+    """
+    is_joinable = len(packets) > 1 and all(item["qos"] == 1 and not item["pos"] for item in packets)
+    if is_joinable and sum(item["to_process"] for item in packets) <= JOINED_BYTES_MAX:
+        data = b"".join(item["packet"] for item in packets)
+        joined = packets[0] | {"packet": data, "to_process": len(data)}
+        packets.clear()
+        packets.append(joined)
 
 
 @asynccontextmanager
@@ -243,6 +260,17 @@ async def subscribe(
         )
 
 
+def publish_nowait(
+    client: Client, topic: str, payload: bytes, *, retain: bool, on_acknowledged: Callable[[], None]
+) -> None:
+    """Publish with QoS 1, but without aiomqtt's task and timer. Raises `MqttError`."""
+    result = client._client.publish(topic, payload, qos=1, retain=retain)
+    if result.rc != MQTTErrorCode.MQTT_ERR_SUCCESS:
+        raise MqttCodeError(result.rc, "Could not publish message")
+    # aiomqtt expects an event here, and sets it when the PUBACK arrives.
+    client._pending_publishes[result.mid] = SimpleNamespace(set=on_acknowledged)  # type: ignore[assignment]
+
+
 def ping(client: Client) -> asyncio.Future[None]:
     """Send a PINGREQ packet, and return a future for the reply. Only one may be awaited at a time.
 
@@ -261,29 +289,21 @@ def ping(client: Client) -> asyncio.Future[None]:
     return reply
 
 
-async def receive(
-    client: Client,
-    queue: ReceiveQueue,
-    handle: Callable[[Delivery], None],
-    pause_after: str | None = None,
-) -> None:
+async def receive(client: Client, queue: ReceiveQueue, handle: Callable[[Delivery], None]) -> None:
     """Pass messages through `queue` to `handle`. Start this before subscribing.
 
-    A message on the topic `pause_after` begins a `ReadPause`. Raises `MqttError` when the
-    connection ends.
+    Raises `MqttError` when the connection ends.
     """
     _divert_messages(client, queue)
-    connection = client._client.socket()
-    pause = ReadPause(connection) if isinstance(connection, socket.socket) else None
-
-    def take(delivery: Delivery) -> None:
-        if pause is not None and delivery.topic == pause_after:
-            pause.begin()
-        handle(delivery)
-
     async with anyio.create_task_group() as tasks:
-        tasks.start_soon(queue.serve, take)
+        tasks.start_soon(queue.serve, handle)
         await anext(client.messages)  # Yields nothing now, but still reports a disconnect.
+
+
+def get_socket(client: Client) -> socket.socket | None:
+    """Return the client's socket, or None if it is closed."""
+    connection = client._client.socket()
+    return connection if isinstance(connection, socket.socket) else None
 
 
 def _divert_messages(client: Client, queue: ReceiveQueue) -> None:
@@ -308,8 +328,7 @@ def _divert_messages(client: Client, queue: ReceiveQueue) -> None:
 
 def drop_connection(client: Client) -> None:
     """Close the socket without a DISCONNECT packet, so that the broker publishes the will."""
-    connection = client._client.socket()
-    if isinstance(connection, socket.socket):
+    if (connection := get_socket(client)) is not None:
         socket.socket.shutdown(connection, socket.SHUT_RDWR)  # bypasses TLS
 
 

@@ -26,10 +26,10 @@ from evictd.infra.bus.address import Address
 from evictd.infra.bus.bridge_reconnect import BridgeReconnect, list_bridge_filters
 from evictd.infra.bus.client import (
     CONNECT_SECONDS,
-    IN_FLIGHT_MAX,
     QUIET_SECONDS,
     SubscriptionRefusedError,
     connect,
+    get_socket,
     ping,
     receive,
     subscribe,
@@ -37,6 +37,7 @@ from evictd.infra.bus.client import (
     wait_until_quiet,
 )
 from evictd.infra.bus.presence import NodeTaken, Presence, ProcessIdentity, Replaced
+from evictd.infra.bus.read_pause import ReadPause
 from evictd.infra.bus.receive_queue import ReceiveQueue
 from evictd.infra.bus.retained_loss_detection import Revision, RevisionLedger
 from evictd.infra.bus.retained_message_sync import (
@@ -44,16 +45,18 @@ from evictd.infra.bus.retained_message_sync import (
     EditHandler,
     Intake,
     Outbox,
+    Outgoing,
     UrgencyTest,
     ValidationHandler,
     is_never_urgent,
     skip_validation,
 )
 from evictd.infra.bus.router import Delivery, Router
+from evictd.infra.bus.sender import Sender
 from evictd.infra.concurrency import cancel_and_wait, leaf_exceptions, seconds_until_tick
 from evictd.infra.logs import is_startup_quiet
 from evictd_schemas import WorkerStatus
-from evictd_schemas.topics import ALL, REQUEST, ROOT, WORKERS, matches
+from evictd_schemas.topics import ALL, OBSERVATION, REQUEST, ROOT, WORKERS, Role, matches
 
 MARKER_QUIET_SECONDS = 0.15
 """The same after the marker, which can overtake retained messages on EMQX and HiveMQ."""
@@ -133,6 +136,8 @@ class MqttLink:
         self._has_taken_over = presence is None
         self._fatal_error: EvictdError | None = None
         self._received_at = 0.0
+        self.read_pause = ReadPause(None)
+        """Of the current connection."""
         self.outbox = Outbox(is_urgent)
         self.ledger = RevisionLedger(known)
         self.intake = Intake(
@@ -293,6 +298,7 @@ class MqttLink:
     async def _run_connection(self) -> None:
         self.intake.connect()
         async with connect(self._address, *self._identity()) as client:
+            self.read_pause = ReadPause(get_socket(client))
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._receive, client)
                 tasks.start_soon(self._run_session, client, tasks)
@@ -319,8 +325,15 @@ class MqttLink:
             return
         identity = self._presence.identity
         bridge = BridgeReconnect(identity, self.outbox, handle, self._router)
+
+        def take(message: Delivery) -> None:
+            # Any sample of this host may begin an eviction, in which the gateway has no part.
+            if identity.worker == Role.GATEWAY and message.topic == OBSERVATION.at(identity.node):
+                self.read_pause.begin()
+            bridge.take(message)
+
         async with anyio.create_task_group() as tasks:
-            tasks.start_soon(receive, client, ReceiveQueue(identity.node), bridge.take)
+            tasks.start_soon(receive, client, ReceiveQueue(identity.node), take)
             await self.connected.wait()
             await bridge.run()
 
@@ -338,9 +351,10 @@ class MqttLink:
         if self.problem or not is_startup_quiet():
             log.info("connected", broker=self._address.url)
         self.problem = ""
-        for _ in range(IN_FLIGHT_MAX):
-            tasks.start_soon(self._send, client)
-        tasks.start_soon(self._ping_broker, client)
+
+        sender = Sender(client, self.outbox, self._record_sent)
+        tasks.start_soon(sender.run)
+        tasks.start_soon(self._ping_broker, client, sender)
         tasks.start_soon(self._refresh_status, client)
         while True:
             await self._resubscribe.wait()
@@ -418,33 +432,20 @@ class MqttLink:
             f" within {SNAPSHOT_TIMEOUT_SECONDS:g} s"
         )
 
-    async def _send(self, client: Client) -> None:
-        while True:
-            outgoing = await self.outbox.take()
-            confirmed = False
-            try:
-                await client.publish(
-                    outgoing.topic,
-                    outgoing.payload,
-                    qos=1,
-                    retain=outgoing.retain,
-                    timeout=PUBLISH_SECONDS,
-                )
-                confirmed = True
-            finally:
-                if confirmed:
-                    self.outbox.confirm()
-                else:
-                    self.outbox.requeue(outgoing)
-            if outgoing.retain and outgoing.topic in self._router.own:
-                self.ledger.confirm(outgoing.topic, outgoing.payload)
+    def _record_sent(self, outgoing: Outgoing) -> None:
+        if outgoing.retain and outgoing.topic in self._router.own:
+            self.ledger.confirm(outgoing.topic, outgoing.payload)
 
-    async def _ping_broker(self, client: Client) -> None:
+    async def _ping_broker(self, client: Client, sender: Sender) -> None:
         """Ping the broker periodically, because a frozen broker keeps its connections open."""
         loop = asyncio.get_running_loop()
         while True:
             await asyncio.sleep(seconds_until_tick(PING_INTERVAL_SECONDS))
-            sent_at, reply = loop.time(), ping(client)
+            if sender.waiting_seconds > PUBLISH_SECONDS:
+                raise MqttError("the broker did not acknowledge a message")
+
+            sent_at = loop.time()
+            reply = ping(client)
             if not await self._wait_for_reply(reply, STALL_SECONDS):
                 self.stalled = True
                 log.error("the broker is not responding", broker=self._address.url)
@@ -494,7 +495,7 @@ class MqttLink:
         """Send queued messages and the final status; a clean disconnect triggers no will."""
         with anyio.move_on_after(DISCONNECT_TIMEOUT_SECONDS):
             async with anyio.create_task_group() as tasks:
-                tasks.start_soon(self._send, client)
+                tasks.start_soon(Sender(client, self.outbox, self._record_sent).run)
                 with anyio.move_on_after(DISCONNECT_TIMEOUT_SECONDS / 2):
                     await self.outbox.drained()
                 tasks.cancel_scope.cancel()

@@ -19,21 +19,22 @@ class ReadPause:
     """Has the kernel collect a socket's data, and report it in one piece.
 
     The messages keep their order. A disconnect or `WAITING_BYTES_MAX` is still reported at once.
-    Use it only for advisory messages: a shutdown loses those that wait, and before Linux 4.18 they
-    wait until the next one arrives.
+    Use it only if no eviction needs the messages: a shutdown loses those that wait, and before
+    Linux 4.18 they wait until the next one arrives.
     """
 
-    def __init__(self, connection: socket.socket) -> None:
+    def __init__(self, connection: socket.socket | None) -> None:
         self._connection = connection
         self._earliest_seconds = 0.0
 
     def begin(self) -> None:
         loop = asyncio.get_running_loop()
-        if loop.time() >= self._earliest_seconds:
+        if self._connection is not None and loop.time() >= self._earliest_seconds:
             self._earliest_seconds = loop.time() + SPACING_SECONDS
-            self._set_low_water_mark(WAITING_BYTES_MAX)
-            loop.call_later(PAUSE_SECONDS, self._set_low_water_mark, 1)
+            _set_low_water_mark(self._connection, WAITING_BYTES_MAX)
+            loop.call_later(PAUSE_SECONDS, _set_low_water_mark, self._connection, 1)
 
-    def _set_low_water_mark(self, size: int) -> None:
-        with suppress(OSError):  # The connection has been closed.
-            self._connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, size)
+
+def _set_low_water_mark(connection: socket.socket, size: int) -> None:
+    with suppress(OSError):  # The connection has been closed.
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, size)

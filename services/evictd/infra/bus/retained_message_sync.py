@@ -81,7 +81,6 @@ class Outbox:
         self._in_flight = 0
         self._number = 0
         self._filled = asyncio.Event()
-        self._next_sender = asyncio.Lock()
         self._is_paused = False
         self._drained = asyncio.Event()
         self._drained.set()
@@ -126,10 +125,10 @@ class Outbox:
 
     async def take(self) -> Outgoing:
         """Wait for the next message to send. The caller must then call `confirm` or `requeue`."""
-        async with self._next_sender:  # so that one message does not wake every sender
-            while self._is_paused or not self._waiting:
-                self._filled.clear()
-                await self._filled.wait()
+        while self._is_paused or not self._waiting:
+            self._filled.clear()
+            await self._filled.wait()
+
         _, outgoing = self._waiting.popitem(last=False)
         if outgoing.number is not None:
             del self._events[outgoing.number]

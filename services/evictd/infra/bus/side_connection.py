@@ -12,7 +12,8 @@ import anyio
 from aiomqtt import Client, MqttError
 
 from evictd.infra.bus.address import Address
-from evictd.infra.bus.client import connect, receive
+from evictd.infra.bus.client import connect, get_socket, receive
+from evictd.infra.bus.read_pause import ReadPause
 from evictd.infra.bus.receive_queue import ReceiveQueue
 from evictd.infra.bus.router import Delivery
 
@@ -24,10 +25,22 @@ async def run_side_connection(
     handle: Callable[[Delivery], None],
     retry_seconds: float,
     *,
-    pause_after: str | None = None,
+    is_advisory: bool = False,
 ) -> None:
-    """Pass messages to `handle` until cancelled, calling `subscribe` on each new connection."""
+    """Pass messages to `handle` until cancelled, calling `subscribe` on each new connection.
+
+    If they are advisory, each message begins a `ReadPause`.
+    """
     stopping = asyncio.Event()
+
+    async def read(client: Client) -> None:
+        pause = ReadPause(get_socket(client) if is_advisory else None)
+
+        def take(delivery: Delivery) -> None:
+            pause.begin()
+            handle(delivery)
+
+        await receive(client, ReceiveQueue(), take)
 
     async def stay_connected() -> None:
         with anyio.CancelScope(shield=True):  # Cancelling aiomqtt's exit leaks its task.
@@ -37,7 +50,7 @@ async def run_side_connection(
                         connect(address, f"evictd-{name}-{uuid4().hex[:12]}") as client,
                         anyio.create_task_group() as session,
                     ):
-                        session.start_soon(receive, client, ReceiveQueue(), handle, pause_after)
+                        session.start_soon(read, client)
                         session.start_soon(subscribe, client)
                         await stopping.wait()
                         session.cancel_scope.cancel()

@@ -72,12 +72,7 @@ class TopicMonitor:
     async def run(self, address: Address) -> None:
         """Watch the broker for misaddressed messages on a separate connection until cancelled."""
         await run_side_connection(
-            address,
-            "notices",
-            self._subscribe,
-            self._receive,
-            RETRY_SECONDS,
-            pause_after=topics.OBSERVATION.at(self._node),
+            address, "notices", self._subscribe, self._receive, RETRY_SECONDS, is_advisory=True
         )
 
     def inspect(self, topic: str, payload: bytes, *, is_retained: bool = True) -> None:

@@ -450,8 +450,13 @@ class _Supervisor:
         )
 
     def _prioritize_eviction(self) -> None:
-        if self._link is not None and self._workers.keys() >= EVICTION_ROLES:
+        """Postpone this process's traffic with the broker, as far as no eviction needs it."""
+        if self._link is None:
+            return
+        if self._workers.keys() >= EVICTION_ROLES:
             self._link.outbox.pause(BREACH_PAUSE_SECONDS)
+        elif EVICTION_ROLES.isdisjoint(self._workers):
+            self._link.read_pause.begin()
 
     def _is_connected(self) -> bool:
         return self._link is None or (self._link.connected.is_set() and not self._link.stalled)
