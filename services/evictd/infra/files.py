@@ -16,6 +16,7 @@ import structlog
 from evictd.core.errors import HostError
 from evictd.core.time import add_seconds
 
+READ_BYTES = 16 * 1024
 COUNTER_MAX = 2**64 - 1
 """The largest kernel counter value. Some limit files use it to mean "unlimited"."""
 PROCESS_ID_MAX = 2**31 - 1
@@ -31,6 +32,24 @@ TEMPORARY_SUFFIX = ".new"
 UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 log = structlog.get_logger(__name__)
+
+
+def read_kernel_file(path: Path | str, *, is_single_record: bool = False) -> str:
+    """Read a procfs or cgroup file as UTF-8, and replace invalid bytes. Raises `OSError`.
+
+    Python's file objects would cost several times as much as the kernel's work. Unlike a list of
+    processes or mounts, a single record has ended after a short read, which saves another call.
+    """
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        chunks = []
+        while chunk := os.read(descriptor, READ_BYTES):
+            chunks.append(chunk)
+            if is_single_record and len(chunk) < READ_BYTES:
+                break
+        return b"".join(chunks).decode(errors="replace")
+    finally:
+        os.close(descriptor)
 
 
 def split_lines(text: str) -> list[str]:

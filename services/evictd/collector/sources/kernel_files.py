@@ -12,7 +12,13 @@ from pathlib import Path
 
 from evictd.core.errors import HostError
 from evictd.core.observations import AMOUNT_MAX
-from evictd.infra.files import COUNTER_MAX, parse_number, printable_path, split_lines
+from evictd.infra.files import (
+    COUNTER_MAX,
+    parse_number,
+    printable_path,
+    read_kernel_file,
+    split_lines,
+)
 from evictd.infra.mounts import Mount, parse_mounts
 from evictd.runtimes.cgroup.mounts import LIMIT_MAX
 
@@ -20,28 +26,14 @@ ABSENT_ERRNOS = frozenset(
     {errno.ENOENT, errno.ENOTDIR, errno.ESRCH, errno.ENODEV, errno.EOPNOTSUPP}
 )
 """Errors meaning that a file is missing, vanished during the read, or is unsupported."""
-READ_BYTES = 16 * 1024
 WELL_FORMED_COUNTERS = re.compile(r"(?:[a-z0-9_]+ [0-9]{1,19}\n)*")
 WELL_FORMED_NUMBERS = re.compile(r"[0-9]{1,19}(?:\n[0-9]{1,19})*")
 
 
 def read_optional(path: Path | str, *, is_single_record: bool = False) -> str | None:
-    """Return a file's content, or None if it is missing. Raises `HostError` if it is unreadable.
-
-    Python's file objects would cost several times as much as the kernel's work. Unlike a list of
-    processes or mounts, a single record has ended after a short read, which saves another call.
-    """
+    """Return a file's content, or None if it is missing. Raises `HostError` if it is unreadable."""
     try:
-        descriptor = os.open(path, os.O_RDONLY)
-        try:
-            chunks = []
-            while chunk := os.read(descriptor, READ_BYTES):
-                chunks.append(chunk)
-                if is_single_record and len(chunk) < READ_BYTES:
-                    break
-            return b"".join(chunks).decode(errors="replace")
-        finally:
-            os.close(descriptor)
+        return read_kernel_file(path, is_single_record=is_single_record)
     except ValueError:  # invalid path
         return None
     except OSError as error:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from evictd.infra.files import parse_number
+from evictd.infra.files import parse_number, read_kernel_file
 
 LIMIT_MAX = 1 << 62
 """Larger limits mean unlimited: the kernel reports 2^63 minus a page, and engines 2^64 - 1."""
@@ -84,13 +84,9 @@ def list_subtree(directory: Path) -> list[Path]:
 
 
 def read_text(path: Path) -> str:
-    """Read a kernel file as UTF-8 regardless of the locale. Raises `OSError`.
-
-    Invalid bytes are replaced, because process and cgroup names need not be valid UTF-8.
-    """
+    """Read a kernel file. Raises `OSError`."""
     try:
-        with path.open("rb", buffering=0) as file:
-            return file.readall().decode(errors="replace")
+        return read_kernel_file(path)
     except ValueError as error:  # an invalid path, such as one containing NUL
         raise FileNotFoundError(errno.ENOENT, str(error), str(path)) from error
 
