@@ -29,6 +29,7 @@ from evictd_schemas import Pod, Reason
 
 CONTAINER_RUNTIMES = ("docker", "podman")
 COVERED_AUTOMATICALLY = "covered automatically"
+MEMO_ENTRIES_MAX = 256
 
 
 class Lifetime(Enum):
@@ -103,8 +104,21 @@ class Classification(Struct, frozen=True):
         return self.basis is not Basis.LAST_RESORT
 
 
+_memo: dict[str, tuple[Rules, Pod, Classification]] = {}
+"""By UID, the latest arguments and result. It affects only the cost, since both are immutable."""
+
+
 def classify(rules: Rules, pod: Pod) -> Classification:
     """Apply the workload's own settings, then `candidates: auto`, and then `lastResort`."""
+    known = _memo.get(pod.uid)
+    if known is None or known[0] is not rules or known[1] is not pod:
+        if len(_memo) >= MEMO_ENTRIES_MAX:
+            _memo.clear()
+        known = _memo[pod.uid] = (rules, pod, _classify(rules, pod))
+    return known[2]
+
+
+def _classify(rules: Rules, pod: Pod) -> Classification:
     lifetime = find_lifetime(pod)
 
     # The operator or the runtime has decided.

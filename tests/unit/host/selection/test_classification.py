@@ -11,6 +11,8 @@ from tests.unit.evictor.harnesses.evictor import NODE, START, EvictorHarness, po
 
 from evictd.collector.oom_kills.reports import KillReporter
 from evictd.config import load_text, rules_of
+from evictd.core.compiled_config import Candidates
+from evictd.core.workloads.classification import classify
 from evictd.core.workloads.identity import is_unnamed_job
 from evictd.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.problems import Code, NodeState, find_problems
@@ -20,7 +22,7 @@ from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.protection import OwnComponents
 from evictd.runtimes.settings import build_settings_lookup
 from evictd.views.predictions.ranking import format_explanation, format_ranking
-from evictd_schemas import OomKill, PodReference
+from evictd_schemas import OomKill, Pod, PodReference
 
 ENTRIES = {
     "none": None,
@@ -255,3 +257,14 @@ def test_plain_container_without_a_restart_policy_needs_no_entry_under_auto(cand
     ]
     concerns = harness.observe("8Gi").decision.concerns
     assert [item.subject for item in concerns if item.kind == "Unlisted"] == noted
+
+
+def test_classification_follows_a_change_of_the_same_instance_or_of_the_rules():
+    everything = rules_of(configure("candidates: all"), NODE)
+    listed_only = structs.replace(everything, candidates=Candidates.LABELLED)
+    pod = Pod(namespace="shop", name="web", uid="same")
+
+    assert classify(everything, pod).is_candidate
+    assert not classify(listed_only, pod).is_candidate
+    assert classify(everything, pod).is_candidate
+    assert classify(everything, structs.replace(pod, protected=True)).is_protected
