@@ -25,6 +25,10 @@ It is short because the first sample after a gap may not trigger an eviction.
 """
 RUNTIME_CHANGE_DELAY_SECONDS = 1.0
 """Longest delay between a runtime event and the next sample; batches bursts of container starts."""
+PAUSE_SECONDS_PER_WORKLOAD = 0.004
+"""Spaces the samples that Evictions cause. Each measures every workload, so a fixed spacing would
+make the cost of a drain quadratic.
+"""
 REREADING_INTERVAL_SECONDS = 1.0
 """The sampling interval while a workload rereads its pages, which may soon starve it."""
 YIELD_RATIO = 4

@@ -175,9 +175,7 @@ class Collector:
             case record if decoded.parsed_topic.kind is topics.STOPPED:
                 self._scans.inventory.on_stopped(decoded.parsed_topic.namespaced_name, record)
             case _ if decoded.parsed_topic.kind is topics.EVICTION and not is_retained:
-                self.sampler.invalidate()
-                if self._admit_change():
-                    self._request_sample("an Eviction has changed")
+                self._on_eviction_change()
 
     def listed(self, listing: RetainedSnapshot) -> None:
         """Do nothing: the collector does not need retained messages in order to start."""
@@ -375,6 +373,14 @@ class Collector:
             return
         wait = min(self._pacer.intervals.interval_seconds, max(0.0, requested_seconds))
         self._schedule_sample(self._context.clock.now().boot_seconds + wait)
+
+    def _on_eviction_change(self) -> None:
+        """Sample soon. Unless memory is low, a host with many workloads shares each sample."""
+        self.sampler.invalidate()
+        if self._admit_change():
+            workloads = 0 if self._is_memory_low else len(self.sampler.workloads)
+            pause_seconds = workloads * schedule.PAUSE_SECONDS_PER_WORKLOAD
+            self._schedule_sample((self._pacer.last_seconds or 0) + pause_seconds)
 
     def _schedule_sample(self, boot_seconds: float) -> None:
         """Schedule a sample at the given boot time, unless an earlier one is already scheduled."""

@@ -119,6 +119,21 @@ async def test_eviction_update_or_deletion_triggers_a_sample(harness: Any, paylo
     assert watcher.times == [0, 5]
 
 
+@pytest.mark.parametrize(("count", "is_low", "delay"), [(5, 0, 0.1), (200, 0, 0.8), (200, 1, 0.1)])
+async def test_evictions_on_a_large_host_share_samples_unless_memory_is_low(
+    harness, host, runtime, workload, *, count, is_low, delay
+):
+    group = host.group("web", usage_mib=1)
+    runtime.workloads = tuple(workload(f"web-{number}", group) for number in range(count))
+    async with harness.running() as watcher:
+        await asyncio.sleep(10.05)
+        harness.collector._is_memory_low = bool(is_low)
+        topic = topics.EVICTION.at(NODE, namespace="shop", name="web")
+        harness.router.publish(topic, b"{}", retain=True)
+        await asyncio.sleep(2)
+    assert watcher.times == pytest.approx([0, 10, 10 + delay])
+
+
 async def test_eviction_on_another_node_does_not_trigger_a_sample(harness: Any) -> None:
     async with harness.running() as watcher:
         await asyncio.sleep(5)
