@@ -274,7 +274,14 @@ class Controller:
             with attached(self._context.bus, self):
                 tasks.start_soon(self._time_out_snapshot)
                 tasks.start_soon(self._expire_silent_nodes)
-                await run_steps(self._step, TargetState(), self._context, self._perform, self.cases)
+                await run_steps(
+                    self._step,
+                    TargetState(),
+                    self._context,
+                    self._perform,
+                    self.cases,
+                    gathers_bursts=True,
+                )
             tasks.cancel_scope.cancel()
 
     def statistics(self) -> Mapping[str, float]:

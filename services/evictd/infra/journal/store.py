@@ -268,25 +268,24 @@ class Store:
         """
         connection = self._get_writer()
         self._number += 1
+        changes: dict[str, list[tuple[Any, ...]]] = {
+            "DELETE FROM rows WHERE key = ?": [(key,) for key in deleted],
+            "INSERT OR REPLACE INTO rows (key, state, effects, number) VALUES (?, ?, ?, ?)": [
+                (*row, self._number) for row in rows
+            ],
+            "INSERT OR REPLACE INTO marks (topic, epoch, rev) VALUES (?, ?, ?)": [
+                (topic, mark.epoch, mark.rev) for topic, mark in revisions.items() if mark
+            ],
+            "DELETE FROM marks WHERE topic = ?": [
+                (topic,) for topic, mark in revisions.items() if mark is None
+            ],
+        }
+
         with connection:
             connection.execute("BEGIN IMMEDIATE")
-            connection.executemany("DELETE FROM rows WHERE key = ?", [(key,) for key in deleted])
-            connection.executemany(
-                "INSERT OR REPLACE INTO rows (key, state, effects, number) VALUES (?, ?, ?, ?)",
-                [(*row, self._number) for row in rows],
-            )
-            connection.executemany(
-                "INSERT OR REPLACE INTO marks (topic, epoch, rev) VALUES (?, ?, ?)",
-                [
-                    (topic, revision.epoch, revision.rev)
-                    for topic, revision in revisions.items()
-                    if revision
-                ],
-            )
-            connection.executemany(
-                "DELETE FROM marks WHERE topic = ?",
-                [(topic,) for topic, revision in revisions.items() if revision is None],
-            )
+            for statement, parameters in changes.items():
+                if parameters:
+                    connection.executemany(statement, parameters)
             if epoch is not None:
                 connection.execute("INSERT OR REPLACE INTO facts VALUES ('epoch', ?)", (epoch,))
             if entries := tuple(history):

@@ -9,6 +9,8 @@ from collections.abc import AsyncIterator, Hashable
 from itertools import islice
 from typing import Generic, TypeVar, cast
 
+import anyio
+
 from evictd.core.effects import Tick
 from evictd.infra.clock import Clock
 
@@ -18,6 +20,8 @@ ITEMS_MAX = 200_000
 """Inbox capacity. Keys are workloads and requests, so one host stays far below this."""
 BATCH_KEYS_MAX = 20
 """Keys per inbox batch: about 10 ms of work, which an urgent input may have to wait for."""
+GATHER_SECONDS = 0.05
+"""The longest that `gather` delays an input which is not urgent."""
 TIMER_RECHECK_SECONDS = 30.0
 """Long timers are recomputed at this interval, because the event loop's clock stops
 during suspend.
@@ -79,6 +83,13 @@ class Inbox(Generic[G]):
         """Cancel the key's timer, if it has one."""
         if (handle := self._timers.pop(key, None)) is not None:
             handle.cancel()
+
+    async def gather(self) -> None:
+        """Wait briefly for a full batch. Return at once when a key is or becomes urgent."""
+        with anyio.move_on_after(GATHER_SECONDS):
+            while len(self._waiting) < BATCH_KEYS_MAX and not (self.urgent_keys or self._closed):
+                self._ready.clear()
+                await self._ready.wait()
 
     def close(self) -> None:
         """Cancel all timers and stop iterating once the queued inputs have been consumed."""

@@ -145,11 +145,14 @@ class RestoreExecutor:
 
     async def check_wanted(self, record: Stopped) -> RestoreWait | None:
         """Return why a start must wait, or None. Call it just before every automatic start."""
-        return find_wait(record, await self._read_surroundings(record))
+        return find_wait(
+            record, await self._executor.read_surroundings(record, self._list_evicted())
+        )
 
-    async def _read_surroundings(self, record: Stopped) -> Surroundings:
-        evicted = {item.runtime_id for _, _, item in self._records()}
-        return await self._executor.read_surroundings(record, evicted)
+    def _list_evicted(self) -> set[str]:
+        """Return the runtime IDs of the workloads that evictd has stopped."""
+        records = self._publisher.published.values()
+        return {record.runtime_id for record in records if isinstance(record, Stopped)}
 
     def _record_wait(self, topic: str, record: Stopped, wait: RestoreWait | None) -> Stopped:
         """Return the record with this wait, and publish it if that is a change."""
@@ -189,11 +192,14 @@ class RestoreExecutor:
         """Clear the `Stopped` records of removed workloads, and update the waits of the others."""
         self._checking = True
         try:
+            evicted = self._list_evicted()
             for topic, target, record in self._records():
                 exists = await self._executor.exists(target, record.runtime_id)
                 missed = self._missed.get(topic, 0) + 1 if exists is False else 0
                 self._missed[topic] = missed
-                surroundings = await self._read_surroundings(record) if exists else Surroundings()
+                surroundings = Surroundings()
+                if exists:
+                    surroundings = await self._executor.read_surroundings(record, evicted)
                 if self._publisher.published.get(topic) != record:
                     continue
                 if exists:
