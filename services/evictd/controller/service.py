@@ -274,14 +274,7 @@ class Controller:
             with attached(self._context.bus, self):
                 tasks.start_soon(self._time_out_snapshot)
                 tasks.start_soon(self._expire_silent_nodes)
-                await run_steps(
-                    self._step,
-                    TargetState(),
-                    self._context,
-                    self._perform,
-                    self.cases,
-                    gathers_bursts=True,
-                )
+                await run_steps(self._step, TargetState(), self._context, self._perform, self.cases)
             tasks.cancel_scope.cancel()
 
     def statistics(self) -> Mapping[str, float]:

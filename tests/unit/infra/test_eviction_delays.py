@@ -48,13 +48,11 @@ async def run_burst(keys, feed_later):
     def step(_key, state, _update, _now):
         return state + 1, ()
 
-    inbox = Inbox(SystemClock())
+    inbox = Inbox(SystemClock(), gathers_bursts=True)
     journal = Mock(rows=AsyncMock(return_value=()), commit=commit)
     context = Mock(inbox=inbox, journal=journal)
     states = {f"known-{number}": 1 for number in range(keys)}
-    task = asyncio.create_task(
-        run_steps(step, 0, context, AsyncMock(), states, gathers_bursts=True)
-    )
+    task = asyncio.create_task(run_steps(step, 0, context, AsyncMock(), states))
 
     inbox.feed("first", "input")
     for number in range(3):

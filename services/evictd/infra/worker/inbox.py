@@ -32,9 +32,13 @@ class Inbox(Generic[G]):
     """A coalescing queue with timers that yields batches of `(key, input)` to a worker.
 
     Inputs for one key stay in order. A new input replaces a queued one with the same key and slot.
+
+    With `gathers_bursts`, a worker that has many keys calls `gather` between batches, so that their
+    steps share one commit and one write to the broker. That worker must maintain `urgent_keys`.
     """
 
-    def __init__(self, clock: Clock) -> None:
+    def __init__(self, clock: Clock, *, gathers_bursts: bool = False) -> None:
+        self.gathers_bursts = gathers_bursts
         self._clock = clock
         self._waiting: dict[str, dict[Hashable, G | Tick]] = {}
         self._size = 0

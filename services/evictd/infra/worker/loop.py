@@ -31,7 +31,6 @@ async def run_steps(
     states: dict[str, S] | None = None,
     *,
     needs_commit: Callable[[Row[S, E]], bool] = lambda _row: True,
-    gathers_bursts: bool = False,
 ) -> None:
     """Apply `step` to each input, save the new state and perform the effects.
 
@@ -41,9 +40,6 @@ async def run_steps(
     Each key (a node, a target UID or an Eviction) has its own state, which begins as `start` and is
     dropped when it equals `start` again. Pass `states` to read the current states from outside the
     loop. `needs_commit` may exempt steps that have no visible effect and recur after a restart.
-
-    With `gathers_bursts`, a worker that has many keys waits briefly between batches, so that their
-    steps share one commit and one write to the broker. It must mark its urgent keys in the inbox.
     """
     states = {} if states is None else states
     for row in await context.journal.rows():
@@ -65,7 +61,7 @@ async def run_steps(
             for effect in effects:
                 await perform(key, effect)
 
-        if gathers_bursts and len(states) > BATCH_KEYS_MAX:
+        if context.inbox.gathers_bursts and len(states) > BATCH_KEYS_MAX:
             await context.inbox.gather()
 
 

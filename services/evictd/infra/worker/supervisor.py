@@ -58,6 +58,8 @@ Together with disconnecting from the broker and the last journal commit, this mu
 """
 
 EVICTION_ROLES = frozenset((Role.EVALUATOR, Role.EVICTOR, Role.CONTROLLER, Role.RESPONDER))
+PER_TARGET_ROLES = (Role.CONTROLLER, Role.RESPONDER)
+"""The workers whose inbox has a key for each target, and marks the urgent ones."""
 BREACH_PAUSE_SECONDS = 0.05
 """How long copies for the broker wait after a breach, if one process has all `EVICTION_ROLES`.
 
@@ -237,7 +239,10 @@ class _Supervisor:
             if self._served
             else Router()
         )
-        self._inboxes = {spec.role.value: Inbox[Any](clock) for spec in specs}
+        self._inboxes = {
+            spec.role.value: Inbox[Any](clock, gathers_bursts=spec.role in PER_TARGET_ROLES)
+            for spec in specs
+        }
         self._liveness = Liveness(process.runtime_directory, self._inboxes, clock)
         self._notifier = SystemdNotifier()
         self._presence = Presence(self._build_identity(), self._epoch)

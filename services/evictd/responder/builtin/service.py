@@ -312,7 +312,6 @@ class DefaultResponder:
                     self._perform,
                     self.states,
                     needs_commit=_needs_commit,
-                    gathers_bursts=True,
                 )
             finally:
                 self._context.bus.detach(self)
