@@ -136,8 +136,7 @@ async def describe_resource(
     lines = [*map(format_field, labels, (*item.cells, *item.wide))]
     if selection.kind == "nodes":
         for name in NODE_SECTIONS:
-            rows = [row for row in KINDS[name].items(cache, now) if row.cells[0] == node]
-            lines += _format_node_section(name, rows)
+            lines += _format_node_section(name, [*KINDS[name].items(cache.select(node), now)])
         with suppress(HostError):  # The event log belongs to the user that runs evictd.
             rows = await select_events(replace(bus, node=node), ResourceSelection(kind=EVENTS))
             lines += _format_node_section(EVENTS, rows[-NODE_EVENTS_MAX:])

@@ -177,10 +177,10 @@ class Cache:
         self.authoritative = listing.authoritative
         self._complete.set()
 
-    def _build_view(self, node: str, entries: dict[str, CacheEntry[Any]]) -> "Cache":
-        """Return a cache that has only these entries of one node, and receives no updates."""
+    def select(self, node: str) -> "Cache":
+        """Return a copy of one node's messages, for functions that scan a whole cache."""
         view = Cache(self._bus, node)
-        view._nodes, view._bridges = {node: entries}, self._bridges
+        view._nodes, view._bridges = {node: dict(self._nodes.get(node, {}))}, self._bridges
         return view
 
     def _send(self, topic: str, payload: bytes, *, retain: bool) -> None:

@@ -26,8 +26,9 @@ from evictd.infra.worker.decode_cache import SHARED_DECODER
 from evictd_schemas import topics
 from evictd_schemas.topics import ParsedTopic
 
-QUIET_SECONDS = 0.05
-QUIET_WAITS_MAX = 5
+QUIET_SECONDS = 0.065
+"""Outlasts a `ReadPause`, which would otherwise look like the end of a burst."""
+QUIET_WAITS_MAX = 3
 SLICE_SECONDS = 0.001
 """How long to process messages before letting other tasks run."""
 PENDING_MAX = 5_000
@@ -77,13 +78,14 @@ class DeferredCache(Cache):
         self._enqueue(listing)
 
     def select(self, node: str, *, with_workloads: bool = True) -> Cache:
-        """Return a short-lived view of one node, for functions that scan a whole cache."""
-        entries = self._nodes.get(node, {})
+        """Return a copy of one node's messages, by default with its workloads decoded."""
+        view = super().select(node)
+        entries = view._nodes[node]  # noqa: SLF001 - an instance of the base class
         for kind in (topics.OBSERVATION, topics.DISK) if with_workloads else ():
             if (entry := entries.get(kind.at(node))) is not None:
                 complete = msgspec.json.decode(entry.payload, type=kind.message)
-                entries = {**entries, entry.topic: replace(entry, message=complete)}
-        return self._build_view(node, entries)
+                entries[entry.topic] = replace(entry, message=complete)
+        return view
 
     async def run(self) -> None:
         while True:
