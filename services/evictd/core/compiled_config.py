@@ -30,7 +30,7 @@ class Candidates(StrEnum):
     ALL = "all"
     LABELLED = "labelled"
     AUTO = "auto"
-    """The same candidates as `LABELLED`. See `workloads.classification` for the other containers."""
+    """The same candidates as `LABELLED`. `classify` decides about the other containers."""
 
 
 class LastResort(StrEnum):

@@ -329,12 +329,12 @@ def _validate_value(path: str, value: Any, *, signed: bool = False) -> Iterator[
 
 
 def _validate_struct(path: str, value: Struct) -> Iterator[Problem]:
-    if _is_ordinary(value):
+    if _are_ordinary([value]):
         return
     fields = zip(value.__struct_fields__, value.__struct_encode_fields__, strict=True)
     for name, wire_name in fields:
         item = getattr(value, name)
-        if item and not _is_ordinary(item):
+        if item and not _are_ordinary([item]):
             inner = f"{path}.{wire_name}" if path else wire_name
             yield from _validate_value(inner, item, signed=name in _SIGNED_FIELDS)
 
@@ -345,16 +345,12 @@ def _validate_map(path: str, value: dict[str, Any], *, signed: bool) -> Iterator
     for key, item in value.items():
         if "\0" in key:
             yield Problem(field=path, reason="keys must not contain a NUL character")
-        if not _is_ordinary(item):
+        if not _are_ordinary([item]):
             yield from _validate_value(f"{path}[{key}]", item, signed=signed)
 
 
-def _is_ordinary(value: Any) -> bool:
-    """Recognize the most common valid values, which saves building their paths."""
-    return _are_ordinary((value,))
-
-
 def _are_ordinary(values: Iterable[Any]) -> bool:
+    """Recognize the most common valid values, which saves building their paths."""
     for value in filter(None, values):
         kind = type(value)
         if kind is int or kind is float:

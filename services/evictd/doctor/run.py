@@ -7,6 +7,7 @@ from pathlib import Path
 
 from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import host_identity, node_name_for_checks
+from evictd.app.single_container import is_single_container
 from evictd.config import rules_of
 from evictd.core import structs
 from evictd.core.protocol.constants import ONLINE_STATUSES
@@ -44,7 +45,7 @@ from evictd.doctor.probes.engine import (
 )
 from evictd.doctor.probes.engine_choice import probe_engine_choice
 from evictd.doctor.probes.kubernetes import probe_kubernetes
-from evictd.doctor.probes.logs import is_single_container, probe_logs
+from evictd.doctor.probes.logs import probe_logs
 from evictd.doctor.probes.processes import EvictdInstance, Process
 from evictd.doctor.probes.stop_signals import find_lost_signals
 from evictd.infra.capabilities import read_capabilities

@@ -20,7 +20,7 @@ from evictd.core.protocol.older_releases import is_dashboard_preview
 from evictd.core.text.plain_words import describe_interruption, growth_seconds, name_participants
 from evictd.core.workloads.processes import find_process_workload
 from evictd.eviction_requests.conditions import is_condition_true
-from evictd.eviction_requests.events import was_oom_killed
+from evictd.eviction_requests.events import last_started_responder, was_oom_killed
 from evictd.eviction_requests.outcomes import WarningKind, is_restarting, list_warnings
 from evictd.gateway.models import FinishedEviction, LastEviction, NodeEvent, ResponderResult
 from evictd.gateway.signal_history import SignalHistory
@@ -88,7 +88,7 @@ class NodeHistory:
             signal=None if reason is None else reason.signal,
             why=history.format_reason(eviction)[:REASON_CHARACTERS_MAX],
             requesters=history.list_requesters(eviction),
-            responder=history.last_responder(eviction),
+            responder=last_started_responder(eviction),
             duration_seconds=history.duration_seconds(eviction),
             workload_uid=None if pod is None else pod.uid,
             restarted=is_restarting(eviction.status),

@@ -17,6 +17,7 @@ from msgspec import Raw, Struct
 from evictd.config.credential_redaction import redact_for_export
 from evictd.core import structs
 from evictd.core.errors import InputError
+from evictd.core.validation.decoding import is_json_object
 from evictd.infra.bus import Delivery, RetainedSnapshot
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import DECODE_ERRORS
@@ -132,7 +133,7 @@ def to_recorded_message(delivery: Delivery, time: datetime, boot_seconds: float)
     )
     if not delivery.payload:
         return line
-    if not _is_json_object(delivery.payload):
+    if not is_json_object(delivery.payload):
         return structs.replace(line, base64=b64encode(delivery.payload).decode())
     one_line = b" ".join(delivery.payload.splitlines())
     return structs.replace(line, payload=Raw(one_line))
@@ -167,15 +168,8 @@ def parse_recording(lines: Iterable[bytes], source: str) -> Recording:
 def _number_lines(lines: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:
     """Number the lines, skipping blank ones and a last line that a crash truncated."""
     for number, text in enumerate(lines, start=1):
-        if text.strip() and (text.endswith(b"\n") or _is_json_object(text)):
+        if text.strip() and (text.endswith(b"\n") or is_json_object(text)):
             yield number, text
-
-
-def _is_json_object(text: bytes) -> bool:
-    try:
-        return isinstance(msgspec.json.decode(text), dict)
-    except DECODE_ERRORS:
-        return False
 
 
 def _decode_line(text: bytes, kind: type[T], source: str, number: int) -> T:

@@ -135,6 +135,14 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
     )
 
 
+def is_json_object(text: bytes | str) -> bool:
+    """Return whether the text is one valid JSON object."""
+    try:
+        return isinstance(msgspec.json.decode(text), dict)
+    except _ERRORS:
+        return False
+
+
 def _count_pods(document: object) -> int:
     pods = document.get("pods") if isinstance(document, dict) else None
     return len(pods) if isinstance(pods, list) else 0

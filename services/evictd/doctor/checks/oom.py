@@ -7,15 +7,14 @@ evictd's workload priorities, so they should trigger after evictd, as a last res
 import re
 from collections.abc import Callable, Iterator, Mapping
 
-import msgspec
 from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.signals.threshold_settings import parse_threshold_value
 from evictd.core.signals.thresholds import Amount, Share
 from evictd.core.text.formatting import abbreviate
+from evictd.core.validation.decoding import is_json_object
 from evictd.doctor.checks.findings import Finding, Severity, note, ok, problem
-from evictd.infra.concurrency import DECODE_ERRORS
 
 EARLYOOM_PERCENT = 10.0
 NOHANG_PERCENT = 5.0
@@ -247,20 +246,13 @@ def _report_unknown_thresholds(killer: OomKiller, thresholds: HardThresholds) ->
     del thresholds
     detail = ""
     if killer.configuration:
-        detail = " with a custom configuration" if _is_json(killer.configuration) else ""
+        detail = " with a custom configuration" if is_json_object(killer.configuration) else ""
     return note(
         f"killer {killer.name}",
         f"{killer.name} is running{detail}",
         means="this OOM killer's thresholds are unknown, so it may act before evictd",
         remedy="set its thresholds below those printed by `evictd config check`",
     )
-
-
-def _is_json(text: str) -> bool:
-    try:
-        return isinstance(msgspec.json.decode(text), dict)
-    except DECODE_ERRORS:
-        return False
 
 
 def parse_settings(text: str) -> Mapping[str, str]:

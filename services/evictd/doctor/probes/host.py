@@ -29,11 +29,16 @@ from evictd.doctor.checks.host import (
 from evictd.doctor.probes.processes import read_apparmor_profile
 from evictd.eviction_requests.state import TargetState
 from evictd.infra.broker.directory import BrokerDirectory
-from evictd.infra.files import find_quarantined, modification_time, try_parse_number
+from evictd.infra.files import (
+    find_quarantined,
+    modification_time,
+    read_kernel_file,
+    try_parse_number,
+)
 from evictd.infra.journal import store
 from evictd.infra.mounts import find_mount, parse_mounts
 from evictd.responder.builtin.policy.state import StopState
-from evictd.runtimes.cgroup.mounts import Hierarchies, exists, locate, read_text, try_read_text
+from evictd.runtimes.cgroup.mounts import Hierarchies, exists, locate, try_read_text
 from evictd.views.configuration.effective import ThresholdRow
 from evictd.views.reports.history import find_journal
 from evictd_schemas import Observation
@@ -339,7 +344,7 @@ def _find_psi_file(proc: Path, root: Path, group: str | None) -> Path:
 
 def _reading_error(path: Path) -> str | None:
     try:
-        read_text(path)
+        read_kernel_file(path)
     except OSError as error:
         return error.strerror
     return None

@@ -9,6 +9,7 @@ from pathlib import Path
 import anyio
 
 from evictd.app.host_discovery import engine_address
+from evictd.app.single_container import is_single_container
 from evictd.core import structs
 from evictd.core.errors import EvictdError, HostError
 from evictd.core.workloads.names import qualified_name
@@ -28,11 +29,6 @@ from evictd.runtimes.docker.reclaim.log_truncation import (
 from evictd_schemas.configuration import Configuration
 
 TIMEOUT_SECONDS = 5.0
-
-
-def is_single_container() -> bool:
-    """Return whether this process runs in the container of deploy/compose.single.yml."""
-    return os.environ.get("EVICTD_SINGLE_CONTAINER") == "true"
 
 
 async def probe_logs(

@@ -4,7 +4,6 @@ On hybrid hosts, v1 accounts for memory and PIDs, while the v2 cgroup at the sam
 and `cgroup.kill`.
 """
 
-import errno
 import os
 from pathlib import Path
 
@@ -83,19 +82,11 @@ def list_subtree(directory: Path) -> list[Path]:
     return [directory] if is_leaf(directory) else [Path(path) for path, _, _ in os.walk(directory)]
 
 
-def read_text(path: Path) -> str:
-    """Read a kernel file. Raises `OSError`."""
-    try:
-        return read_kernel_file(path)
-    except ValueError as error:  # an invalid path, such as one containing NUL
-        raise FileNotFoundError(errno.ENOENT, str(error), str(path)) from error
-
-
 def try_read_text(path: Path) -> str | None:
     """Read a kernel file, or return None if it is missing or unreadable."""
     try:
-        return read_text(path)
-    except OSError:
+        return read_kernel_file(path)
+    except (OSError, ValueError):  # ValueError: the path contains NUL
         return None
 
 

@@ -191,7 +191,6 @@ class CgroupRuntime:
         self._run_blocking = limit_threads(run_blocking)
         self._stops: dict[PodReference, CgroupStop] = {}
         self._oom_kills = OomKillTracker(self._paths.proc)
-        self._hierarchies = mounts.Hierarchies()
         self._cache = CgroupCache()
         self._listing = Listing()
         self._settings_generation = self._listed_generation = 0
@@ -251,7 +250,7 @@ class CgroupRuntime:
     def _read_unmanaged(self, name: str) -> Workload | None:
         if find_owner(f"{self._parent}/{name}", systemd_booted=is_systemd_booted(self._paths.run)):
             return None
-        return self._read_workload(self._get_hierarchies(), name)
+        return self._read_workload(mounts.locate(self._paths.cgroup), name)
 
     async def watch(self) -> AsyncIterator[Change]:
         """Yield an event whenever a child cgroup starts or stops running."""
@@ -328,12 +327,6 @@ class CgroupRuntime:
         with suppress(HostError):
             await self._run_blocking(partial(self._run_locked, self._cache.close))
 
-    def _get_hierarchies(self) -> mounts.Hierarchies:
-        """Return the cgroup mounts. Once they are found, only a listing looks for them again."""
-        if self._hierarchies.memory is None:
-            self._hierarchies = mounts.locate(self._paths.cgroup)
-        return self._hierarchies
-
     def _run_locked(self, function: Callable[[], None]) -> None:
         with self._listing_lock:
             function()
@@ -347,7 +340,7 @@ class CgroupRuntime:
             return self._listing
 
     def _read_listing(self, expire_share: float = 0.0) -> Listing:
-        hierarchies = self._hierarchies = mounts.locate(self._paths.cgroup)
+        hierarchies = mounts.locate(self._paths.cgroup)
         if not hierarchies.roots:
             problem = f"{UNWATCHED}: no cgroup file system is mounted at {self._paths.cgroup}"
             return Listing(complete=False, problems=(problem,))
@@ -476,7 +469,7 @@ class CgroupRuntime:
             return group, StopOutcome(
                 result=StopResult.REFUSED, why=f"the cgroup belongs to {owner}"
             )
-        group = find_cgroup(self._get_hierarchies(), path)
+        group = find_cgroup(mounts.locate(self._paths.cgroup), path)
         if (identity := self._identify(group, pod.name)) is None:
             return group, StopOutcome(result=StopResult.NOT_FOUND)
         current, _ = identity

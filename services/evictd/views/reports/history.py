@@ -215,11 +215,6 @@ def list_requesters(eviction: Eviction) -> tuple[str, ...]:
     return active or tuple(item.name for item in eviction.status.requesters)
 
 
-def last_responder(eviction: Eviction) -> str | None:
-    """Return the name of the last responder that started, or None if none did."""
-    return last_started_responder(eviction)
-
-
 def format_reason(eviction: Eviction) -> str:
     """Say why a workload was evicted; empty if no reason was given."""
     return describe_reason(eviction.status.reason)
@@ -257,7 +252,7 @@ def build_history_item(eviction: Eviction, restart_failure: str = "") -> Item:
             + summarize_warnings(status)
             + (" (simulated)" if is_simulated else ""),
             name_participants(list_requesters(eviction)) or EMPTY_CELL,
-            name_participant(last_responder(eviction) or EMPTY_CELL),
+            name_participant(last_started_responder(eviction) or EMPTY_CELL),
             EMPTY_CELL if seconds is None else format_duration(seconds),
             format_reason(eviction) or EMPTY_CELL,
         ),
