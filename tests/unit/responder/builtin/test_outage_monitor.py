@@ -465,6 +465,24 @@ async def test_victim_that_is_removed_with_its_project_is_a_routine_problem(
         assert list_removals(responder) == ["shop/web routine"] * ending.startswith("project")
 
 
+@pytest.mark.parametrize(("returns", "severity"), [(False, "routine"), (True, "urgent")])
+async def test_record_shows_a_stop_of_the_project_that_no_watch_has_seen(node, returns, severity):
+    async with node.run_responder() as responder:
+        await stop_web(node)
+        surroundings = Surroundings(project_stop_time=LoopClock(START).now().utc)
+        node.runtime.read_surroundings = AsyncMock(return_value=surroundings)
+        await sample(node, 10)
+        assert node.stopped().wait.code == "ProjectStopped"
+
+        if returns:
+            node.runtime.begin(DB)
+            node.runtime.read_surroundings = AsyncMock(return_value=Surroundings())
+            await sample(node, 10)
+        node.runtime.remove("shop", "web")
+        await sample(node, 10)
+        assert list_removals(responder) == [f"shop/web {severity}"]
+
+
 @pytest.mark.parametrize(("samples", "severity"), [(2, "urgent"), (5, "routine")])
 async def test_only_a_lasting_stop_of_the_project_ends_the_alarm(node, samples, severity):
     node.runtime.begin(DB)

@@ -18,6 +18,7 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import ExitStatus, OutageCause
 from evictd.core.workloads.pods import pod_reference
 from evictd.core.workloads.policy import RestorePolicy
+from evictd.core.workloads.restore_waits import WaitCode
 from evictd.responder.builtin.policy.watches import (
     Progress,
     Sample,
@@ -152,7 +153,15 @@ def follow_stops(
         if not (watch and is_current and watch.cause is OutageCause.STOP):
             state = drop_workload(state, pod)
             watch = _watch_stop(pod, records[name], (*recent, *stopped.values()))
-        watch = structs.replace(watch, peers=_list_peers(pod, recent) or watch.peers)
+
+        # A watch that begins after the project has stopped knows no peers, but the record tells.
+        wait = records[name].wait
+        watch = structs.replace(
+            watch,
+            peers=_list_peers(pod, recent) or watch.peers,
+            project_stopped=wait is not None and wait.code == WaitCode.PROJECT_STOPPED,
+        )
+
         # A record outlasts its container, so the wait for a successor may count from now.
         state = _put(state, Progress(watch=watch, absent_since_seconds=now.boot_seconds))
     return state
