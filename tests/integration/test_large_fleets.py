@@ -9,8 +9,10 @@ from pathlib import Path
 import pytest
 from tests.integration.doctor_runs import run_cli
 
+from evictd.cli.connection import warn_about_missing_nodes
 from evictd.client import Address, connect
 from evictd.doctor.probes import broker_connection
+from evictd.infra.bus.address import parse_address
 from evictd_schemas import Decision, Observation, topics
 from lab.mosquitto import Mosquitto
 
@@ -84,3 +86,13 @@ def test_commands_warn_if_the_broker_drops_nodes(
     assert "Traceback" not in result.stderr
     assert ("dropped the messages of at least 10 nodes" in result.stderr) is is_truncated
     assert ("max_queued_messages" in result.stderr) is is_truncated
+
+
+async def test_command_continues_if_the_check_for_dropped_nodes_cannot_connect(broker, capsys):
+    await publish_nodes(broker)
+    address = parse_address(broker.url)
+    async with connect(address) as cache:
+        await asyncio.to_thread(broker.kill)
+        await warn_about_missing_nodes(cache, address, 0.5)
+        assert len(cache.objects(topics.DECISION)) == NODES
+    assert "dropped" not in capsys.readouterr().err

@@ -8,7 +8,7 @@ import asyncio
 import logging
 import sys
 from collections.abc import AsyncIterator, Callable, Coroutine
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import wraps
@@ -23,7 +23,7 @@ from evictd.cli.options import config_option
 from evictd.cli.output import print_notice
 from evictd.cli.parameter_types import Command, Duration
 from evictd.client import Address, Cache
-from evictd.core.errors import InputError
+from evictd.core.errors import InputError, PeerError
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.infra import logs
 from evictd.infra.broker.acl import OPERATOR, USERS
@@ -106,13 +106,14 @@ async def warn_about_missing_nodes(cache: Cache, address: Address, seconds: floa
         return
 
     link = MqttLink(Router(), address, filters=[DECISION.everywhere()])
-    async with link.running(seconds):
-        received = {*cache.unreadable, *(entry.topic for entry in cache.objects(DECISION))}
-        if missing := link.ledger.received.keys() - received:
-            print_notice(
-                f"warning: {address.url} dropped the messages of at least {len(missing)} nodes; "
-                "raise its max_queued_messages and max_queued_bytes"
-            )
+    with suppress(PeerError):  # The command itself needs no second connection.
+        async with link.running(seconds):
+            received = {*cache.unreadable, *(entry.topic for entry in cache.objects(DECISION))}
+            if missing := link.ledger.received.keys() - received:
+                print_notice(
+                    f"warning: {address.url} dropped the messages of at least {len(missing)} "
+                    "nodes; raise its max_queued_messages and max_queued_bytes"
+                )
 
 
 def bus_options(
