@@ -295,7 +295,8 @@ class Controller:
             self._route(parsed, delivery)
 
     def _route(self, parsed: ParsedTopic[Any], delivery: Delivery) -> None:
-        self._track_report(parsed, delivery)
+        if parsed.kind is topics.REPORT:
+            self._router.index.track_report(delivery.topic, present=bool(delivery.payload))
         if self._startup.buffer(parsed.kind, delivery):
             return
 
@@ -329,10 +330,6 @@ class Controller:
         self._queue.add(self._router.route_observation(decoded))
         if decoded.message is None:
             self._release_node(node)
-
-    def _track_report(self, parsed: ParsedTopic[Any], delivery: Delivery) -> None:
-        if parsed.kind is topics.REPORT:
-            self._router.index.track_report(delivery.topic, present=bool(delivery.payload))
 
     def listed(self, listing: RetainedSnapshot) -> None:
         """Process the retained messages once all have arrived, then resume responder deadlines."""
