@@ -11,6 +11,8 @@ from evictd.infra.clock import SystemClock
 from evictd.infra.journal.store import Store
 from evictd.infra.worker.inbox import BATCH_KEYS_MAX, GATHER_SECONDS, Inbox
 from evictd.infra.worker.loop import run_steps
+from evictd.infra.worker.supervisor import _Supervisor
+from evictd_schemas.topics import WORKERS, Role
 
 
 @pytest.mark.looptime
@@ -92,3 +94,20 @@ async def test_only_the_ordinary_inputs_of_a_burst_wait_for_a_shared_commit(
     keys, feed_later, expected
 ):
     assert await run_burst(keys, feed_later) == [(0, 1), *expected]
+
+
+@pytest.mark.parametrize(
+    ("roles", "pauses_sending", "pauses_reading"),
+    [
+        (WORKERS, True, False),
+        ((Role.COLLECTOR,), False, True),
+        ((Role.COLLECTOR, Role.RESPONDER), False, False),
+    ],
+)
+def test_breach_postpones_only_traffic_that_the_stop_does_not_need(
+    roles, pauses_sending, pauses_reading
+):
+    link = Mock()
+    _Supervisor._prioritize_eviction(Mock(_link=link, _workers=dict.fromkeys(roles)))
+    assert link.outbox.pause.called == pauses_sending
+    assert link.read_pause.begin.called == pauses_reading
