@@ -48,8 +48,6 @@ from evictd.infra.bus.retained_message_sync import (
     Outgoing,
     UrgencyTest,
     ValidationHandler,
-    is_never_urgent,
-    skip_validation,
 )
 from evictd.infra.bus.router import Delivery, Router
 from evictd.infra.bus.sender import Sender
@@ -123,9 +121,9 @@ class MqttLink:
         filters: Sequence[str] = (),
         known: Mapping[str, Revision] | None = None,
         on_conflict: ConflictHandler = lambda _topic, _revision: True,
-        validate: ValidationHandler = skip_validation,
+        validate: ValidationHandler = lambda _delivery: None,
         report_edit: EditHandler = lambda _topic: None,
-        is_urgent: UrgencyTest = is_never_urgent,
+        is_urgent: UrgencyTest = lambda _topic, _payload: False,
     ) -> None:
         self._router = router
         self._address = address

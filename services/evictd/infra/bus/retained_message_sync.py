@@ -63,18 +63,13 @@ class Outgoing:
     number: int | None = None
 
 
-def is_never_urgent(_topic: str, _payload: bytes) -> bool:
-    """The default for processes whose messages are all equally important."""
-    return False
-
-
 class Outbox:
     """A FIFO send queue in which a retained message replaces a queued one on the same topic.
 
     In a congested queue, urgent retained messages go first.
     """
 
-    def __init__(self, is_urgent: UrgencyTest = is_never_urgent) -> None:
+    def __init__(self, is_urgent: UrgencyTest = lambda _topic, _payload: False) -> None:
         self._is_urgent = is_urgent
         self._waiting: OrderedDict[str | int, Outgoing] = OrderedDict()
         self._events: OrderedDict[int, None] = OrderedDict()
@@ -166,10 +161,6 @@ class Outbox:
             self._drained.set()
 
 
-def skip_validation(_delivery: Delivery) -> None:
-    """Do nothing. The default for processes that do not report invalid messages."""
-
-
 class Intake:
     """Passes the broker's messages to subscribers and repairs overwritten retained topics."""
 
@@ -181,7 +172,7 @@ class Intake:
         presence: Presence | None,
         on_conflict: ConflictHandler,
         *,
-        validate: ValidationHandler = skip_validation,
+        validate: ValidationHandler = lambda _delivery: None,
         report_edit: EditHandler = lambda _topic: None,
     ) -> None:
         self._router = router
