@@ -65,6 +65,21 @@ def test_second_cause_is_evicted_once_it_has_taken_the_freed_memory():
     assert host.run(900, 2) == ["job", "other"]
 
 
+def test_memory_that_another_workload_releases_does_not_hide_a_new_cause():
+    curves = {
+        "leak": ramp(10, 1_500, 565, 30),
+        "batch": lambda seconds: 9_000 if seconds < 590 else 10,
+        "job": JOB,
+    }
+    host = StarvingHost(curves, {"leak": {"priority": -2_000, "restore": "never"}}, free=1_500)
+    host.run(530, 10)
+    assert host.run(585, 1) == ["leak"]
+    assert host.harness.seconds > 555  # The starvation begins within a minute of this stop.
+
+    assert host.run(600, 1) == ["leak"]
+    assert host.run(700, 1) == ["leak", "job"]
+
+
 @pytest.mark.parametrize(
     ("curves", "fields", "options"),
     [

@@ -22,10 +22,16 @@ def assess_starvation(situation: Situation) -> StopCause | StopNothing:
     breach = situation.breach
     if (until := breach.find_futility_end(find_starved(situation))) is not None:
         return StopNothing(StarvationPersisted(until))
+
     for stop in reversed(breach.stops):
-        is_still_free = breach.sample.free >= stop.free_before + (stop.expected or 0) / 2
+        # The host's free memory alone would miss a cause's growth if another workload has shrunk.
+        seconds = elapsed_seconds(stop.observed, breach.sample.moment)
+        taken = sum(cause.growth.rise_within(seconds) for cause in breach.causes)
+        half = (stop.expected or 0) / 2
+        is_still_free = breach.sample.free >= stop.free_before + half and taken <= half
         if is_still_free and elapsed_seconds(stop.observed, breach.began) < REFILL_SECONDS:
             return StopNothing(StarvedIsRefilling(stop.pod))
+
     if situation.candidate_causes:
         return structs.replace(StopCause.of(situation), relief_to_yield=None)
     cause = _find_cause(situation)
