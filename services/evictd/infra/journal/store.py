@@ -407,11 +407,9 @@ def _add_history(connection: sqlite3.Connection, entries: tuple[HistoryEntry, ..
         )
 
 
-def _ignore(_problem: str) -> None:
-    """Skip a damaged row silently."""
-
-
-def read_history(path: Path, report: Report = _ignore, limit: int = HISTORY_MAX) -> list[Eviction]:
+def read_history(
+    path: Path, report: Report = lambda _problem: None, limit: int = HISTORY_MAX
+) -> list[Eviction]:
     """Return the finished Evictions, newest first. Raises `HostError` if the file is unreadable.
 
     A journal that predates the history table has none.
@@ -421,13 +419,13 @@ def read_history(path: Path, report: Report = _ignore, limit: int = HISTORY_MAX)
     return [*_decode(messages, Eviction, report).values()]
 
 
-def read_states(path: Path, state: type[S], report: Report = _ignore) -> dict[str, S]:
+def read_states(path: Path, state: type[S], report: Report = lambda _problem: None) -> dict[str, S]:
     """Read a worker's saved state for each object from its SQLite file. Raises `HostError`."""
     rows = _read_table(path, "rows", report)
     return _decode(((key, text) for key, text, *_ in rows if text is not None), state, report)
 
 
-def read_events(path: Path, report: Report = _ignore) -> list[Event]:
+def read_events(path: Path, report: Report = lambda _problem: None) -> list[Event]:
     """Return the recent events stored in the journal's rows, oldest first. Raises `HostError`."""
     rows = sorted(_read_table(path, "rows", report), key=lambda row: row[3])
     steps = _decode(((key, text) for key, _, text, _ in rows), list[_EventEffect], report)

@@ -191,6 +191,8 @@ class CgroupRuntime:
         self._run_blocking = limit_threads(run_blocking)
         self._stops: dict[PodReference, CgroupStop] = {}
         self._oom_kills = OomKillTracker(self._paths.proc)
+        self._hierarchies: mounts.Hierarchies | None = None
+        """The mounts that the last listing found, which a stop need not look for again."""
         self._cache = CgroupCache()
         self._listing = Listing()
         self._settings_generation = self._listed_generation = 0
@@ -250,7 +252,7 @@ class CgroupRuntime:
     def _read_unmanaged(self, name: str) -> Workload | None:
         if find_owner(f"{self._parent}/{name}", systemd_booted=is_systemd_booted(self._paths.run)):
             return None
-        return self._read_workload(mounts.locate(self._paths.cgroup), name)
+        return self._read_workload(self._hierarchies or mounts.locate(self._paths.cgroup), name)
 
     async def watch(self) -> AsyncIterator[Change]:
         """Yield an event whenever a child cgroup starts or stops running."""
@@ -340,7 +342,7 @@ class CgroupRuntime:
             return self._listing
 
     def _read_listing(self, expire_share: float = 0.0) -> Listing:
-        hierarchies = mounts.locate(self._paths.cgroup)
+        hierarchies = self._hierarchies = mounts.locate(self._paths.cgroup)
         if not hierarchies.roots:
             problem = f"{UNWATCHED}: no cgroup file system is mounted at {self._paths.cgroup}"
             return Listing(complete=False, problems=(problem,))
@@ -469,7 +471,7 @@ class CgroupRuntime:
             return group, StopOutcome(
                 result=StopResult.REFUSED, why=f"the cgroup belongs to {owner}"
             )
-        group = find_cgroup(mounts.locate(self._paths.cgroup), path)
+        group = find_cgroup(self._hierarchies or mounts.locate(self._paths.cgroup), path)
         if (identity := self._identify(group, pod.name)) is None:
             return group, StopOutcome(result=StopResult.NOT_FOUND)
         current, _ = identity
