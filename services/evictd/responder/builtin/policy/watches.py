@@ -148,7 +148,7 @@ def advance_stopped(
     if is_project_stopped and not sample.is_complete:
         return progress
 
-    # The wait begins anew when the project stops or returns, so a peer's restart changes nothing.
+    # Restart the timer when the project stops or starts, so that a peer's restart has no effect.
     is_unchanged = is_project_stopped == progress.is_project_stopped
     since = _keep_start(progress.absent_since_seconds if is_unchanged else None, now)
     is_due = now.boot_seconds - since >= SUCCESSOR_SECONDS
