@@ -19,6 +19,7 @@ from evictd.runtimes import Workload
 from evictd.runtimes.settings import WorkloadSettings
 from evictd.runtimes.systemd import Manager, SystemdPaths, SystemdRuntime
 from evictd.runtimes.systemd import runtime as systemd_runtime
+from lab.worker_processes import until
 
 UNITS = Path("/run/systemd/system")
 COMMANDS = Path("/run/scenarios")
@@ -26,6 +27,7 @@ NAMES = ("web", "api", "db", "slow", "quick", *STARTS)
 """The workload names used by the runtime contract."""
 EXITS_ON_SIGTERM = "exec sleep 1000\n"
 IGNORES_SIGTERM = "trap '' TERM\nwhile :; do sleep 1; done\n"
+EXITS_ON_SIGUSR1 = 'trap "exit $1" USR1\ntouch "$0.$INVOCATION_ID"\nsleep 1000 & wait\n'
 FILES = {
     **{f"{name}.service": {"ExecStart": f"/bin/sh {COMMANDS}/{name}"} for name in NAMES},
     "scenario-graceful@.service": {"ExecStart": "/bin/sleep 1000"},
@@ -41,6 +43,10 @@ FILES = {
         "ExecStart": f"/bin/sh {COMMANDS}/deaf",
         "Restart": "always",
         "RestartSec": "10ms",
+    },
+    "scenario-worker@.service": {
+        "ExecStart": f"/bin/sh {COMMANDS}/worker %i",
+        "Restart": "always",
     },
     "scenario-brief.service": {"ExecStart": f"/bin/sh {COMMANDS}/deaf", "TimeoutStopSec": "2"},
     "scenario-after.service": {
@@ -117,6 +123,7 @@ def files() -> Iterator[None]:
     UNITS.mkdir(parents=True, exist_ok=True)
     COMMANDS.mkdir()
     (COMMANDS / "deaf").write_text(IGNORES_SIGTERM)
+    (COMMANDS / "worker").write_text(EXITS_ON_SIGUSR1)
     for name, settings in FILES.items():
         lines = "".join(f"{key}={value}\n" for key, value in settings.items())
         section = SECTIONS[Path(name).suffix]
@@ -377,17 +384,43 @@ async def test_many_units_are_shown_in_one_call() -> None:
     assert len({unit.invocation_id for unit in shown}) == 20
 
 
+def run_in_sandbox(program: str) -> subprocess.CompletedProcess[str]:
+    """Run Python code with the sandboxing settings of the shipped unit."""
+    lines = SERVICE.read_text().splitlines()
+    arguments = [f"--property={line}" for line in lines if line.partition("=")[0] in HARDENING_KEYS]
+    command = ("systemd-run", "--pipe", "--wait", *arguments, sys.executable, "-c", program)
+    return subprocess.run(command, capture_output=True, text=True, timeout=100, check=False)
+
+
 async def test_units_can_be_stopped_and_started_from_the_shipped_sandbox() -> None:
     name = "scenario-deaf@1.service"
     await off_loop(systemctl, "start", name)
-    lines = (await off_loop(SERVICE.read_text)).splitlines()
-    arguments = [f"--property={line}" for line in lines if line.partition("=")[0] in HARDENING_KEYS]
     program = (
         "import asyncio; from evictd.runtimes.systemd import Manager; manager = Manager();"
         "print(asyncio.run(manager.available()));"
         f"print(asyncio.run(manager.stop({name!r}, 1)).result.value);"
         f"print(asyncio.run(manager.start({name!r})).result.value)"
     )
-    command = ("systemd-run", "--pipe", "--wait", *arguments, sys.executable, "-c", program)
-    finished = await off_loop(subprocess.run, command, capture_output=True, text=True, timeout=100)
+    finished = await off_loop(run_in_sandbox, program)
     assert finished.stdout.split("\n")[:3] == ["True", "gone", "started"], finished.stderr
+
+
+@pytest.mark.parametrize("code", [0, 3])
+def test_restart_after_a_clean_exit_is_told_from_a_crash(code: int) -> None:
+    name = f"scenario-worker@{code}.service"
+
+    def has_set_trap() -> bool:
+        return (COMMANDS / f"worker.{unit_property(name, 'InvocationID')}").exists()
+
+    systemctl("start", name)
+    until("the worker is ready", has_set_trap)
+    systemctl("kill", "--kill-who=main", "--signal=SIGUSR1", name)
+    until("it runs again", lambda: unit_property(name, "NRestarts") == "1")
+    until("the next instance is ready", has_set_trap)
+
+    finished = run_in_sandbox(
+        "import asyncio; from evictd.runtimes.systemd import Manager, exits;"
+        f"status = asyncio.run(exits.read_unit_exit(Manager(), {name!r}));"
+        "print(status.kind.value, status.follows_clean_exit)"
+    )
+    assert finished.stdout.split() == ["running", str(code == 0)], finished.stderr

@@ -42,6 +42,7 @@ OUTPUT_BYTES_MAX = 4 << 20
 """Output limit per `systemctl` call. Each unit takes about 2 KiB."""
 STDERR_CHARACTERS_MAX = 300
 """Length limit for `systemctl` errors, enough for the unit name and the cause after it."""
+JOURNAL_OPTIONS = ("--quiet", "--boot", "--lines=10", "--output=cat", "--output-fields=MESSAGE_ID")
 
 INHERITED_VARIABLES = (
     "PATH",
@@ -99,7 +100,7 @@ class Systemctl:
 
     def __init__(self, program: str = "systemctl", *, of_user: bool = False) -> None:
         self._program = program
-        self._options = ("--user",) if of_user else ()
+        self._of_user = of_user
         self._throttle = Throttle(CONCURRENT_CALLS)
 
     async def run(
@@ -110,22 +111,36 @@ class Systemctl:
         Killing it does not cancel a job that systemd has queued. Raises `HostError` if the program
         cannot be run, and `PeerError` on a timeout or excessive output.
         """
-        async with nullcontext() if seconds is None else self._throttle.slot():
-            return await self._run(verb, arguments, seconds)
+        scope = ("--user",) if self._of_user else ()
+        command = (self._program, *scope, "--no-pager", "--no-ask-password", verb, *arguments)
+        return await self._run(f"systemctl {verb}", command, seconds)
+
+    async def read_journal(self, name: str, message_ids: Sequence[str]) -> list[str]:
+        """Return the IDs of a unit's latest journal entries of the given kinds, oldest first.
+
+        The result is empty if the journal cannot be read. Raises like `run`.
+        """
+        command = (
+            str(Path(self._program).with_name("journalctl")),
+            *JOURNAL_OPTIONS,
+            f"--user-unit={name}" if self._of_user else f"--unit={name}",
+            *(f"MESSAGE_ID={message_id}" for message_id in message_ids),
+        )
+        return (await self._run("journalctl", command, SYSTEMCTL_TIMEOUT_SECONDS)).output.split()
 
     async def _run(
-        self, verb: str, arguments: Sequence[str], seconds: float | None
+        self, title: str, command: tuple[str, ...], seconds: float | None
     ) -> SystemctlResult:
-        command = (self._program, *self._options, "--no-pager", "--no-ask-password", verb)
-        process = await _spawn((*command, *arguments))
-        try:
-            with anyio.fail_after(seconds):
-                return await _collect_result(process)
-        except TimeoutError as error:
-            raise PeerError(f"systemctl {verb}: no response within {seconds:g} s") from error
-        finally:
-            with anyio.CancelScope(shield=True):
-                await _kill_and_close(process)
+        async with nullcontext() if seconds is None else self._throttle.slot():
+            process = await _spawn(command)
+            try:
+                with anyio.fail_after(seconds):
+                    return await _collect_result(process)
+            except TimeoutError as error:
+                raise PeerError(f"{title}: no response within {seconds:g} s") from error
+            finally:
+                with anyio.CancelScope(shield=True):
+                    await _kill_and_close(process)
 
 
 def build_environment(parent: Mapping[str, str]) -> dict[str, str]:
@@ -343,7 +358,7 @@ class Manager:
         run_path: Path = Path("/run"),
         run_blocking: RunBlocking = in_thread,
     ) -> None:
-        self._systemctl = systemctl or Systemctl()
+        self.systemctl = systemctl or Systemctl()
         self._run_path = run_path
         self._run_blocking = run_blocking
         self._stops: dict[str, UnitStop] = {}
@@ -354,7 +369,7 @@ class Manager:
         if not await self._run_blocking(partial(is_systemd_booted, self._run_path)):
             return False
         try:
-            result = await self._systemctl.run("show", "--property=Version")
+            result = await self.systemctl.run("show", "--property=Version")
         except EvictdError:
             return False
         return result.code == 0 and result.output.startswith("Version=")
@@ -370,7 +385,7 @@ class Manager:
         properties = f"--property={','.join(units.PROPERTIES)}"
         is_single = len(names) == 1 and units.check_unit_name(names[0]) is None
         seconds = SYSTEMCTL_TIMEOUT_SECONDS if is_single else SHOW_MANY_SECONDS
-        result = await self._systemctl.run("show", properties, "--", *names, seconds=seconds)
+        result = await self.systemctl.run("show", properties, "--", *names, seconds=seconds)
         if result.code != 0:
             raise PeerError(f"systemctl show: {result.complaint or f'exit code {result.code}'}")
         return units.parse_units(result.output)
@@ -401,7 +416,7 @@ class Manager:
         if running is not None:
             return await running.join(grace_seconds)
         poll = self._poll if len(self._stops) >= BLOCKING_STOPS_MAX else None
-        operation = UnitStop(stop_set, self._systemctl, self.show, poll)
+        operation = UnitStop(stop_set, self.systemctl, self.show, poll)
         self._stops[stop_set.unit.id] = operation
         try:
             return await operation.run(grace_seconds)
@@ -459,7 +474,7 @@ class Manager:
             )
             return StartOutcome(result=StartResult.REFUSED, why=why)
         try:
-            result = await self._systemctl.run("start", "--", name, seconds=START_SECONDS)
+            result = await self.systemctl.run("start", "--", name, seconds=START_SECONDS)
         except PeerError as error:  # the unit may be running despite the timeout
             result = SystemctlResult(code=1, complaint=str(error))
         current = await self._show_one(name)

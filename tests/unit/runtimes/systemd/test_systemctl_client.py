@@ -10,7 +10,7 @@ from tests.waiting import until
 
 from evictd.core.effects import StartResult, StopOutcome, StopResult
 from evictd.core.errors import HostError, PeerError
-from evictd.runtimes.systemd import Manager, Systemctl, protected_units, systemctl_client
+from evictd.runtimes.systemd import Manager, Systemctl, exits, protected_units, systemctl_client
 from evictd.runtimes.systemd.systemctl_client import build_environment
 from evictd.runtimes.systemd.units import StopSet, check_unit_name, parse_timespan, parse_units
 
@@ -290,3 +290,33 @@ def test_valid_unit_names_are_accepted(name: str) -> None:
 def test_every_pattern_of_the_table_has_a_reason() -> None:
     assert all(why and patterns for why, patterns in protected_units.PROTECTED_UNITS)
     assert protected_units.check_names(("batch.service",)) is None
+
+
+@pytest.mark.parametrize(
+    ("journal", "is_clean"),
+    [
+        ("started restart started", True),
+        ("started failed restart started restart", True),
+        ("failed started restart started", True),
+        ("started restart started failed restart started", False),
+        ("started failed restart started failed", False),
+        ("restart started", False),
+        ("", False),
+        (None, False),
+    ],
+)
+async def test_journal_tells_how_a_restarted_unit_had_exited(host, journal, is_clean):
+    await host.unit("worker.service", Restart="always", NRestarts="2")
+    if journal is not None:
+        ids = {
+            "started": exits.UNIT_STARTED,
+            "failed": exits.UNIT_FAILED,
+            "restart": exits.RESTART_SCHEDULED,
+        }
+        entries = " ".join(ids[word] for word in journal.split())
+        program = anyio.Path(host.program).with_name("journalctl")
+        await program.write_text(f"#!/bin/sh\nprintf '%s\\n' {entries}\n")
+        await program.chmod(0o755)
+
+    status = await exits.read_unit_exit(host.manager, "worker.service")
+    assert (status.kind, status.follows_clean_exit) == ("running", is_clean)
