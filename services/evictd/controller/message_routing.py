@@ -393,7 +393,8 @@ class ObservationCache:
         node, namespace, name, uid = key.split("/")
         target = PodReference(namespace=namespace, name=name, uid=uid)
         pod = self._pods.get(node, PodList()).find(target)
-        return None if pod is None else _without_statistics(pod)
+        # Statistics change constantly, and do not affect the controller.
+        return None if pod is None else structs.replace(pod, stats=None)
 
     def drop(self, key: str) -> None:
         """Forget a pod's last reported data, so that the next pod list counts as a change to it."""
@@ -415,11 +416,6 @@ class ObservationCache:
 
 def _is_present(key: str, observed: PodObserved) -> bool:
     return observed.pod is not None and observed.pod.uid == parse_key(key).uid
-
-
-def _without_statistics(pod: Pod) -> Pod:
-    """Strip a pod's statistics, which change constantly and do not affect the controller."""
-    return structs.replace(pod, stats=None)
 
 
 class InboxEntry(Struct, frozen=True, kw_only=True):

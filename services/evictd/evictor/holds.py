@@ -102,7 +102,7 @@ class HoldKeeper:
     def receive_command(self, topic: str, decoded: DecodedMessage) -> None:
         """Apply a command or its deletion. A retained one replaces a hold only in `reconcile`."""
         node = decoded.parsed_topic.node
-        name = _name_of(topic)
+        name = "/".join(topic.split("/")[-3:])
         command = decoded.message
         if any(map(topics.segment_problem, decoded.parsed_topic.names.values())):
             self._apply(node, topic, command)  # such a name could not be read back
@@ -231,7 +231,3 @@ class HoldKeeper:
             and is_hold_active(command, self._context.clock.now().utc)
             and len((command.target or "").encode()) <= TARGET_BYTES_MAX
         )
-
-
-def _name_of(topic: str) -> str:
-    return "/".join(topic.split("/")[-3:])

@@ -416,7 +416,8 @@ def _describe_differences(line: RecordedMessage, recomputed: Struct) -> Iterator
     recorded, replayed = (_comparable(item, payload) for item in (original, recomputed))
     for name in recorded | replayed:
         if name not in IGNORED_FIELDS and recorded.get(name) != replayed.get(name):
-            yield f"{name}: live {_json(recorded.get(name))}, replayed {_json(replayed.get(name))}"
+            live, replay = map(msgspec.json.encode, (recorded.get(name), replayed.get(name)))
+            yield f"{name}: live {live.decode()}, replayed {replay.decode()}"
 
 
 def _comparable(value: Any, payload: Any) -> Any:
@@ -441,7 +442,3 @@ def _comparable(value: Any, payload: Any) -> Any:
         items = iter(payload if isinstance(payload, list) else ())
         return [_comparable(item, next(items, None)) for item in value]
     return msgspec.to_builtins(value)
-
-
-def _json(value: Any) -> str:
-    return msgspec.json.encode(value).decode()

@@ -177,7 +177,8 @@ def format_table(
 ) -> str:
     """Format time, signals, conditions and decisions as a table. `wide` adds explanations."""
     names = select_columns(scenario.rules, entries)
-    rows = [_header(names), *(_format_cells(names, entry) for entry in entries)]
+    header = ["TIME", *names, "CONDITIONS", "DECISION"]
+    rows = [header, *(_format_cells(names, entry) for entry in entries)]
     widths = [max(len(row[column]) for row in rows) for column in range(len(rows[0]))]
     lines = [scenario.title, ""] if scenario.title else []
     lines.append(_align_row(rows[0], widths))
@@ -255,10 +256,6 @@ def _format_request(request: RequestSummary) -> str:
     grace = request.grace_seconds
     when = "with its own grace period" if grace is None else f"in {grace} s"
     return f"{request.pod} {'(dry run)' if request.dry_run else when}"
-
-
-def _header(names: Sequence[str]) -> list[str]:
-    return ["TIME", *names, "CONDITIONS", "DECISION"]
 
 
 def _format_cells(names: Sequence[str], entry: TimelineEntry) -> list[str]:

@@ -184,9 +184,7 @@ def with_storage(pod: Pod, storage: Mapping[str, DiskUsage]) -> Pod:
     if volumes := (*usage.volumes, *large_layer, *usage.deleted):
         statistics = structs.replace(statistics, volume=volumes, written_bytes=usage.written_bytes)
         pod = structs.replace(pod, stats=statistics)
-    if usage.layer is None and usage.logs is None:
-        return pod
-    if len(statistics.containers) > 1:
+    if (usage.layer is None and usage.logs is None) or len(statistics.containers) > 1:
         return pod
     container = next(iter(statistics.containers), ContainerStatistics(name=pod.name))
     container = structs.replace(container, rootfs=usage.layer, logs=usage.logs)

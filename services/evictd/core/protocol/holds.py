@@ -5,6 +5,7 @@ rules, so they cannot disagree.
 """
 
 from collections.abc import Iterable
+from contextlib import suppress
 from datetime import UTC, datetime
 from enum import StrEnum
 
@@ -112,10 +113,8 @@ def _parse_commands(text: str, modified: datetime) -> tuple[OperatorCommand, ...
 
 
 def _parse_expiry(text: str, modified: datetime) -> datetime | None:
-    try:
+    with suppress(DurationError, OverflowError):
         return add_seconds(modified, parse_duration(text))
-    except (DurationError, OverflowError):
-        pass
     try:
         time = datetime.fromisoformat(text)
     except ValueError:

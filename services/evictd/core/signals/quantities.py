@@ -330,17 +330,14 @@ def _parse_float(literal: str) -> float | None:
         return float(literal)
     digits = literal.replace("_", "")
     if _DECIMAL_LITERAL.fullmatch(literal):
-        return _finite_or_none(float(digits))
+        number = float(digits)
+        return None if isinf(number) else number
     if _HEX_LITERAL.fullmatch(literal):
         try:
             return float.fromhex(digits)
         except OverflowError:
             return None
     return None
-
-
-def _finite_or_none(number: float) -> float | None:
-    return None if isinf(number) else number
 
 
 def _to_fraction(text: str, percent: float) -> float:

@@ -65,6 +65,9 @@ GRACE_SECONDS_MAX = 86_400
 QUOTED_LENGTH_MAX = 80
 """How much of a label's name or value a message repeats."""
 
+FOREIGN_SYNTAX = re.compile(r"""[][;"']""")
+"""Finds what is left over from another list syntax, such as `["db"]` or `db;cache`."""
+
 
 class LabelSettings(Struct, frozen=True, kw_only=True):
     """Parsed `evictd.*` labels.
@@ -199,7 +202,9 @@ class _ValueParser:
             return None
         names = [name for name in map(str.strip, text.split(",")) if name]
         valid = [
-            name for name in names if DEPENDENCY_NAME.fullmatch(name) and not _has_separator(name)
+            name
+            for name in names
+            if DEPENDENCY_NAME.fullmatch(name) and not FOREIGN_SYNTAX.search(name)
         ]
         if valid != names:
             self._reject(DEPENDS_ON, "expected names such as db or shop/db, separated by commas")
@@ -246,8 +251,3 @@ class _ValueParser:
         if not responders and not invalid:
             self._reject(RESPONDERS, "expected domain/name or domain/name:priority")
         return responders
-
-
-def _has_separator(name: str) -> bool:
-    """Whether the name is left over from another list syntax, such as `["db"]` or `db;cache`."""
-    return re.search(r"""[][;"']""", name) is not None

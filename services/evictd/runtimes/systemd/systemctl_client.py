@@ -341,11 +341,6 @@ class UnitStop(StopOperation):
         return current.down or current.invocation_id != self._unit.invocation_id
 
 
-async def allow_stop(stop_set: StopSet) -> None:
-    """Allow every stop. This is the default for callers that have already checked the unit."""
-    del stop_set
-
-
 class Manager:
     """Client for the host's systemd, or for the user's with `Systemctl(of_user=True)`.
 
@@ -398,12 +393,12 @@ class Manager:
         return await resolve_stop_sets(self.show, await self.show(names))
 
     async def stop(
-        self, name: str, grace_seconds: int | None, check: StopCheck = allow_stop
+        self, name: str, grace_seconds: int | None, check: StopCheck | None = None
     ) -> StopOutcome:
         """Stop a unit or a whole slice and confirm that it has stopped.
 
         Processes that outlast the grace period are killed; None uses the unit's `TimeoutStopSec`.
-        `judge` can veto the stop. Concurrent calls use the earliest deadline and return the same
+        `check` can veto the stop. Concurrent calls use the earliest deadline and return the same
         outcome. Errors are returned in the outcome, not raised.
         """
         try:
@@ -439,7 +434,7 @@ class Manager:
             return StartOutcome(result=StartResult.FAILED, why=str(error))
 
     async def _check_stop_target(
-        self, name: str, check: StopCheck
+        self, name: str, check: StopCheck | None
     ) -> tuple[StopSet | None, StopOutcome | None]:
         """Check that a systemd unit is running and that stopping it would affect no protected unit.
 
@@ -457,7 +452,8 @@ class Manager:
             if current.cut
             else protected_units.check_stop_set(stop_set)
         )
-        return (stop_set, await check(stop_set)) if why is None else (None, _refuse(why))
+        veto = await check(stop_set) if check and why is None else None
+        return (stop_set, veto) if why is None else (None, _refuse(why))
 
     async def _start_and_confirm(self, name: str) -> StartOutcome:
         unit = await self._show_one(name)

@@ -75,8 +75,9 @@ def suggest_entries(
             entry = find_entry(configuration, pod)
             is_listed = entry is not None and not is_auxiliary(configuration.workloads[entry])
             is_other_service = any(name in services for name in pod.aliases if name != service)
+            is_own = pod.managed_by in OWN_COMPONENTS
             # A build is running by chance, and the entry for an alias covers this workload too.
-            if not (is_listed or is_other_service or is_build(pod) or _is_own(pod)):
+            if not (is_listed or is_other_service or is_build(pod) or is_own):
                 name = name_entry(pod)
                 if entry is not None and not _is_for_service(entry, pod):
                     name = f"{pod.namespace}/{pod.replica_name or pod.name}"
@@ -128,10 +129,6 @@ def list_partly_protected(configuration: Configuration, pods: Sequence[Pod]) -> 
 
 def _protects(configuration: Configuration, entry: str | None) -> bool:
     return entry is not None and is_protection(configuration.workloads[entry])
-
-
-def _is_own(pod: Pod) -> bool:
-    return pod.managed_by in OWN_COMPONENTS
 
 
 def _is_for_service(pattern: str, pod: Pod) -> bool:

@@ -286,7 +286,7 @@ class ImageUsageTracker:
         resume_event = self._resume_event
         if resume_event is None:
             await self._record_use(event)
-        elif _is_same_event(event, resume_event):
+        elif _identify_event(event) == resume_event:
             self._resume_event, self._buffered = None, []
             self._mark_gap_resolved()
         else:
@@ -371,7 +371,3 @@ def _seconds_since(event: EngineEvent) -> float:
 
 def _identify_event(event: EngineEvent) -> LastEvent:
     return LastEvent(time_nano=event.time_nano, action=event.action, container_id=event.actor.id)
-
-
-def _is_same_event(event: EngineEvent, resume_event: LastEvent) -> bool:
-    return _identify_event(event) == resume_event
