@@ -51,7 +51,9 @@ def add_node(directory: Path, name: str) -> None:
     click.echo(fleet.add(Login(name=name, role=LoginRole.NODE)))
     _reload(fleet)
     print_notice(f"copy the file to {name} and run: evictd up --config evictd.yaml")
-    print_notice("if the node already has a file with other settings, copy only the bridge section")
+    print_notice(
+        "if the node already has a file with other settings, add `node` and `bridge` to it"
+    )
 
 
 @fleet_command.command("add-login")

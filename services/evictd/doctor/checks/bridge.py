@@ -17,7 +17,10 @@ def check_bridge(facts: BridgeFacts) -> Finding:
     """Report whether the node's messages reach the central broker."""
     means = "the center cannot see or control this node; local evictions continue"
     if facts.failure is not None:
-        remedy = "check the network, the `bridge` settings, and that the node is not revoked"
+        remedy = (
+            "check that the central broker runs and is reachable, that the `bridge` settings are "
+            "right, and that the node is not revoked"
+        )
         return problem("bridge", facts.failure, means=means, remedy=remedy)
     if not facts.is_reporting:
         return problem(
