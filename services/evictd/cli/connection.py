@@ -12,6 +12,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import wraps
+from operator import attrgetter
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -22,17 +23,17 @@ from evictd.cli.config_loading import load_running_config
 from evictd.cli.options import config_option
 from evictd.cli.output import print_notice
 from evictd.cli.parameter_types import Command, Duration
-from evictd.client import Address, Cache
+from evictd.client import Address, Cache, CacheEntry
 from evictd.core.errors import InputError, PeerError
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.infra import logs
 from evictd.infra.broker.acl import OPERATOR, USERS
-from evictd.infra.bus import Router
+from evictd.infra.bus import Delivery, Router
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.concurrency import in_thread
 from evictd.infra.tuning.gc_tuning import raise_gc_threshold
 from evictd_schemas.configuration import Configuration
-from evictd_schemas.topics import DECISION, segment_problem
+from evictd_schemas.topics import DECISION, OBSERVATION, PRESSURE, WORKER, Topic, segment_problem
 
 ALL_NODES = "+"
 
@@ -40,8 +41,10 @@ ALL_NODES = "+"
 T = TypeVar("T")
 CONNECT_SECONDS = 5.0
 """How long the broker may be silent until the command has received all retained messages."""
-CHECKED_NODES_MIN = 10
-"""With fewer nodes, a command does not spend another connection on looking for missing ones."""
+CHECK_QUIET_SECONDS = 0.02
+"""Every command waits for the check for dropped messages, so it ends after a short pause."""
+NODE_STATE: tuple[Topic[Any], ...] = (OBSERVATION, PRESSURE, WORKER)
+"""Without one of these messages, a running node looks unhealthy or empty."""
 INTERRUPTED = 130
 """Exit code after Ctrl-C."""
 READ_ONLY_USERS = frozenset(USERS) - {OPERATOR}
@@ -88,7 +91,7 @@ class BusOptions:
         logs.configure(worker="reader", node=self.node or "", level=logging.CRITICAL)
         raise_gc_threshold()  # halves the time to decode a large fleet's messages
         async with connect_client(configuration, address, self.node or ALL_NODES, timeout) as cache:
-            await warn_about_missing_nodes(cache, address, timeout)
+            await warn_about_dropped_messages(cache, address, self.node or ALL_NODES)
             yield cache
 
     @property
@@ -97,23 +100,37 @@ class BusOptions:
         return CONNECT_SECONDS if self.timeout is None else self.timeout
 
 
-async def warn_about_missing_nodes(cache: Cache, address: Address, seconds: float) -> None:
+async def warn_about_dropped_messages(cache: Cache, address: Address, scope: str) -> None:
     """Warn if the broker has dropped the retained messages that overflowed its queue.
 
-    MQTT does not report that. Every node has one small Decision, so those alone still fit.
+    MQTT does not report that. The loss is at the end, so this asks again for each node's small
+    Decision, and for the state of the node that arrived last, beginning with what it lacks.
     """
-    if len(cache.objects(DECISION)) < CHECKED_NODES_MIN:
-        return
+    listed = [entry for entry in _list_node_state(cache) if entry.listed]
+    last_node = max(listed, key=attrgetter("received_seconds")).place.node if listed else scope
+    kinds = sorted(NODE_STATE, key=lambda kind: len(cache.objects(kind, last_node)))
+    filters = [DECISION.everywhere(scope), *(kind.everywhere(last_node) for kind in kinds)]
 
-    link = MqttLink(Router(), address, filters=[DECISION.everywhere()])
+    router = Router()
+    link = MqttLink(router, address, filters=filters, quiet_seconds=CHECK_QUIET_SECONDS)
     with suppress(PeerError):  # The command itself needs no second connection.
-        async with link.running(seconds):
-            received = {*cache.unreadable, *(entry.topic for entry in cache.objects(DECISION))}
-            if missing := link.ledger.received.keys() - received:
-                print_notice(
-                    f"warning: {address.url} dropped the messages of at least {len(missing)} "
-                    "nodes; raise its max_queued_messages and max_queued_bytes"
-                )
+        async with link.running(CONNECT_SECONDS):
+            pass
+
+    # Another cache ignores the same messages as the first, such as invalid ones.
+    dropped = Cache(Router())
+    for topic in router.retained.keys() - {entry.topic for entry in _list_node_state(cache)}:
+        dropped.deliver(Delivery(topic=topic, payload=router.retained[topic]))
+    if count := len({entry.place.node for entry in _list_node_state(dropped)}):
+        print_notice(
+            f"warning: {address.url} dropped the messages of at least {count} "
+            f"{'node' if count == 1 else 'nodes'}, so this output may be wrong; "
+            "raise its max_queued_messages and max_queued_bytes"
+        )
+
+
+def _list_node_state(cache: Cache) -> list[CacheEntry[Any]]:
+    return [entry for kind in (DECISION, *NODE_STATE) for entry in cache.objects(kind)]
 
 
 def bus_options(

@@ -15,7 +15,7 @@ from evictd.app.credentials import connect_client, operator_address
 from evictd.app.host_discovery import local_node_name
 from evictd.app.node_settings_lookup import rules_for_observation, rules_on_bus
 from evictd.cli.config_loading import load_active_config
-from evictd.cli.connection import ALL_NODES, warn_about_missing_nodes
+from evictd.cli.connection import ALL_NODES, warn_about_dropped_messages
 from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Command, Duration
 from evictd.client import Cache
@@ -187,7 +187,7 @@ async def _fetch_snapshot(
     logs.configure(worker="reader", node=node, level=logging.CRITICAL)
     address = operator_address(configuration)
     async with connect_client(configuration, address, ALL_NODES, seconds) as cache:
-        await warn_about_missing_nodes(cache, address, seconds)
+        await warn_about_dropped_messages(cache, address, ALL_NODES)
         observation = (
             cache.get(topics.OBSERVATION, node)
             if before_stops

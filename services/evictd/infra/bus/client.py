@@ -333,7 +333,10 @@ def drop_connection(client: Client) -> None:
 
 
 async def wait_for_snapshot(
-    client: Client, last_seconds: Callable[[], float], reply_seconds: float
+    client: Client,
+    last_seconds: Callable[[], float],
+    reply_seconds: float,
+    quiet_seconds: float = QUIET_SECONDS,
 ) -> None:
     """Wait for a pause in the retained messages that lasts through a round trip to the broker.
 
@@ -342,7 +345,7 @@ async def wait_for_snapshot(
     broker acknowledges any UNSUBSCRIBE.
     """
     while True:
-        await wait_until_quiet(last_seconds)
+        await wait_until_quiet(last_seconds, quiet_seconds)
         latest_seconds = last_seconds()
         await client.unsubscribe(UNUSED_FILTER, timeout=reply_seconds)
         if last_seconds() == latest_seconds:

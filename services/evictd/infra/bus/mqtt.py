@@ -124,7 +124,10 @@ class MqttLink:
         validate: ValidationHandler = lambda _delivery: None,
         report_edit: EditHandler = lambda _topic: None,
         is_urgent: UrgencyTest = lambda _topic, _payload: False,
+        quiet_seconds: float = QUIET_SECONDS,
     ) -> None:
+        self._quiet_seconds = quiet_seconds
+        """The pause after which a reader assumes that it has all retained messages."""
         self._router = router
         self._address = address
         self._presence = presence
@@ -376,7 +379,9 @@ class MqttLink:
         if all_filters := (*peer_topics, *filters):
             await subscribe(client, all_filters, no_local=True, seconds=SNAPSHOT_TIMEOUT_SECONDS)
         if self._presence is None:
-            await wait_for_snapshot(client, lambda: self.intake.listed_at, SNAPSHOT_TIMEOUT_SECONDS)
+            await wait_for_snapshot(
+                client, lambda: self.intake.listed_at, SNAPSHOT_TIMEOUT_SECONDS, self._quiet_seconds
+            )
         else:
             await self._await_marker(client, self._presence, status)
             await wait_until_quiet(lambda: self.intake.listed_at, MARKER_QUIET_SECONDS)
