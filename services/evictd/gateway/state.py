@@ -38,6 +38,7 @@ from evictd.views.resources.workloads import find_evicting_uids
 from evictd_schemas import GrowthForecast, Observation, SuspectedLeak, topics
 from evictd_schemas.configuration import Configuration
 
+DISCONNECTED = "the gateway is not connected to the broker"
 NODES_MAX = 10_000
 """Further nodes are not shown."""
 
@@ -117,7 +118,12 @@ class GatewayState:
 
     def read_node(self, node: str) -> NodeState:
         present = read_node_state(self.cache, node, self.clock.now().utc)
-        return structs.replace(present, is_demo=present.is_demo and node != self.local_node)
+        is_cut_off = present.silence and not self._is_connected()
+        return structs.replace(
+            present,
+            is_demo=present.is_demo and node != self.local_node,
+            silence=DISCONNECTED if is_cut_off else present.silence,
+        )
 
     def summarize(self, node: str) -> NodeSummary:
         cache, now, present = self.cache, self.clock.now().utc, self.read_node(node)

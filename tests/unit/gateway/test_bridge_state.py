@@ -49,3 +49,14 @@ async def test_expiration_is_refused_for_a_node_that_would_ignore_it(
     status, reply = await gateway.call(f"{NODE_URL}/requests", "POST", json=body, headers=BEARER)
     assert (status, reply["field"]) == (400, "expirationTime")
     assert not gateway.bus.cache.objects(topics.REQUEST)
+
+
+@pytest.mark.parametrize(("is_connected", "cause"), [(True, "its bridge"), (False, "the gateway")])
+async def test_unknown_node_names_the_connection_that_is_down(
+    gateway: RunningGateway, monkeypatch: pytest.MonkeyPatch, is_connected: bool, cause: str
+) -> None:
+    publish(gateway, bridge_topics.STATE, b"0")
+    monkeypatch.setattr(gateway.worker.state, "_is_connected", lambda: is_connected)
+    _, nodes = await gateway.call("/api/v1/nodes", headers=BEARER)
+    (problem,) = nodes["items"][0]["problems"]
+    assert (problem["code"], problem["detail"].startswith(cause)) == ("NodeUnknown", True)
