@@ -353,6 +353,14 @@ def test_incident_shows_a_restart_and_its_failed_responder(
     expect(dialog.get_by_role("img", name="Disk: lowest 30Gi left")).to_be_visible()
 
 
+def test_new_node_is_not_called_stale(page: Page, evictd: WorkerProcesses) -> None:
+    observation = {"node": "edge-new", "time": datetime.now(UTC).isoformat(), "signals": {}}
+    evictd.send("evictd/v1/edge-new/observation", observation, retain=False)
+    visit(page, evictd, "node=edge-new")
+    expect(page.get_by_role("main")).to_contain_text("Incomplete data: no observation has been")
+    evictd.send("evictd/v1/edge-new/observation", b"", retain=True)
+
+
 def test_disconnected_node_is_marked_stale(page: Page, evictd: WorkerProcesses) -> None:
     observe(evictd, "demo-lost", {"web": 100})
     stopped = {"uid": str(uuid.uuid4()), "time": "2026-01-01T00:00:00Z", "restore": "manual"}

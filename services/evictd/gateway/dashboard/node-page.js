@@ -69,7 +69,7 @@ export function nodePage(state, name, now) {
   return [
     heading,
     staleReason !== null && state.connection === "live" &&
-      h("p", { class: "notice warning" }, h("strong", {}, "Stale data: "), staleReason),
+      h("p", { class: "notice warning" }, h("strong", {}, summary.mode ? "Stale data: " : "Incomplete data: "), staleReason),
     !isStale(state, name) && [outageBanner(summary), diskBanner(node, incident), forecastBanner(node.detail)],
     !summary.demo && demoNotice(state.nodes, now),
     resourcesPanel(node),
