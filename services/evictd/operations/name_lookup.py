@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from datetime import UTC, datetime
 from typing import TypeVar
 
 from evictd.client import Cache, CacheEntry
@@ -11,6 +12,7 @@ from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import list_reported
 from evictd.eviction_requests.targets import is_terminal
+from evictd.views.health.node_health import explain_unreachable
 from evictd.views.resources.demo_nodes import (
     classify_node,
     describe_simulated_stop,
@@ -121,10 +123,11 @@ def resolve_name(cache: Cache, text: str) -> str:
     Prefers each workload's newest record and strips a prefix such as `pod/`. Other text is returned
     unchanged.
     """
-    records: dict[tuple[str, str], Pod | Stopped | None] = {}
-    for decision in cache.objects(topics.DECISION):
-        for row in decision.message.ranking:
-            records[decision.place.node, qualified_name(row.pod)] = None
+    records: dict[tuple[str, str], Pod | Stopped | None] = {
+        (decision.place.node, qualified_name(row.pod)): None
+        for decision in cache.objects(topics.DECISION)
+        for row in decision.message.ranking
+    }
     for eviction in cache.objects(topics.EVICTION):
         records[eviction.place.node, target_of(eviction)] = None
     for node, reported in list_reported_pods(cache):
@@ -224,16 +227,22 @@ def find_listed(
 
 
 def list_incomplete_nodes(cache: Cache) -> list[str]:
-    observations = cache.objects(topics.OBSERVATION)
-    return [item.place.node for item in observations if not item.message.pods_complete]
+    """Return the nodes that may run unlisted workloads, such as those that do not report."""
+    now = datetime.now(UTC)
+    return [
+        item.place.node
+        for item in cache.objects(topics.OBSERVATION)
+        if not item.message.pods_complete
+        or (explain_unreachable(cache, item.place.node, now) and _is_real(cache, item.place.node))
+    ]
 
 
 def require_complete_list(name: str, incomplete: Sequence[str], alternative: str = "") -> None:
     """Raise `NotFoundError` if the unknown workload `name` may run on an `incomplete` node."""
     if incomplete:
         raise NotFoundError(
-            f"{name!r} is not listed, but evictd has not read all workloads of "
-            f"{', '.join(incomplete[:NAMES_MAX])}; check `evictd status` and try again{alternative}"
+            f"{name!r} is not listed, but the workloads of {', '.join(incomplete[:NAMES_MAX])} "
+            f"are not all known at present; check `evictd status` and try again{alternative}"
         )
 
 

@@ -214,7 +214,7 @@ def test_explain_does_not_deny_a_workload_while_the_list_is_incomplete(run, obse
     observation.write_text(json.dumps({**OBSERVATION, "podsComplete": False}))
     assert run("explain", "web", "--observation", observation).exit_code == 0
     error = run("explain", "cache", "--observation", observation).exception
-    assert (error.exit_code, "has not read all workloads of edge-7" in str(error)) == (4, True)
+    assert (error.exit_code, "workloads of edge-7 are not all known" in str(error)) == (4, True)
 
 
 def test_explain_rejects_an_unknown_workload(run: Run, observation: Path) -> None:

@@ -6,7 +6,9 @@ from tests.unit.views.bus import NODE, WEB, FakeBus, ago, pod
 
 from evictd.cli.get import select
 from evictd.cli.resource_selection import parse_selections
+from evictd.client import Delivery
 from evictd.core.errors import NotFoundError
+from evictd.core.network import bridge_topics
 from evictd.operations import name_lookup
 from evictd.operations.holds import is_related
 from evictd.operations.name_lookup import find_one, find_running_pod
@@ -46,17 +48,27 @@ def test_unknown_name_lists_the_available_ones() -> None:
         find_running_pod(bus.cache, "wbe")
 
 
+def test_outdated_list_does_not_deny_a_workload() -> None:
+    bus = FakeBus()
+    listing = {"pods": [pod("web")], "intervalSeconds": 10}
+    bus.publish(topics.OBSERVATION, {"node": NODE, "time": ago(1), "signals": {}, **listing})
+    bus.cache.deliver(Delivery(topic=bridge_topics.build(NODE, bridge_topics.STATE), payload=b"0"))
+    assert find_running_pod(bus.cache, "web")[0] == NODE
+    with pytest.raises(NotFoundError, match=f"workloads of {NODE} are not all known"):
+        find_running_pod(bus.cache, "db")
+
+
 async def test_incomplete_list_does_not_deny_a_workload() -> None:
     bus = FakeBus()
     listing = {"pods": [pod("web")], "podsComplete": False}
     bus.publish(topics.OBSERVATION, {"node": NODE, "time": ago(1), "signals": {}, **listing})
     assert resolve_hold_target(bus.cache, "web", NODE) == (NODE, "shop/web")
-    with pytest.raises(NotFoundError, match=f"has not read all workloads of {NODE}"):
+    with pytest.raises(NotFoundError, match=f"workloads of {NODE} are not all known"):
         find_running_pod(bus.cache, "db")
     with pytest.raises(NotFoundError, match="evictd hold --file"):
         resolve_hold_target(bus.cache, "db", NODE)
     (selection,) = parse_selections("workloads", ["db"], None, None)
-    with pytest.raises(NotFoundError, match=f"has not read all workloads of {NODE}"):
+    with pytest.raises(NotFoundError, match=f"workloads of {NODE} are not all known"):
         await select(None, bus.cache, selection)
 
 
