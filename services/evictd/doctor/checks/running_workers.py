@@ -11,6 +11,7 @@ from evictd.core.workloads.names import qualified_name
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.problems import Code, Problem
 from evictd.problems.coverage import COVER_SERVICES, describe_unlisted
+from evictd.problems.workers import DIAGNOSE
 from evictd.views.health.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
 from evictd.views.health.node_health import REQUIRED_ROLES
 from evictd_schemas import Pod, WorkerStatus
@@ -132,7 +133,9 @@ def _report_problems(facts: StackFacts) -> Iterator[Finding]:
         elif item.code is Code.WORKER_FAULT:
             yield note("workers", str(item), remedy=LOGS_REMEDY)
         else:
-            yield note("open problems", str(item), remedy=item.remedy)
+            yield note(
+                "open problems", str(item), remedy=item.remedy.replace(DIAGNOSE, LOGS_REMEDY)
+            )
     if facts.unlisted:
         yield note("unlisted", describe_unlisted(facts.unlisted), remedy=COVER_SERVICES)
 

@@ -3,6 +3,7 @@
 import errno
 import os
 from contextlib import chdir
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ from evictd.doctor.probes import host
 from evictd.doctor.probes.broker_connection import BrokerProbe
 from evictd.doctor.probes.config import probe_unread_file
 from evictd.infra.files import quarantine_path
+from evictd.problems import NodeState, find_problems
 from evictd_schemas import ConfigurationStatus, Pod, WorkerStatus
 from evictd_schemas.sources import FileSystemSources, Sources
 
@@ -147,3 +149,11 @@ def test_file_that_the_workers_do_not_read_is_reported(
         facts = probe_unread_file(facts, Path(name) if is_given else None)
     findings = running_workers.check_stack(facts)
     assert [item.state for item in findings if item.check == "unread file"] == states
+
+
+def test_no_remedy_sends_the_operator_back_to_doctor() -> None:
+    problems = find_problems(NodeState(node="vm", time=datetime.now(UTC), silence="no observation"))
+    facts = StackFacts(node="vm", workers=(READY,), problems=problems)
+    (remedy,) = (item.remedy for item in running_workers.check_stack(facts) if item.remedy)
+    assert "evictd doctor" in problems[0].remedy
+    assert remedy == f"start evictd if it is stopped; otherwise {running_workers.LOGS_REMEDY}"
