@@ -384,10 +384,7 @@ class _ScenarioLoader:
     def _parse_signals(
         self, forms: ByName[str, SignalForm], path: KeyPath
     ) -> dict[str, SignalValue]:
-        signals = {}
-        for name, form in forms.items():
-            signals[name] = self._parse_signal(name, form, (*path, name))
-        return signals
+        return {name: self._parse_signal(name, form, (*path, name)) for name, form in forms.items()}
 
     def _parse_signal(self, name: str, form: SignalForm, path: KeyPath) -> SignalValue:
         available, _, total = form.available.partition(" of ")

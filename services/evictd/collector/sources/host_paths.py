@@ -64,9 +64,7 @@ class HostPaths:
         if not self.mounts or self.locate(source) is not None:
             return False
         path = self.resolve(source)
-        if path is None or not self.may_touch(path):
-            return True
-        return os.path.exists(path)  # noqa: PTH110 - this one never raises
+        return path is None or not self.may_touch(path) or os.path.exists(path)  # noqa: PTH110 - this one never raises
 
     def may_touch(self, path: Path | str) -> bool:
         """Return whether a resolved path is on a monitored file system, or on that of the root."""

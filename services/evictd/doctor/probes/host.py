@@ -248,9 +248,7 @@ def _has_swap_accounting(hierarchies: Hierarchies) -> bool | None:
     if hierarchies.memory != hierarchies.unified:
         return exists(hierarchies.memory / "memory.memsw.limit_in_bytes")
     groups = [*_memory_children(hierarchies.memory)]
-    if not groups:
-        return None
-    return any(exists(group / "memory.swap.max") for group in groups)
+    return any(exists(group / "memory.swap.max") for group in groups) if groups else None
 
 
 def _find_pid_limits(root: Path | None, sources: Sources) -> Iterator[CgroupPidLimit]:

@@ -260,6 +260,4 @@ def format_events(events: Sequence[Event], now: datetime) -> Iterator[str]:
 
 def _format_time(time: datetime | None, now: datetime) -> str:
     """Format a UTC time followed by its age, or `-` for None."""
-    if time is None:
-        return EMPTY_CELL
-    return f"{time:%Y-%m-%d %H:%M:%S} UTC ({format_age(time, now)} ago)"
+    return f"{time:%Y-%m-%d %H:%M:%S} UTC ({format_age(time, now)} ago)" if time else EMPTY_CELL
