@@ -49,8 +49,12 @@ COUNTED_CPU = ("-accel", "tcg,thread=single", "-smp", "1", "-icount", "shift=0")
 CONSOLE_LINES = 60
 BOOT_MARKER = "guest: up"
 """Printed to the console by inside/job.sh once the guest has booted."""
+EMULATOR_FAULT = "Oops: int3"
+"""QEMU before 8.1 can run a stale breakpoint on one CPU while the other patches the kernel's code.
+
+The kernel does that at boot, but also when a cgroup controller is first used.
+"""
 BOOTS_MAX = 3
-"""With two emulated CPUs, the kernel occasionally panics while it patches its own code at boot."""
 TIMEOUT_FACTOR = 4
 """Timeout multiplier for the guest, which is about five times slower than its host."""
 TEST_TIMEOUT_SECONDS = 60  # the default test timeout
@@ -178,11 +182,14 @@ class Guest:
     def wait(self) -> GuestResult:
         """Wait for the guest to power off, killing it at its deadline, and return the results.
 
-        Boots again after a kernel panic that came before the job had started.
+        Boots again after an `EMULATOR_FAULT`, unless that would hide a scenario's failure.
         """
         result = self._wait_for_exit()
         for _ in range(BOOTS_MAX - 1):
-            if BOOT_MARKER in result.console or "Kernel panic" not in result.console:
+            has_failure = any(
+                "failed" in run.outcomes.values() for run in result.scenarios.values()
+            )
+            if has_failure or EMULATOR_FAULT not in result.console:
                 break
             self._start()
             result = self._wait_for_exit()
