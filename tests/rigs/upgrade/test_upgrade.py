@@ -25,7 +25,7 @@ pytestmark = pytest.mark.timeout(1800)
 
 RELEASES = ("0193d455", "758996d6")
 COMMENT = "# written by the operator"
-LEAK = "import time; held = b'x' * (250 << 20); time.sleep(600)"
+LEAK = "import time; held = b'x' * (500 << 20); time.sleep(600)"
 
 
 def install_release(current, checkout, commit):
@@ -86,8 +86,9 @@ def test_upgrade_keeps_settings_and_records_and_survives_a_typo(recent_engine, t
         assert after | {"workloads": None} == before | {"workloads": None}
         assert COMMENT in local.read_text()
         available = host_observation(current)["signals"]["memory.available"]["available"]
-        # A restore needs a tenth of the threshold above it, which is up to 140Mi here.
-        local.write_text(local.read_text().replace("50Mi", str(available - (180 << 20))))
+        # The restore needs a tenth of the threshold, which is up to 100Mi here. On a fast machine,
+        # the leak is too young to have a baseline, and also needs half of its 500Mi.
+        local.write_text(local.read_text().replace("50Mi", str(available - (420 << 20))))
         assert "leak" in run_cli(current, "reload")
         shown = json.loads(run_cli(current, "config", "show", "--output=json"))
         assert [json.loads(row["value"]) for row in shown if row["path"] == "serve"] == [served]
