@@ -82,7 +82,7 @@ EVENTS = {
         0,
         120,
         restore=Outlook.BACK_OFF,
-        outlook="it starts again in 2 min, because shop/db was starved",
+        outlook="it starts again in 2 min at the earliest, because shop/db was starved",
     ),
     "leak without an automatic restore": [stop(0, **manual())],
     "leak on Kubernetes": [

@@ -49,13 +49,13 @@ def annotate_plan(plan: RestorePlan) -> RequestAnnotations:
     if plan.pod != plan.leader:
         return RequestAnnotations(restore=f"together with {qualified_name(plan.leader)}")
     if plan.wait_seconds >= NOTABLE_WAIT_SECONDS:
-        return RequestAnnotations(restore=f"in {period}", back_off=plan.why)
+        return RequestAnnotations(restore=f"in {period} at the earliest", back_off=plan.why)
     if plan.starved is not None:
         return RequestAnnotations(
             restore=f"as soon as {qualified_name(plan.starved)} has recovered"
         )
     return RequestAnnotations(
-        restore=f"in {period}" if plan.wait_seconds >= 1 else "as soon as it fits"
+        restore=f"in {period} at the earliest" if plan.wait_seconds >= 1 else "as soon as it fits"
     )
 
 
