@@ -341,6 +341,7 @@ def test_clean_exit_is_told_from_a_brief_one(
         status = asyncio.run(read_exit())
         assert status is not None
         assert (status.follows_clean_exit, status.follows_brief_run) == (True, is_brief)
+        assert (status.exited_normally, status.follows_normal_exit) == (False, True)
     finally:
         engine.docker("rm", "--force", container)
 

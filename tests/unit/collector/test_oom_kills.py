@@ -174,17 +174,34 @@ async def test_container_whose_cgroup_has_vanished(
     assert bool(watcher.events[0].data["victims"]) is is_confirmed
 
 
-async def test_container_that_sigterm_ended_is_no_likely_victim(harness, kernel):
+@pytest.mark.parametrize(
+    ("is_restarted", "fact", "victim"),
+    [
+        (False, "exited_normally", UNIDENTIFIED),
+        (True, "follows_normal_exit", UNIDENTIFIED),
+        (False, "follows_normal_exit", "a process, probably shop/app"),
+        (True, "exited_normally", "a process, probably shop/app"),
+    ],
+)
+async def test_instance_that_exited_normally_is_no_likely_victim(
+    harness, kernel, is_restarted, fact, victim
+):
     kernel.host.memory(20)
-    pod = kernel.start("app", 250, 400)
-    status = ExitStatus(kind=ExitKind.STOPPED, uid=pod.uid, was_terminated=True)
-    kernel.engine.read_exit = AsyncMock(return_value=status)
+    latest = kernel.start("app", 250, 400)
     async with harness.running() as watcher:
         await asyncio.sleep(15)
         kernel.end("app")
+        if is_restarted:
+            latest = kernel.start("app", 10, 400)
+        kind = ExitKind.STOPPED if fact == "exited_normally" else ExitKind.RUNNING
+        status = ExitStatus(kind=kind, uid=latest.uid, **{fact: True})
+        kernel.engine.read_exit = AsyncMock(return_value=status)
+
+        if kernel.version == 2:
+            kernel.host.write("cgroup/slice/memory.events", "oom 0\noom_kill 1\n")
         kernel.host.kills(1)
         await asyncio.sleep(25)
-    assert messages(watcher) == [f"{HOST} {UNIDENTIFIED}"]
+    assert messages(watcher) == [f"{HOST} {victim}"]
 
 
 async def test_simultaneous_kills_are_reported_per_workload(harness, kernel):

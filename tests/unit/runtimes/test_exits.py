@@ -87,6 +87,31 @@ async def test_exit_under_a_restart_policy(state, actions, is_presumed, is_clean
     assert (status.is_presumed, status.follows_clean_exit) == (is_presumed, is_clean)
 
 
+@pytest.mark.parametrize(
+    ("state", "codes", "expected"),
+    [
+        ({"ExitCode": 0}, [], (True, False)),
+        ({"ExitCode": 143}, [], (True, False)),
+        ({"ExitCode": 137}, ["0", "137"], (False, False)),
+        ({"Running": True, "Restarting": True, "ExitCode": 143}, [], (True, False)),
+        ({"Running": True}, [], (False, False)),
+        ({"Running": True}, ["0"], (False, True)),
+        ({"Running": True}, ["137", "143"], (False, True)),
+        ({"Running": True}, ["143", "137"], (False, False)),
+    ],
+)
+async def test_normal_exit_is_still_known_after_a_restart(state, codes, expected):
+    details = {"Id": "1", "State": {"StartedAt": "2026-01-01T00:00:00Z", **state}}
+    engine = AsyncMock()
+    engine.inspect.return_value = msgspec.convert(details, ContainerDetails)
+    engine.past_exits.return_value = [
+        EngineEvent(action="die", actor=EventActor(attributes={"exitCode": code})) for code in codes
+    ]
+
+    status = await docker.read_exit(engine, None, "1" * 64)
+    assert (status.exited_normally, status.follows_normal_exit) == expected
+
+
 @pytest.mark.parametrize("restarting", [False, True])
 @pytest.mark.parametrize(("seconds", "is_brief"), [(0, True), (9, True), (10, False), (50, False)])
 async def test_run_is_brief_if_the_restart_policy_backs_off(restarting, seconds, is_brief):

@@ -227,8 +227,11 @@ class OomKillMonitor:
                 answers[pod.uid] = await runtime.was_oom_killed(pod_reference(pod))
                 if not answers[pod.uid] and isinstance(runtime, ExitReporter):
                     status = await runtime.read_exit(pod.namespace, pod.name, pod.runtime_id)
-                    if status is not None and status.uid == pod.uid:
-                        item.was_terminated = status.was_terminated
+                    item.exited_normally |= status is not None and (
+                        status.exited_normally
+                        if status.uid == pod.uid
+                        else status.follows_normal_exit
+                    )
 
         async with anyio.create_task_group() as tasks:
             for item in suspects:

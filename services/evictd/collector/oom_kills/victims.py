@@ -54,8 +54,8 @@ class Instance:
     is_steered: bool = False
     is_cleared: bool = False
     """It has ended, and was either reported or gone too early to explain another kill."""
-    was_terminated: bool = False
-    """Its runtime says that SIGTERM ended it, so its end is no evidence of a kill."""
+    exited_normally: bool = False
+    """Its runtime says that it exited with code 0 or on SIGTERM, which is no sign of a kill."""
     kills: int = 0
     killed_at: Now | None = None
     has_breached: bool = False
@@ -237,7 +237,7 @@ def _is_likely_victim(item: Instance, host: HostMemory) -> bool:
     if (
         item.kills
         or item.is_cleared
-        or item.was_terminated
+        or item.exited_normally
         or (parent is not None and parent.kills <= 0)
     ):
         return False

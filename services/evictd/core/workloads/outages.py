@@ -51,8 +51,10 @@ class ExitStatus(Struct, frozen=True, kw_only=True):
     """It is running or about to, and its last exit is known to have had code 0."""
     follows_brief_run: bool = False
     """That exit came so soon after the start that a restart policy backs off."""
-    was_terminated: bool = False
-    """Its exit code shows that SIGTERM ended it, which the OOM killer never sends."""
+    exited_normally: bool = False
+    """It has exited with code 0 or on SIGTERM, which the OOM killer never sends."""
+    follows_normal_exit: bool = False
+    """It is running, and the previous instance is known to have exited in that way."""
     was_oom_killed: bool = False
     """It has failed, and its runtime blames the kernel's OOM killer."""
     is_oom_uncertain: bool = False

@@ -14,7 +14,8 @@ from evictd.runtimes.docker.start import find_by_name
 from evictd.runtimes.interface import KILLED_EXIT_CODE
 from evictd.runtimes.own_container import FULL_ID
 
-TERMINATED_EXIT_CODE = 143
+NORMAL_EXIT_CODES = frozenset({"0", "143"})
+"""Success, and an unhandled SIGTERM."""
 RELOAD_SIGNALS = frozenset({"1", "10", "12"})
 """SIGHUP, SIGUSR1 and SIGUSR2, which `docker kill` sends without meaning to stop a container."""
 OOM_EXIT_NANOSECONDS = 2 * 10**9
@@ -44,19 +45,23 @@ async def read_exit(engine: Engine, name: WorkloadName, container_id: str) -> Ex
                 container_id, since, ("start", "die", "kill", "oom", "stop")
             )
 
-    codes = [event.actor.exit_code for event in events if event.action == "die"]
+    # A start resets the exit code, so only the events have that of the previous instance.
     state = container.state
+    is_alive = state.running and not state.restarting
+    codes = (event.actor.exit_code for event in reversed(events) if event.action == "die")
+    last_code = next(codes, "") if is_alive else str(state.exit_code)
+
     kind = classify_exit(container, events)
     was_killed = kind is ExitKind.FAILED and state.exit_code == KILLED_EXIT_CODE
     was_oom_killed = was_killed and state.oom_killed
-    was_clean = state.exit_code == 0 if state.restarting else codes[-1:] == ["0"]
     return ExitStatus(
         kind=kind,
         uid=container_uid(container),
         is_presumed=kind is ExitKind.STOPPED and not any(map(is_stop_request, events)),
-        follows_clean_exit=state.running and was_clean,
+        follows_clean_exit=state.running and last_code == "0",
         follows_brief_run=state.running and _was_last_run_brief(container, events),
-        was_terminated=state.exit_code == TERMINATED_EXIT_CODE,
+        exited_normally=not is_alive and last_code in NORMAL_EXIT_CODES,
+        follows_normal_exit=is_alive and last_code in NORMAL_EXIT_CODES,
         was_oom_killed=was_oom_killed,
         is_oom_uncertain=was_oom_killed and not is_oom_exit(events),
         exit_time=None if state.running else parse_timestamp(state.finished_at),
@@ -83,7 +88,7 @@ def classify_exit(container: ContainerDetails, events: Sequence[EngineEvent]) ->
         return ExitKind.FAILED if has_died else ExitKind.STOPPED
     if state.exit_code == KILLED_EXIT_CODE and not (state.oom_killed or has_died):
         return ExitKind.ENDED
-    return ExitKind.ENDED if state.exit_code in (0, TERMINATED_EXIT_CODE) else ExitKind.FAILED
+    return ExitKind.ENDED if str(state.exit_code) in NORMAL_EXIT_CODES else ExitKind.FAILED
 
 
 def _was_last_run_brief(container: ContainerDetails, events: Sequence[EngineEvent]) -> bool:
