@@ -52,7 +52,24 @@ def open_target(
         yield handle, pod
 
 
-class SingleProcessRuntime(ABC):
+class StopOnlyRuntime:
+    """The base of runtimes that can neither watch their workloads nor start them again."""
+
+    async def watch(self) -> AsyncIterator[Change]:
+        """Yield nothing. A decline that no workload explains prompts a listing."""
+        changes: tuple[Change, ...] = ()
+        for change in changes:
+            yield change
+
+    async def start(self, namespace: str, name: str, runtime_id: str) -> StartOutcome:
+        del namespace, name, runtime_id
+        return StartOutcome(result=StartResult.NOT_FOUND, why="workload not found in any runtime")
+
+    async def close(self) -> None:
+        """Do nothing, because no file or process stays open between calls."""
+
+
+class SingleProcessRuntime(StopOnlyRuntime, ABC):
     """Finds and stops processes by reference. It lists none, because they are not workloads."""
 
     def __init__(self, proc: Path, run_blocking: RunBlocking) -> None:
@@ -75,11 +92,6 @@ class SingleProcessRuntime(ABC):
 
     async def list(self) -> Listing:
         return Listing()
-
-    async def watch(self) -> AsyncIterator[Change]:
-        changes: tuple[Change, ...] = ()
-        for change in changes:
-            yield change
 
     async def find(self, pod: PodReference) -> Pod | None:
         """Return the process if it is still running."""
@@ -128,13 +140,6 @@ class SingleProcessRuntime(ABC):
             why = f"cannot signal the process: {error.strerror}; {SIGNAL_REMEDY}"
             return StopOutcome(result=StopResult.REFUSED, why=why)
         return None
-
-    async def start(self, namespace: str, name: str, runtime_id: str) -> StartOutcome:
-        del namespace, name, runtime_id
-        return StartOutcome(result=StartResult.NOT_FOUND, why="workload not found in any runtime")
-
-    async def close(self) -> None:  # noqa: B027 - no subclass needs more
-        """Do nothing, because no process stays open between calls."""
 
 
 class ProcessRuntime(SingleProcessRuntime):

@@ -1,14 +1,14 @@
 """Implement `Runtime` for the builds of BuildKit and Podman: `build/buildkit`, `build/podman`."""
 
 import signal
-from collections.abc import AsyncIterator, Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
 import anyio
 
-from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
+from evictd.core.effects import StopOutcome, StopResult
 from evictd.core.errors import HostError
 from evictd.core.workloads.kinds import BUILD_NAMESPACE, BUILD_RUNTIME, Kind, apply_kind
 from evictd.infra.concurrency import RunBlocking, in_thread
@@ -21,15 +21,8 @@ from evictd.runtimes.builds.steps import (
     visit_members,
 )
 from evictd.runtimes.cgroup import mounts
-from evictd.runtimes.interface import (
-    KILL_SECONDS,
-    Change,
-    Listing,
-    Workload,
-    WorkloadPaths,
-    instance_uid,
-)
-from evictd.runtimes.process_runtime import POLL_SECONDS, SIGNAL_REMEDY
+from evictd.runtimes.interface import KILL_SECONDS, Listing, Workload, WorkloadPaths, instance_uid
+from evictd.runtimes.process_runtime import POLL_SECONDS, SIGNAL_REMEDY, StopOnlyRuntime
 from evictd.runtimes.processes import OWN_PROC
 from evictd.runtimes.settings import SettingsFor, apply_settings, find_settings, no_settings
 from evictd_schemas import Pod, PodReference
@@ -37,7 +30,7 @@ from evictd_schemas import Pod, PodReference
 SUFFIX_LENGTH = 8
 
 
-class BuildRuntime:
+class BuildRuntime(StopOnlyRuntime):
     """Lists builds from the cgroups below `cgroup_root`, and stops them through `proc`.
 
     If `scope` is set, only the builds inside that cgroup are listed.
@@ -107,12 +100,6 @@ class BuildRuntime:
         settings = find_settings(self._settings_for, pod)
         return apply_kind(apply_settings(pod, settings), Kind.BUILD)
 
-    async def watch(self) -> AsyncIterator[Change]:
-        """Yield nothing. A decline that no workload explains prompts a listing."""
-        changes: tuple[Change, ...] = ()
-        for change in changes:
-            yield change
-
     async def find(self, pod: PodReference) -> Pod | None:
         """Return the build if any step from its latest listing is still running."""
         members = await self._list_members(pod)
@@ -156,13 +143,6 @@ class BuildRuntime:
             await anyio.sleep(POLL_SECONDS)
         why = f"still running {KILL_SECONDS:g} s after SIGKILL"
         return StopOutcome(result=StopResult.FAILED, why=why)
-
-    async def start(self, namespace: str, name: str, runtime_id: str) -> StartOutcome:
-        del namespace, name, runtime_id
-        return StartOutcome(result=StartResult.NOT_FOUND, why="workload not found in any runtime")
-
-    async def close(self) -> None:
-        """Do nothing, because no file stays open between calls."""
 
 
 def _index_steps(builds: Iterable[Pod]) -> dict[str, frozenset[str]]:
