@@ -79,8 +79,9 @@ def truncate(observation: Observation, bytes_max: int = PAYLOAD_BYTES_MAX) -> Tr
     sizes = {pod.uid: len(msgspec.json.encode(pod)) + 1 for pod in pods}
 
     def order(pod: Pod) -> tuple[bool, bool, int]:
+        usage = 0 if pod.stats is None else memory_bytes(pod.stats)
         # Ended pods come first: subscribers learn in no other way that they are gone.
-        return sizes[pod.uid] > OVERSIZED_POD_BYTES, is_active(pod), -_memory_bytes(pod)
+        return sizes[pod.uid] > OVERSIZED_POD_BYTES, is_active(pod), -usage
 
     for pod in sorted(pods, key=order):
         if sizes[pod.uid] <= free_bytes and len(kept) < PODS_MAX:
@@ -140,7 +141,3 @@ def drop_duplicate_names(pods: Iterable[Pod]) -> tuple[tuple[Pod, ...], tuple[st
 def format_names(pods: Sequence[Pod]) -> str:
     """Return the pods' `namespace/name`, separated by commas."""
     return ", ".join(qualified_name(pod) for pod in pods)
-
-
-def _memory_bytes(pod: Pod) -> int:
-    return 0 if pod.stats is None else memory_bytes(pod.stats)

@@ -60,7 +60,9 @@ class RuntimeUsage:
                 for uid, memory in answers
             }
             self._cache |= new
-        missing = [item.pod for item in measured if _memory(item.pod) is None]
+        missing = [
+            item.pod for item in measured if item.pod.stats is None or item.pod.stats.memory is None
+        ]
         self._prune({pod.uid for pod in missing}, now)
         if self._reporters and missing and now.boot_seconds >= self._next_seconds:
             self._next_seconds = now.boot_seconds + QUERY_INTERVAL_SECONDS
@@ -93,7 +95,3 @@ class RuntimeUsage:
             return item
         statistics = structs.replace(item.pod.stats or PodStatistics(), memory=cached.memory)
         return structs.replace(item, pod=structs.replace(item.pod, stats=statistics))
-
-
-def _memory(pod: Pod) -> MemoryStatistics | None:
-    return None if pod.stats is None else pod.stats.memory

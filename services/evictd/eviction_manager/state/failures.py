@@ -112,7 +112,11 @@ def _recover_failure(published: SkippedWorkload, now: Now) -> Failure:
 
 def prune_failures(failures: Failures, now: Now) -> dict[str, Failure]:
     """Drop expired eviction failures and keep the newest `FAILURES_MAX`."""
-    active = {name: failure for name, failure in failures.items() if _is_unexpired(failure, now)}
+    active = {
+        name: failure
+        for name, failure in failures.items()
+        if failure.until_boot_seconds > now.boot_seconds
+    }
     return keep_newest(active, FAILURES_MAX)
 
 
@@ -137,7 +141,3 @@ def build_failure(
 
 def _can_bypass_webhook(failure: Failure, pod: Pod, *, hard: bool) -> bool:
     return hard and failure.told.soft and pod.action == EvictionAction.WEBHOOK
-
-
-def _is_unexpired(failure: Failure, now: Now) -> bool:
-    return failure.until_boot_seconds > now.boot_seconds
