@@ -19,6 +19,7 @@ from evictd.runtimes import Workload
 from evictd.runtimes.settings import WorkloadSettings
 from evictd.runtimes.systemd import Manager, SystemdPaths, SystemdRuntime
 from evictd.runtimes.systemd import runtime as systemd_runtime
+from evictd.runtimes.systemd.exits import read_unit_exit
 from lab.worker_processes import until
 
 UNITS = Path("/run/systemd/system")
@@ -424,3 +425,46 @@ def test_restart_after_a_clean_exit_is_told_from_a_crash(code: int) -> None:
         "print(status.kind.value, status.follows_clean_exit)"
     )
     assert finished.stdout.split() == ["running", str(code == 0)], finished.stderr
+
+
+@pytest.mark.parametrize(
+    ("steps", "expected"),
+    [
+        ("stop", (True, False)),
+        ("restart", (False, True)),
+        ("kill", (False, False)),
+        ("kill start", (False, False)),
+        ("kill start restart", (False, True)),
+    ],
+)
+async def test_stop_or_restart_is_told_from_a_kill(steps: str, expected: tuple[bool, bool]) -> None:
+    name = f"scenario-graceful@{steps.replace(' ', '-')}.service"
+    await off_loop(systemctl, "start", name)
+    for step in steps.split():
+        await off_loop(apply_step, step, name)
+    await off_loop(subprocess.run, ("journalctl", "--sync"), check=True)
+
+    status = await read_unit_exit(Manager(), name)
+    assert (status.exited_normally, status.follows_normal_exit) == expected
+
+
+@pytest.mark.parametrize("step", ["stop", "kill"])
+async def test_exit_of_a_vanished_transient_service_is_read_from_the_journal(step: str) -> None:
+    name = f"scenario-collected-{step}.service"
+    command = ("systemd-run", "--collect", f"--unit={name}", "sleep", "1000")
+    await off_loop(subprocess.run, command, check=True)
+    await off_loop(apply_step, step, name)
+    await off_loop(until, "it is gone", lambda: unit_property(name, "LoadState") == "not-found")
+    await off_loop(subprocess.run, ("journalctl", "--sync"), check=True)
+
+    status = await read_unit_exit(Manager(), name)
+    assert status.exited_normally is (step == "stop")
+
+
+def apply_step(verb: str, name: str) -> None:
+    """Run a `systemctl` verb. `kill` sends SIGKILL, as the kernel does, and waits for the exit."""
+    if verb == "kill":
+        systemctl("kill", "--kill-who=main", "--signal=SIGKILL", name)
+        until("it has exited", lambda: unit_property(name) in ("failed", "inactive"))
+    else:
+        systemctl(verb, name)

@@ -3,6 +3,7 @@
 import asyncio
 import shutil
 from datetime import timedelta
+from itertools import chain, repeat
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
@@ -196,6 +197,38 @@ async def test_instance_that_exited_normally_is_no_likely_victim(
         kind = ExitKind.STOPPED if fact == "exited_normally" else ExitKind.RUNNING
         status = ExitStatus(kind=kind, uid=latest.uid, **{fact: True})
         kernel.engine.read_exit = AsyncMock(return_value=status)
+
+        if kernel.version == 2:
+            kernel.host.write("cgroup/slice/memory.events", "oom 0\noom_kill 1\n")
+        kernel.host.kills(1)
+        await asyncio.sleep(25)
+    assert messages(watcher) == [f"{HOST} {victim}"]
+
+
+STOPPED_UNIT = ExitStatus(kind=ExitKind.ENDED, exited_normally=True)
+RESTARTED_UNIT = ExitStatus(kind=ExitKind.RUNNING, follows_normal_exit=True)
+
+
+@pytest.mark.parametrize(
+    ("first", "later", "victim"),
+    [
+        (STOPPED_UNIT, STOPPED_UNIT, UNIDENTIFIED),
+        (STOPPED_UNIT, None, UNIDENTIFIED),
+        (RESTARTED_UNIT, RESTARTED_UNIT, UNIDENTIFIED),
+        (ExitStatus(kind=ExitKind.RUNNING), STOPPED_UNIT, UNIDENTIFIED),
+        (RESTARTED_UNIT, ExitStatus(kind=ExitKind.FAILED), "a process, probably shop/app"),
+        (RESTARTED_UNIT, ExitStatus(kind=ExitKind.RUNNING), "a process, probably shop/app"),
+    ],
+)
+async def test_latest_answer_about_a_unit_decides_whether_it_is_a_likely_victim(
+    harness, kernel, first, later, victim
+):
+    kernel.host.memory(20)
+    kernel.start("app", 250, 400)
+    kernel.engine.read_exit = AsyncMock(side_effect=chain([first], repeat(later)))
+    async with harness.running() as watcher:
+        await asyncio.sleep(15)
+        kernel.end("app")
 
         if kernel.version == 2:
             kernel.host.write("cgroup/slice/memory.events", "oom 0\noom_kill 1\n")

@@ -171,3 +171,46 @@ def test_unit(properties, kind):
     unit = Unit(id="a.service", load_state=load, active_state=active, sub_state=sub, result=result)
     status = systemd.describe_exit(unit)
     assert (status.kind, status.was_oom_killed) == (kind, result == "oom-kill")
+
+
+JOURNAL_IDS = {
+    "started": systemd.UNIT_STARTED,
+    "succeeded": systemd.UNIT_SUCCEEDED,
+    "failed": systemd.UNIT_FAILED,
+}
+
+
+@pytest.mark.parametrize(
+    ("properties", "journal", "fact"),
+    [
+        ("a.service loaded inactive dead success", "", "exited"),
+        ("a.service loaded activating auto-restart success", "", "exited"),
+        ("a.service loaded failed failed signal", "started failed", None),
+        ("a.service loaded deactivating stop-post oom-kill", "started started", None),
+        ("a.service loaded active running success", "started", None),
+        ("a.service loaded active running success", "", None),
+        ("a.service loaded active running success", "succeeded started", "follows"),
+        ("a.service loaded active running success", "failed started started", "follows"),
+        ("a.service loaded active running success", "started failed started", None),
+        ("a.service loaded activating start success", "failed started succeeded", "follows"),
+        ("a.service loaded activating start success", "started started failed", None),
+        ("a.service not-found inactive dead success", "started succeeded", "exited"),
+        ("a.service not-found inactive dead success", "started failed", None),
+        ("a.service not-found inactive dead success", "", None),
+        ("a.scope not-found inactive dead success", "started succeeded", None),
+        ("a.slice loaded active active -", "started started", None),
+        ("a.slice loaded inactive dead -", "", "exited"),
+    ],
+)
+async def test_normal_exit_of_a_unit(properties, journal, fact):
+    name, load, active, sub, result = properties.split()
+    manager = AsyncMock()
+    manager.show.return_value = [
+        Unit(id=name, load_state=load, active_state=active, sub_state=sub, result=result)
+    ]
+    manager.systemctl.read_journal.return_value = [JOURNAL_IDS[word] for word in journal.split()]
+
+    status = await systemd.read_unit_exit(manager, name)
+    assert status.exited_normally is (fact == "exited")
+    assert status.follows_normal_exit is (fact == "follows")
+    assert not status.follows_clean_exit

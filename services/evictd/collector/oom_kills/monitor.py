@@ -226,11 +226,8 @@ class OomKillMonitor:
             with suppress(EvictdError, OSError), anyio.move_on_after(RUNTIME_SECONDS):
                 answers[pod.uid] = await runtime.was_oom_killed(pod_reference(pod))
                 if not answers[pod.uid] and isinstance(runtime, ExitReporter):
-                    status = await runtime.read_exit(pod.namespace, pod.name, pod.runtime_id)
-                    item.exited_normally |= status is not None and (
-                        status.exited_normally
-                        if status.uid == pod.uid
-                        else status.follows_normal_exit
+                    item.record_exit(
+                        await runtime.read_exit(pod.namespace, pod.name, pod.runtime_id)
                     )
 
         async with anyio.create_task_group() as tasks:

@@ -12,6 +12,7 @@ from evictd.collector.oom_kills.limits import HostMemory, Limit, find_limit
 from evictd.collector.sources.workloads import MeasuredWorkload
 from evictd.core.time import Now
 from evictd.core.workloads.kinds import is_build
+from evictd.core.workloads.outages import ExitStatus
 from evictd.core.workloads.pods import MEMORY, pod_reference, reclaimable_bytes
 from evictd_schemas import OomKill, Pod
 
@@ -55,7 +56,9 @@ class Instance:
     is_cleared: bool = False
     """It has ended, and was either reported or gone too early to explain another kill."""
     exited_normally: bool = False
-    """Its runtime says that it exited with code 0 or on SIGTERM, which is no sign of a kill."""
+    """Its runtime has said that this instance exited normally, which is no sign of a kill."""
+    has_unit_succeeded: bool = False
+    """systemd's latest answer says so of its unit. An earlier one can predate the exit."""
     kills: int = 0
     killed_at: Now | None = None
     has_breached: bool = False
@@ -69,6 +72,15 @@ class Instance:
         """What was last left below its own memory limit; None if it has none."""
         limit = self.pod.limits.get(MEMORY)
         return limit - max(0, self.usage.value) if limit else None
+
+    def record_exit(self, status: ExitStatus | None) -> None:
+        """Take in its runtime's answer, which names no instance if it describes a systemd unit."""
+        if status is not None and status.uid:
+            self.exited_normally |= (
+                status.exited_normally if status.uid == self.pod.uid else status.follows_normal_exit
+            )
+        elif status is not None:
+            self.has_unit_succeeded = status.exited_normally or status.follows_normal_exit
 
 
 class VictimFinder:
@@ -238,6 +250,7 @@ def _is_likely_victim(item: Instance, host: HostMemory) -> bool:
         item.kills
         or item.is_cleared
         or item.exited_normally
+        or item.has_unit_succeeded
         or (parent is not None and parent.kills <= 0)
     ):
         return False

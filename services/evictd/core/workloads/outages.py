@@ -52,7 +52,7 @@ class ExitStatus(Struct, frozen=True, kw_only=True):
     follows_brief_run: bool = False
     """That exit came so soon after the start that a restart policy backs off."""
     exited_normally: bool = False
-    """It has exited with code 0 or on SIGTERM, which the OOM killer never sends."""
+    """It has exited with code 0 or on SIGTERM, or systemd counts its exit as a success."""
     follows_normal_exit: bool = False
     """It is running, and the previous instance is known to have exited in that way."""
     was_oom_killed: bool = False

@@ -10,6 +10,7 @@ from evictd.runtimes.systemd.units import Unit
 
 # The IDs of systemd's own journal entries about a unit, from `sd-messages.h`.
 UNIT_STARTED = "39f53479d3a045ac8e11786248231fbf"
+UNIT_SUCCEEDED = "7ad2d189f7e94e70a38c781354912448"
 UNIT_FAILED = "d9b373ed55a64feb8242e02dbe79a49c"
 RESTART_SCHEDULED = "5eb03494b6584870a536b337290809b3"
 
@@ -18,31 +19,45 @@ async def read_unit_exit(manager: Manager, name: str) -> ExitStatus | None:
     """Return what has become of a unit, or None if systemd does not answer."""
     with suppress(EvictdError):
         for unit in await manager.show([name]):
-            is_clean = unit.runs and unit.follows_crash and await _was_exit_clean(manager, unit)
-            return describe_exit(unit, follows_clean_exit=is_clean)
+            return describe_exit(unit, was_normal=await _was_exit_normal(manager, unit))
     return None
 
 
-async def _was_exit_clean(manager: Manager, unit: Unit) -> bool:
-    """Whether the journal shows a start, and no failure, before the latest automatic restart.
+async def _was_exit_normal(manager: Manager, unit: Unit) -> bool:
+    """Whether the last run that has ended is known to have ended without a failure.
 
-    A restart resets the unit's `Result`, so only the journal still tells how the last run ended.
+    A start resets the unit's `Result`, and a transient unit vanishes. Only the journal then tells.
     """
-    try:
+    if not unit.id.endswith(".service"):
+        # Scopes and slices have no exit status, but only a request stops a slice.
+        return unit.is_slice and unit.down
+    if unit.result != "success" or classify_exit(unit) is ExitKind.ENDED:
+        return unit.result == "success"
+
+    with suppress(EvictdError):
         entries = await manager.systemctl.read_journal(
-            unit.id, (UNIT_STARTED, UNIT_FAILED, RESTART_SCHEDULED)
+            unit.id, (UNIT_STARTED, UNIT_SUCCEEDED, UNIT_FAILED, RESTART_SCHEDULED)
         )
-    except EvictdError:
-        return False
-    before_restarts = [first for first, second in pairwise(entries) if second == RESTART_SCHEDULED]
-    return before_restarts[-1:] == [UNIT_STARTED]
+        return _find_last_outcome(unit, entries) in (UNIT_STARTED, UNIT_SUCCEEDED)
+    return False
 
 
-def describe_exit(unit: Unit, *, follows_clean_exit: bool = False) -> ExitStatus:
+def _find_last_outcome(unit: Unit, entries: list[str]) -> str | None:
+    """Return the last journal entry before the present run. A user's manager logs no success."""
+    if unit.follows_crash or (unit.is_up and unit.active_state != "activating"):
+        beginning = RESTART_SCHEDULED if unit.follows_crash else UNIT_STARTED
+        entries = [first for first, second in pairwise(entries) if second == beginning]
+    return entries[-1] if entries else None
+
+
+def describe_exit(unit: Unit, *, was_normal: bool = False) -> ExitStatus:
     kind = classify_exit(unit)
-    was_oom_killed = kind is ExitKind.FAILED and unit.result == "oom-kill"
     return ExitStatus(
-        kind=kind, was_oom_killed=was_oom_killed, follows_clean_exit=follows_clean_exit
+        kind=kind,
+        follows_clean_exit=was_normal and unit.runs and unit.follows_crash,
+        exited_normally=was_normal and kind is not ExitKind.RUNNING,
+        follows_normal_exit=was_normal and kind is ExitKind.RUNNING,
+        was_oom_killed=kind is ExitKind.FAILED and unit.result == "oom-kill",
     )
 
 

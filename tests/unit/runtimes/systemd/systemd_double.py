@@ -67,6 +67,7 @@ class SystemdDouble:
             "LoadState": "loaded",
             "ActiveState": "active",
             "SubState": "running",
+            "Result": "success",
             "InvocationID": invocation_id,
             "ControlGroup": path,
             "MemoryMin": "0",
