@@ -65,6 +65,12 @@ try:
 except OSError:
     pass
 """
+BREAK_NEXT_INSTANCE = "open('/dev/shm/spared', 'w'); open('/broken', 'w')"
+"""A restart empties /dev/shm. A check that already fails before it would not count against it."""
+HEALTH_CHECK = """
+import os
+os._exit(os.path.exists("/broken") and not os.path.exists("/dev/shm/spared"))
+"""
 ENABLED = {"evictd.enable": "true"}
 
 
@@ -214,7 +220,7 @@ def test_failed_restarts_are_named_until_they_are_resolved(
     phone: Page, node: Node, docker_engine: DockerEngine, tmp_path: Path
 ) -> None:
     def checked(start_period: str) -> dict[str, object]:
-        test = ["CMD", "python3", "-S", "-c", "import os; os._exit(os.path.exists('/broken'))"]
+        test = ["CMD", "python3", "-S", "-c", HEALTH_CHECK]
         timing = {"interval": "2s", "retries": 1, "start_period": start_period}
         return service(docker_engine, 1, healthcheck={"test": test, **timing})
 
@@ -229,7 +235,7 @@ def test_failed_restarts_are_named_until_they_are_resolved(
         compose("up", "--detach")
         for name in services:
             node.until("it is listed", lambda name=name: node.pod(name))
-            compose("exec", "-T", name, "python3", "-c", "open('/broken', 'w')")
+            compose("exec", "-T", name, "python3", "-c", BREAK_NEXT_INSTANCE)
             node.publish(*request(node.pod(name) or {}, restart=True))
 
         node.until("three have failed", lambda: len(node.subscriber.events("RestartFailed")) > 2)
