@@ -15,12 +15,12 @@ from tests.simulation.harness import NODE, EventLog
 
 from evictd.config import load_text, rules_of
 from evictd.core.signals.names import PSI_STARVED
+from evictd.core.signals.quantities import MIB
 from evictd.core.usage.starvation import build_reading
 from evictd.infra.bus import Router
 from evictd.infra.clock import LoopClock
 from evictd.simulation.node import (
     BUILDERS,
-    MIB,
     SimulatedCollector,
     SimulatedMachine,
     SimulatedNode,

@@ -12,6 +12,7 @@ from evictd.app.host_discovery import engine_address, local_node_name
 from evictd.cli.config_loading import find_active_file, load_client_config
 from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Duration
+from evictd.client.cache import ALL_NODES
 from evictd.config.validation.commands import command_problems
 from evictd.config.validation.responders import exec_problem, webhook_problem
 from evictd.core.errors import InputError
@@ -19,7 +20,7 @@ from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.validation.declared_responders import PRIORITY_MAX, PRIORITY_MIN
 from evictd.eviction_requests.responders import REGISTERED_PRIORITY
 from evictd.responder.api import TIMEOUT_SECONDS
-from evictd.responder.broker_connection import ALL_NODES, serve_until_signal
+from evictd.responder.broker_connection import serve_until_signal
 from evictd.responder.from_config import build_responders
 from evictd_schemas.configuration import ConfiguredResponder, Selector
 

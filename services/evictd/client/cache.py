@@ -27,6 +27,8 @@ from evictd_schemas.topics import ParsedTopic, Topic
 
 M = TypeVar("M")
 
+ALL_NODES = "+"
+"""The MQTT wildcard that stands for every node name."""
 CHANGES_MAX = 10_000
 """Maximum changes queued per watcher. Beyond this, the oldest is dropped and counted."""
 UNREADABLE_MAX = 1_000
@@ -80,7 +82,7 @@ class Cache:
     Messages are available as they arrive; `complete` waits for the initial snapshot.
     """
 
-    def __init__(self, bus: Bus, node: str = "+") -> None:
+    def __init__(self, bus: Bus, node: str = ALL_NODES) -> None:
         self._bus = bus
         self._node = node
         self._nodes: dict[str, dict[str, CacheEntry[Any]]] = {}
@@ -262,7 +264,7 @@ def _is_other_object(message: object) -> bool:
 
 @asynccontextmanager
 async def connect(
-    broker: str | Address, node: str = "+", *, seconds: float = CONNECT_SECONDS
+    broker: str | Address, node: str = ALL_NODES, *, seconds: float = CONNECT_SECONDS
 ) -> AsyncIterator[Cache]:
     """Connect to the broker and yield a filled cache of one node, or of all nodes (`+`).
 

@@ -34,6 +34,7 @@ from evictd.core.signals import data_disks
 from evictd.core.type_info import type_info
 from evictd_schemas.configuration import Configuration, Signals, Workload
 
+CONFIGURATION_KEYS = frozenset(item.encode_name for item in structs.fields(Configuration))
 FILE_BYTES_MAX = 1 << 20
 """A larger file is unlikely to be a configuration file."""
 NODES_MAX = 100_000

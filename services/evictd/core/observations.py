@@ -15,6 +15,7 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.data_disks import DISKS_MAX, mount_point_of
+from evictd.core.signals.quantities import AMOUNT_MAX
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.core.validation import fields
 from evictd.core.validation.declared_responders import declared_responder_problems
@@ -30,8 +31,6 @@ SIGNALS_MAX = 100
 """Maximum signals per observation. Unknown signals are passed through and displayed."""
 ENTRIES_MAX = 1_000
 """Maximum size of any other list or map, such as a pod's containers, volumes or labels."""
-AMOUNT_MAX = 2**63 - 1
-"""Byte counts, other counts and sequence numbers must fit a signed 64-bit integer."""
 PRIORITY_MAX = 2**31 - 1
 """Priorities are 32-bit integers in Kubernetes."""
 GAP_SECONDS_MIN = 15.0

@@ -20,6 +20,7 @@ import msgspec
 import structlog
 
 from evictd.client import Cache, connect
+from evictd.client.cache import ALL_NODES
 from evictd.core import structs
 from evictd.core.errors import EvictdError, PeerError
 from evictd.core.protocol.constants import ONLINE_STATUSES
@@ -36,8 +37,6 @@ from evictd.responder.api import Responder
 from evictd.responder.handler_runner import ResponderRunner
 from evictd_schemas import Registration, WorkerStatus, topics
 from evictd_schemas.topics import Role
-
-ALL_NODES = "+"
 
 NODES_MAX = 100
 """Maximum number of nodes served, with one connection each. Further nodes are logged and

@@ -14,6 +14,7 @@ from evictd_schemas.sources import DockerSource
 MOUNT_TABLE = Path("/proc/self/mountinfo")
 SHIPPED_PATH = DockerSource().socket
 SINGLE_CONTAINER_VARIABLE = "EVICTD_SINGLE_CONTAINER"
+"""Set by deploy/compose.single.yml, the only deployment that reads `DOCKER_CONTAINERS`."""
 REMEDY = (
     "set DOCKER_SOCKET in .env to the path that `docker context ls` shows after unix://,"
     " and recreate evictd's containers"

@@ -16,12 +16,12 @@ from evictd.core.events.definition import event_title
 from evictd.core.events.envelope import read_data
 from evictd.core.protocol.constants import ResponderState
 from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.signals.quantities import MIB
 from evictd.core.signals.thresholds import Amount, Threshold
 from evictd.core.text.plain_words import name_participant
 from evictd.infra.bus import Bus, Delivery, RetainedSnapshot, Router, attached
 from evictd.infra.clock import Clock, SystemClock
 from evictd.simulation.node import (
-    MIB,
     SimulatedCollector,
     SimulatedMachine,
     SimulatedNode,

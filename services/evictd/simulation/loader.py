@@ -32,6 +32,7 @@ from evictd.config import (
 from evictd.config.compile import offline_rules_of
 from evictd.config.errors import nearest_location, sort_problems
 from evictd.config.parser import (
+    CONFIGURATION_KEYS,
     NUMBER,
     Items,
     Mapping,
@@ -73,13 +74,11 @@ from evictd.simulation.scenario import (
     signals_from_summary,
 )
 from evictd_schemas import Number, SignalReading
-from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import segment_problem
 
 EXTERNAL_DOCUMENTS = frozenset({SummaryForm, SummaryPod, ObservationForm})
 """Document types that are pasted from other tools and may contain unknown keys."""
 NUMERIC_TYPES = (inspect.IntType, inspect.FloatType)
-CONFIGURATION_KEYS = frozenset(item.encode_name for item in structs.fields(Configuration))
 
 NO_CGROUPS = Hierarchies()
 STALL_CAPACITY = 100

@@ -24,6 +24,7 @@ from evictd.core.compiled_config import Rules
 from evictd.core.demo.detection import SIMULATED_MACHINE
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.signals.quantities import MIB
 from evictd.core.time import Now
 from evictd.evaluator.service import Evaluator
 from evictd.evictor.service import Evictor
@@ -53,7 +54,6 @@ from evictd_schemas import (
 )
 from evictd_schemas.topics import Role
 
-MIB = 1 << 20
 UID_NAMESPACE = UUID("8f7a3b52-6f0e-5c53-9c1c-6c2b7d1c4e11")
 """Namespace for deterministic workload UIDs, which are the same on every run."""
 BOOT_ID = str(uuid5(UID_NAMESPACE, "boot"))

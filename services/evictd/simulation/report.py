@@ -20,13 +20,12 @@ from evictd.eviction_manager.eligibility import Verdict
 from evictd.simulation.pipeline import DecisionPipeline
 from evictd.simulation.pods import display_name
 from evictd.simulation.scenario import Scenario
-from evictd.views.text.formatting import DAY, HOUR, format_duration
+from evictd.views.text.formatting import DAY, EMPTY_CELL, HOUR, format_duration
 from evictd_schemas import Decision, Event, EvictionRequest, Number, Order, PodReference, Pressure
 
 COLUMNS_MAX = 5
 """Maximum number of signal columns in the table. JSON output includes all signals."""
 INDENT = " " * 10
-EMPTY_CELL = "-"
 
 
 class RequestSummary(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -17,7 +17,7 @@ from evictd.collector.sources.kernel_files import read_mounts
 from evictd.collector.sources.tree_walk import BLOCK_BYTES
 from evictd.core import structs
 from evictd.core.errors import HostError
-from evictd.core.observations import AMOUNT_MAX
+from evictd.core.signals.quantities import AMOUNT_MAX
 from evictd.core.workloads.names import qualified_name
 from evictd.infra.mounts import Mount, find_mount, parse_mounts
 from evictd_schemas import (

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from evictd.core.errors import HostError
-from evictd.core.observations import AMOUNT_MAX
+from evictd.core.signals.quantities import AMOUNT_MAX
 from evictd.infra.files import (
     COUNTER_MAX,
     parse_number,

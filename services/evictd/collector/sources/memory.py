@@ -19,8 +19,8 @@ from evictd.collector.sources import kernel_files
 from evictd.collector.sources.kernel_files import is_host_root
 from evictd.core import structs
 from evictd.core.errors import HostError
-from evictd.core.observations import AMOUNT_MAX
 from evictd.core.signals.names import WITH_SWAP_CACHE
+from evictd.core.signals.quantities import AMOUNT_MAX
 from evictd.infra.files import parse_number, split_lines
 from evictd.infra.mounts import parse_mountinfo
 from evictd.runtimes.cgroup.mounts import Hierarchies

@@ -17,7 +17,7 @@ from evictd.collector.sources.starvation import StarvationMeter, count_refaults
 from evictd.collector.sources.swap_limit import read_swap_limit
 from evictd.core import structs
 from evictd.core.errors import HostError
-from evictd.core.observations import AMOUNT_MAX
+from evictd.core.signals.quantities import AMOUNT_MAX
 from evictd.core.usage.starvation import SQUEEZED_FRACTION, is_at_own_limit
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY

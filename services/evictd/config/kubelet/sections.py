@@ -30,6 +30,7 @@ from evictd.config.managed_clusters import (
     split_user_data,
 )
 from evictd.config.parser import (
+    CONFIGURATION_KEYS,
     DEPTH_MAX,
     EXTENSION_PREFIX,
     Items,
@@ -39,8 +40,6 @@ from evictd.config.parser import (
     parse_documents,
     signal_names,
 )
-from evictd.core import structs
-from evictd_schemas.configuration import Configuration
 
 FIELD_SECTIONS = (
     ("kubeletconfig",),  # The kubelet's /configz endpoint
@@ -59,7 +58,6 @@ FLAG_SECTIONS = (
     ("kubelet", "extraArgs"),  # Talos
     FLAGS_PATH,  # nodeadm
 )
-CONFIGURATION_KEYS = frozenset(item.encode_name for item in structs.fields(Configuration))
 SETTING = re.compile(
     r"eviction[-_]?(hard|soft|minimum|max[-_]?pod|pressure|settings)[\w-]*"
     r"|(memory|nodefs|imagefs|containerfs|pid)\.(available|inodesFree)",

@@ -30,7 +30,9 @@ TEXT_CHARACTERS_MAX = 512
 EXPONENT_MAX = 1_000
 """Maximum magnitude of a decimal exponent. The kubelet is limited only by memory."""
 AMOUNT_MAX = 2**63 - 1
-"""The largest signed 64-bit integer. Quantities with a binary suffix are capped at it."""
+"""The largest signed 64-bit integer, which all counts and sequence numbers must fit. Quantities
+with a binary suffix are capped at it."""
+MIB = 1 << 20
 NANOS = 10**9
 """Quantities have a precision of one billionth."""
 AS_TYPED_DIGITS_MAX = 18

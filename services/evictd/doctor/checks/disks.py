@@ -14,7 +14,7 @@ from evictd.collector.sources.data_disks import EXCLUDED
 from evictd.core.signals.data_disks import mount_point_of, signals_of
 from evictd.core.signals.disk_levels import LOW_INODES, LOW_SPACE, is_low
 from evictd.core.signals.filesystems import NODEFS
-from evictd.core.signals.quantities import format_rounded
+from evictd.core.signals.quantities import MIB, format_rounded
 from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.infra.mounts import NETWORK_KINDS
 from evictd_schemas import SignalReading
@@ -22,7 +22,6 @@ from evictd_schemas import SignalReading
 FREE_BYTES_MIN = 64 << 20
 """Journals take a few megabytes; with less free space, a burst of evictions can fill the disk."""
 VOLATILE_FILESYSTEMS = frozenset({"tmpfs", "ramfs"})
-MIB = 1 << 20
 THRESHOLD_NAME_LENGTH_MAX = 50
 """How much of a mount point goes into the name of a suggested threshold."""
 IMAGE_CHECK = "image file system"

@@ -17,6 +17,7 @@ from evictd.config import Loaded, load, rules_of
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE, SWAP_AVAILABLE
+from evictd.core.signals.quantities import MIB
 from evictd.core.signals.thresholds import Threshold
 from evictd.doctor.checks.config import ConfigFacts
 from evictd.doctor.checks.disks import FileSystemFacts
@@ -35,7 +36,6 @@ from evictd.views.reports.stopped_records import read_stopped_pods
 ENGINES = frozenset({"docker", "podman"})
 """Runtimes whose failures are reported by the engine checks instead."""
 PSI_SIGNAL = "psi.memory.full.avg10"
-MIB = 1 << 20
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -18,10 +18,10 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.errors import HostError
-from evictd.core.observations import AMOUNT_MAX
 from evictd.core.protocol.orders import TAKEN_NAMES_MAX, TRUNCATE_LOGS
 from evictd.core.signals.filesystems import path_for_signal
 from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.quantities import AMOUNT_MAX
 from evictd.core.text.reclaim_descriptions import drop_unhelpful_advice
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.responder.builtin.policy import orders

@@ -9,6 +9,7 @@ from collections.abc import Collection, Sequence
 from datetime import UTC, datetime, timedelta
 
 from evictd.core.bounded import keep_newest
+from evictd.core.time import EARLIEST_TIME
 from evictd.core.workloads.releases import find_application
 from evictd.core.workloads.restore_waits import Release, Surroundings, get_eviction_time
 from evictd.runtimes.docker import naming
@@ -25,7 +26,6 @@ RESTART_TIME = timedelta(seconds=10)
 """A release that evictd has stopped this recently may be in the middle of a restart."""
 KILL_SECONDS = 5
 """How long a container may outlast its grace period."""
-NEVER = datetime.min.replace(tzinfo=UTC)
 
 
 class SurroundingsReader:
@@ -129,13 +129,15 @@ class SurroundingsReader:
 
 
 def _get_start_time(container: ContainerDetails) -> datetime:
-    return parse_timestamp(container.state.started_at) or NEVER
+    return parse_timestamp(container.state.started_at) or EARLIEST_TIME
 
 
 def _get_exit_time(container: ContainerDetails) -> datetime:
     """Return the present for a container that is still running."""
     state = container.state
-    return datetime.now(UTC) if state.running else parse_timestamp(state.finished_at) or NEVER
+    return (
+        datetime.now(UTC) if state.running else parse_timestamp(state.finished_at) or EARLIEST_TIME
+    )
 
 
 def _read_boot_time() -> datetime:

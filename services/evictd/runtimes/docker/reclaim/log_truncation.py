@@ -21,6 +21,7 @@ from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import identify_listed
 from evictd.runtimes.docker.reclaim.step import ReclaimItem, ReclaimStep
+from evictd.runtimes.engine_mount import SINGLE_CONTAINER_VARIABLE
 from evictd.runtimes.settings import LongLogs
 from evictd_schemas import Kept, Pod
 
@@ -31,8 +32,6 @@ PODMAN_LOGS = Diagnosis(
 )
 IMAGE_VARIABLE = "EVICTD_CONFIG_COPY"
 """Set only by evictd's container image."""
-SINGLE_CONTAINER_VARIABLE = "EVICTD_SINGLE_CONTAINER"
-"""Set by deploy/compose.single.yml, the only deployment that reads `DOCKER_CONTAINERS`."""
 RUNNING_STATES = frozenset({"running", "restarting"})
 NOTABLE_BYTES = 10 << 20
 """Smaller logs are not reported as kept, because truncating them would not help."""
