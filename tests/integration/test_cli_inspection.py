@@ -8,6 +8,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import msgspec
+import pytest
+from tests.integration.doctor_runs import run_cli
 
 from evictd.client import connect
 from evictd.config import load_text, rules_of
@@ -181,3 +183,22 @@ def test_unobserved_node_is_not_found(broker: Mosquitto, tmp_path: Path) -> None
         result = evictd(tmp_path, subcommand, "--broker", broker.url, "--node", "nowhere")
         assert (result.returncode, result.stdout) == (4, "")
         assert "evictd: no observation for node nowhere" in result.stderr
+
+
+@pytest.mark.parametrize("command", ["rank", "explain web", "get nodes"])
+def test_command_exits_with_5_if_no_broker_was_ever_started(tmp_path, command):
+    subcommand, *arguments = command.split()
+
+    result = run_cli(tmp_path, *arguments, subcommand=subcommand)
+
+    assert result.returncode == 5
+    assert "has not yet started a broker" in result.stderr
+
+
+def test_rank_uses_the_broker_that_client_config_saved(broker, tmp_path):
+    saved = run_cli(tmp_path, "--broker", broker.url, subcommand="client-config")
+    assert saved.returncode == 0, saved.stderr
+
+    result = run_cli(tmp_path, "--node", "nowhere", subcommand="rank")
+
+    assert (result.returncode, result.stderr) == (4, "evictd: no observation for node nowhere\n")

@@ -24,6 +24,7 @@ from evictd.cli.options import config_option
 from evictd.cli.output import print_notice
 from evictd.cli.parameter_types import Command, Duration
 from evictd.client import Address, Cache, CacheEntry
+from evictd.client.cache import ALL_NODES
 from evictd.core.errors import InputError, PeerError
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.infra import logs
@@ -34,9 +35,6 @@ from evictd.infra.concurrency import in_thread
 from evictd.infra.tuning.gc_tuning import raise_gc_threshold
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import DECISION, OBSERVATION, PRESSURE, WORKER, Topic, segment_problem
-
-ALL_NODES = "+"
-
 
 T = TypeVar("T")
 CONNECT_SECONDS = 5.0
@@ -62,15 +60,26 @@ class BusOptions:
     loaded: Configuration | None = None
     """The configuration to use instead of reading `file`."""
 
+    def __post_init__(self) -> None:
+        if self.node is not None and (problem := segment_problem(self.node)) is not None:
+            raise InputError(f"invalid node name {self.node!r}: {problem}")
+
     def configuration(self) -> Configuration:
         """Load the selected configuration. Raises `ConfigurationError`."""
         return self.loaded or load_running_config(self.file, self.broker)
 
     @asynccontextmanager
     async def connect(
-        self, seconds: float | None = None, *, writable: bool = False
+        self,
+        seconds: float = CONNECT_SECONDS,
+        *,
+        writable: bool = False,
+        is_sufficient: Callable[[Cache], bool] = lambda _cache: True,
     ) -> AsyncIterator[Cache]:
         """Connect and yield a cache of the retained messages for the selected node, or all.
+
+        If `is_sufficient` rejects the selected node's messages, this reads all nodes instead, which
+        takes seconds in a large fleet.
 
         Raises `PeerError` if the broker is unreachable, and `InputError` if `writable` is set but
         the broker user is read-only.
@@ -87,12 +96,15 @@ class BusOptions:
             raise InputError(
                 f"a {role} login cannot run this command; use the fleet's operator.yaml"
             )
-        timeout = CONNECT_SECONDS if seconds is None else seconds
         logs.configure(worker="reader", node=self.node or "", level=logging.CRITICAL)
         raise_gc_threshold()  # halves the time to decode a large fleet's messages
-        async with connect_client(configuration, address, self.node or ALL_NODES, timeout) as cache:
-            await warn_about_dropped_messages(cache, address, self.node or ALL_NODES)
-            yield cache
+
+        for scope in (self.node or ALL_NODES, ALL_NODES):
+            async with connect_client(configuration, address, scope, seconds) as cache:
+                if scope == ALL_NODES or is_sufficient(cache):
+                    await warn_about_dropped_messages(cache, address, scope)
+                    yield cache
+                    return
 
     @property
     def connect_seconds(self) -> float:
@@ -105,6 +117,7 @@ async def warn_about_dropped_messages(cache: Cache, address: Address, scope: str
 
     MQTT does not report that. The loss is at the end, so this asks again for each node's small
     Decision, and for the state of the node that arrived last, beginning with what it lacks.
+    After a loss, the cache is no longer `authoritative`.
     """
     listed = [entry for entry in _list_node_state(cache) if entry.listed]
     last_node = max(listed, key=attrgetter("received_seconds")).place.node if listed else scope
@@ -122,6 +135,7 @@ async def warn_about_dropped_messages(cache: Cache, address: Address, scope: str
     for topic in router.retained.keys() - {entry.topic for entry in _list_node_state(cache)}:
         dropped.deliver(Delivery(topic=topic, payload=router.retained[topic]))
     if count := len({entry.place.node for entry in _list_node_state(dropped)}):
+        cache.authoritative = False
         print_notice(
             f"warning: {address.url} dropped the messages of at least {count} "
             f"{'node' if count == 1 else 'nodes'}, so this output may be wrong; "
@@ -167,8 +181,6 @@ def _with_bus_options(command: Command) -> Command:
         timeout: float | None,
         **rest: Any,
     ) -> Any:
-        if node is not None and (problem := segment_problem(node)) is not None:
-            raise InputError(f"invalid node name {node!r}: {problem}")
         return command(BusOptions(file=file, broker=broker, node=node, timeout=timeout), **rest)
 
     return call

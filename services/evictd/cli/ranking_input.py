@@ -4,25 +4,26 @@ The data comes from the broker's retained messages or from a single host observa
 """
 
 import asyncio
-import logging
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 import click
 
-from evictd.app.credentials import connect_client, operator_address
 from evictd.app.host_discovery import local_node_name
 from evictd.app.node_settings_lookup import rules_for_observation, rules_on_bus
 from evictd.cli.config_loading import load_active_config
-from evictd.cli.connection import ALL_NODES, warn_about_dropped_messages
+from evictd.cli.connection import BusOptions
 from evictd.cli.options import config_option
+from evictd.cli.output import print_notice
 from evictd.cli.parameter_types import Command, Duration
 from evictd.client import Cache
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.errors import InputError, NotFoundError
 from evictd.core.observations import observation_problems
+from evictd.core.protocol.constants import CENTRAL_NODE
+from evictd.core.text.formatting import abbreviate
 from evictd.core.time import Now
 from evictd.core.validation.decoding import decode
 from evictd.evaluator.step import evaluate
@@ -30,17 +31,18 @@ from evictd.eviction_manager.evaluation.state import EvaluatorState, Observation
 from evictd.eviction_manager.inputs import PressureUpdate
 from evictd.host.selection.explanation import NodeSnapshot
 from evictd.host.state import EvictorState
-from evictd.infra import logs
 from evictd.infra.clock import SystemClock
 from evictd.runtimes.settings import apply_settings, build_settings_lookup, find_settings
-from evictd.views.predictions.node_snapshot import recover_snapshot
+from evictd.views.health.node_health import explain_unreachable
+from evictd.views.predictions.node_snapshot import recover_snapshot, with_published_candidates
 from evictd.views.resources.demo_nodes import get_current_observation
 from evictd_schemas import Observation, Pod, Pressure, topics
 from evictd_schemas.configuration import Configuration
-from evictd_schemas.topics import segment_problem
 
 DEFAULT_FILE_NODE = "demo-1"
 """The node of an observation file that names none."""
+OTHER_NODES_MAX = 20
+"""The number of other nodes that a command names, before it only counts the rest."""
 OBSERVATION_BYTES_MAX = 8 * topics.PAYLOAD_BYTES_MAX
 """Allows for the indentation of the largest message that a worker accepts."""
 SNAPSHOT_TIMEOUT_SECONDS = 3.0
@@ -96,16 +98,8 @@ def load_snapshot(
     configuration = load_active_config(file, broker)
     if observation is not None:
         return build_snapshot(configuration, read_observation(observation, node), node)
-    if node is not None and (problem := segment_problem(node)) is not None:
-        raise InputError(f"invalid node name {node!r}: {problem}")
-    return asyncio.run(
-        _fetch_snapshot(
-            configuration,
-            node or local_node_name(configuration),
-            timeout,
-            before_stops=before_stops,
-        )
-    )
+    node = local_node_name(configuration) if node is None else node
+    return asyncio.run(_fetch_snapshot(configuration, node, timeout, before_stops=before_stops))
 
 
 def read_observation(file: Path, node: str | None = None) -> Observation:
@@ -184,10 +178,11 @@ def evaluate_once(rules: Rules, observation: Observation, now: Now) -> Pressure:
 async def _fetch_snapshot(
     configuration: Configuration, node: str, seconds: float, *, before_stops: bool
 ) -> NodeSnapshot:
-    logs.configure(worker="reader", node=node, level=logging.CRITICAL)
-    address = operator_address(configuration)
-    async with connect_client(configuration, address, ALL_NODES, seconds) as cache:
-        await warn_about_dropped_messages(cache, address, ALL_NODES)
+    bus = BusOptions(file=None, broker=None, node=node, timeout=seconds, loaded=configuration)
+    # The other nodes are needed only to list them in the error for an unknown node.
+    async with bus.connect(
+        seconds, is_sufficient=lambda cache: cache.get(topics.OBSERVATION, node) is not None
+    ) as cache:
         observation = (
             cache.get(topics.OBSERVATION, node)
             if before_stops
@@ -196,9 +191,17 @@ async def _fetch_snapshot(
         pressure = cache.get(topics.PRESSURE, node)
     if observation is None:
         raise NotFoundError(describe_unknown_node(cache, node))
-    observation = apply_workload_settings(configuration, observation)
+
     now = SystemClock().now()
+    if reason := explain_unreachable(cache, node, now.utc):
+        print_notice(
+            f"warning: this uses the last observation of {node}, which is Unknown: {reason}"
+        )
+
     rules = rules_on_bus(cache, configuration, node)
+    if configuration.node == CENTRAL_NODE and not (configuration.candidates or configuration.nodes):
+        rules = with_published_candidates(cache, rules)
+    observation = apply_workload_settings(configuration, observation)
     update = PressureUpdate(
         pressure=evaluate_once(rules, observation, now) if pressure is None else pressure,
         observation=observation,
@@ -209,5 +212,5 @@ async def _fetch_snapshot(
 def describe_unknown_node(cache: Cache, node: str) -> str:
     """Return the error message for a node without an observation, listing the known nodes."""
     others = sorted({entry.place.node for entry in cache.objects(topics.OBSERVATION)})
-    known = f"; known nodes: {', '.join(others)}" if others else ""
+    known = f"; known nodes: {abbreviate(others, OTHER_NODES_MAX)}" if others else ""
     return f"no observation for node {node}{known}"

@@ -16,7 +16,11 @@ from evictd.cli.config_loading import find_active_file, select_running_config
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.offline_status import describe_stalled_workers, read_offline_status
 from evictd.cli.output import output_option, print_notice, print_result
-from evictd.cli.ranking_input import describe_unknown_node
+from evictd.cli.ranking_input import (
+    OTHER_NODES_MAX,
+    SNAPSHOT_TIMEOUT_SECONDS,
+    describe_unknown_node,
+)
 from evictd.client import Cache
 from evictd.core import structs
 from evictd.core.compiled_config import Mode
@@ -41,7 +45,11 @@ from evictd.views.configuration.running_configuration import (
 )
 from evictd.views.disk.inventory import format_excerpt, list_low_disks
 from evictd.views.health.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
-from evictd.views.health.node_health import BridgeState, rule_out_clock_skew
+from evictd.views.health.node_health import (
+    BridgeState,
+    list_protecting_workers,
+    rule_out_clock_skew,
+)
 from evictd.views.predictions.freed_resources import format_relief
 from evictd.views.reports.eviction_counts import (
     LAST_DAY,
@@ -68,7 +76,6 @@ from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ALL
 
-OTHER_NODES_MAX = 20
 LABEL_WIDTH = 13
 DISK_NAMES = {NODEFS_AVAILABLE: "disk", IMAGEFS_AVAILABLE: "image disk"}
 REQUEST_NOTES: dict[EvictionKind | None, str] = {
@@ -76,8 +83,6 @@ REQUEST_NOTES: dict[EvictionKind | None, str] = {
     EvictionKind.REQUESTED_RESTART: " (restart on request)",
 }
 
-CONNECT_SECONDS = 3.0
-"""A short broker timeout, because the user is waiting and there is an offline fallback."""
 NODE_TOPICS: tuple[topics.Topic[Any], ...] = (topics.OBSERVATION, topics.PRESSURE, topics.DECISION)
 """A node is unknown unless it has a message on one of these topics."""
 
@@ -288,15 +293,15 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
     a fresh sample, and exits with code 5. A silent or disconnected node is Unknown, also with
     code 5.
 
-    With --check, a stalled worker also gives code 5, and an urgent problem gives code 1. At a
-    fleet's center, every node is checked.
+    With --check, a stalled worker or a broker that drops messages also gives code 5, and an urgent
+    problem gives code 1. At a fleet's center, every node is checked.
     """
     file = find_active_file(bus.file)
     examined = examine_config(file, {"broker": bus.broker})
     configuration = select_running_config(file, examined, bus.broker)
     node = bus.node or local_node_name(configuration)
     try:
-        status = run_async(_fetch_status(bus, configuration, node, examined))
+        status, is_complete = run_async(_fetch_status(bus, configuration, node, examined))
     except PeerError as error:
         if configuration.node == CENTRAL_NODE:
             raise
@@ -311,6 +316,8 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
     if node == CENTRAL_NODE:
         own = _format_problems(status, utc_now()) if status.problems else ()
         print_result(output, status, *_fit((*own, *format_fleet(status.others))))
+        if check and not is_complete:
+            sys.exit(PeerError.exit_code)
         if check and (status.has_urgent_problem or any(item.urgent for item in status.others)):
             sys.exit(HostError.exit_code)
         return
@@ -322,7 +329,7 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
         counts = count_evictions(evictions, node, utc_now() - LAST_DAY)
         status = structs.replace(status, last_day=counts)
     _print(status, output)
-    if status.unreachable or (check and (stalled or not status.known)):
+    if status.unreachable or (check and (stalled or not status.known or not is_complete)):
         sys.exit(PeerError.exit_code)
     if check and status.has_urgent_problem:
         sys.exit(HostError.exit_code)
@@ -341,14 +348,22 @@ async def _fetch_status(
     configuration: Configuration,
     node: str,
     examined: AcceptedConfig | RejectedConfig,
-) -> NodeStatus:
-    seconds = CONNECT_SECONDS if bus.timeout is None else bus.timeout
-    # Another node's workers may serve this node.
-    all_nodes = replace(bus, node=None, loaded=configuration)
-    async with all_nodes.connect(seconds) as cache:
+) -> tuple[NodeStatus, bool]:
+    """Return the node's status, and whether the broker delivered all retained messages."""
+
+    def is_sufficient(cache: Cache) -> bool:
+        """Without its own workers, the node may be misspelled or served by another node."""
+        return cache.get(topics.OBSERVATION, node) is not None and bool(
+            list_protecting_workers(cache, node)
+        )
+
+    seconds = SNAPSHOT_TIMEOUT_SECONDS if bus.timeout is None else bus.timeout
+    connection = replace(bus, loaded=configuration).connect(seconds, is_sufficient=is_sufficient)
+    async with connection as cache:
         known = {message.place.node for kind in NODE_TOPICS for message in cache.objects(kind)}
         if bus.node is not None and node not in known:
             raise NotFoundError(describe_unknown_node(cache, node))
+
         await rule_out_clock_skew(cache, node, seconds)
         status = build_status(cache, rules_on_bus(cache, configuration, node), node, utc_now())
         if bus.node is None or node == await in_thread(lambda: node_name_for_checks(configuration)):
@@ -369,7 +384,9 @@ async def _fetch_status(
         else:
             warnings = (*list_file_errors(cache, node), *_diagnose_gateway(cache, node, None))
             status = structs.replace(status, warnings=warnings)
-        return status if bus.node is None else structs.replace(status, others=())
+        return structs.replace(
+            status, others=() if bus.node else status.others
+        ), cache.authoritative
 
 
 def _diagnose_gateway(
