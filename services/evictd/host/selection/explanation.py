@@ -22,6 +22,7 @@ from evictd.core.workloads.pods import MEMORY, STORAGE, priority
 from evictd.eviction_manager.eligibility import Verdict, is_evictable
 from evictd.eviction_manager.inputs import PassContext, PressureUpdate, sort_by_urgency
 from evictd.eviction_manager.ranking import RankingEntry
+from evictd.eviction_manager.selection import VictimChoice
 from evictd.host.demo import list_reclaim_steps
 from evictd.host.disk.selection import find_loss, stops_only_writer
 from evictd.host.selection.inferred_dependencies import detach_inferred
@@ -73,7 +74,7 @@ class NodeSnapshot(Struct, frozen=True, kw_only=True):
             now=self.now,
         )
 
-    def with_pod(self, pod: Pod) -> "NodeSnapshot":
+    def with_pod(self, pod: Pod) -> NodeSnapshot:
         """Return a copy of the snapshot in which `pod` replaces the pod with the same UID."""
         observation = self.update.observation
         pods = tuple(pod if other.uid == pod.uid else other for other in observation.pods or ())
@@ -197,7 +198,7 @@ class _RankingTrial:
             elif self._verdict == Verdict.PROTECTED:
                 yield from self._suggest_opt_in()
             return
-        if self._is_first(self._entry.pod):
+        if self._describe_if_chosen(self._entry.pod):
             yield from self._suggest_sparing()
         else:
             yield from self._suggest_evicting_first()
@@ -239,7 +240,7 @@ class _RankingTrial:
         if is_build(pod) and not pod.protected:
             setting = BUILD_ENTRY
         opted_in = structs.replace(pod, labelled=True, protected=False)
-        first = "the first to be evicted" if self._is_first(opted_in) else "at its current rank"
+        first = self._describe_if_chosen(opted_in) or "at its current rank"
         yield Change(setting=setting, outcome=f"it is a candidate, {first}")
 
     def _suggest_sparing(self) -> Iterator[Change]:
@@ -264,8 +265,8 @@ class _RankingTrial:
     def _suggest_evicting_first(self) -> Iterator[Change]:
         """Suggest the highest priority at which the pod is evicted first."""
         for value in sorted(self._priorities(below=self._entry.priority), reverse=True):
-            if self._is_first(structs.replace(self._entry.pod, priority=value)):
-                yield Change(setting=f"priority: {value}", outcome="it is the first to be evicted")
+            if first := self._describe_if_chosen(structs.replace(self._entry.pod, priority=value)):
+                yield Change(setting=f"priority: {value}", outcome=f"it is {first}")
                 break
 
     def _priorities(
@@ -276,22 +277,28 @@ class _RankingTrial:
         near = {value + step for value in others for step in (-1, 0, 1)}
         return {value for value in near if above < value < below}
 
-    def _is_first(self, pod: Pod) -> bool:
-        return self._first_uid(pod) == pod.uid
+    def _describe_if_chosen(self, pod: Pod) -> str | None:
+        """Say when `pod` would stop, or return None if it would not be selected."""
+        choice = self._select_with(pod)
+        if (chosen := find_chosen(choice)) is None or chosen.uid != pod.uid:
+            return None
+
+        first = choice.unit[0]
+        if first.uid == pod.uid:
+            return "the first to be evicted"
+        return f"selected first, but {qualified_name(first)} stops before it"
 
     def _other_victim(self, pod: Pod) -> str | None:
-        """Name the pod that would be evicted instead of `pod`, if any."""
-        uid = self._first_uid(pod)
-        if uid is None or uid == pod.uid:
+        """Name the pod that would be evicted instead of `pod`, unless `pod` would stop with it."""
+        choice = self._select_with(pod)
+        chosen = find_chosen(choice)
+        if chosen is None or any(member.uid == pod.uid for member in choice.unit):
             return None
-        return next(
-            qualified_name(entry.pod) for entry in self._explanation.entries if entry.pod.uid == uid
-        )
+        return qualified_name(chosen)
 
-    def _first_uid(self, pod: Pod) -> str | None:
+    def _select_with(self, pod: Pod) -> VictimChoice:
         trial = self._snapshot.with_pod(pod)
-        chosen = find_chosen(select_victim(trial.context, trial.state, self._explanation.threshold))
-        return None if chosen is None else chosen.uid
+        return select_victim(trial.context, trial.state, self._explanation.threshold)
 
 
 def _request_key(signal: str) -> str | None:

@@ -63,6 +63,28 @@ def test_suggested_priority_has_stated_effect(
             assert is_first is (change.outcome == "it is the first to be evicted")
 
 
+def suggest_priorities(name, *pods):
+    snapshot = snapshot_of(*pods, kubelet=False)
+    changes = suggest_changes(snapshot, explain_ranking(snapshot), uid_of(name))
+    return {item.setting: item.outcome for item in changes if item.setting.startswith("priority")}
+
+
+def test_suggestion_names_the_dependent_that_stops_first() -> None:
+    pods = (
+        pod_of("batch", uses=None),
+        pod_of("db", uses=None),
+        pod_of("web", uses="0", depends_on=("shop/db",)),
+    )
+    assert suggest_priorities("db", *pods) == {
+        "priority: -1": "it is selected first, but shop/web stops before it"
+    }
+
+
+def test_priority_is_not_suggested_if_the_pod_still_stops_with_its_group() -> None:
+    group = [pod_of(name, uses=None, group="app") for name in ("api", "web")]
+    assert suggest_priorities("api", *group, pod_of("db", uses=None, priority=7)) == {}
+
+
 @pytest.mark.parametrize(
     ("kubelet", "first", "second", "sentence"),
     [
