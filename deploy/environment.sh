@@ -45,19 +45,22 @@ mosquitto_here() {
   [ -z "$missing" ] || packages $missing
 }
 
-# Sets `python` to the first interpreter that is 3.11 or newer.
+is_supported_python() { # INTERPRETER
+  "$1" -c 'import sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null
+}
+
+# Sets `python` to the first interpreter that is supported.
 find_python() {
-  for python in "${PYTHON:-python3}" python3.14 python3.13 python3.12 python3.11; do
-    "$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && return
+  for python in "${PYTHON:-python3}" python3.15 python3.14; do
+    is_supported_python "$python" && return
   done
   return 1
 }
 
 ensure_python() {
-  has python3 || packages python3 python3-venv
-  find_python || packages python3.11 python3.11-venv
-  find_python || die "evictd needs Python 3.11 or newer"
-  # Each interpreter has its own package, such as python3-venv or python3.11-venv.
+  find_python || has python3 || packages python3 python3-venv
+  find_python || die "Python 3.14 or later was not found; install it, and set PYTHON=PATH if it is not on the PATH"
+  # Each interpreter has its own package, such as python3-venv or python3.15-venv.
   if ! "$python" -c 'import ensurepip, venv' 2>/dev/null; then
     packages "$(basename "$python")-venv"
   fi
@@ -73,31 +76,21 @@ virtual_environment() { # [dev]
   fi
   [ -w . ] || die "$(pwd) cannot be written to; evictd keeps its environment in .venv there"
   ensure_python
-  if ! .venv/bin/python -c 'import pip' 2>/dev/null; then
+  if ! { is_supported_python .venv/bin/python && .venv/bin/python -c 'import pip' 2>/dev/null; }; then
     log "+ $python -m venv .venv"
     "$python" -m venv --clear .venv || die "the virtual environment could not be created"
   fi
   log "+ .venv/bin/pip install --constraint constraints.txt --editable ."
   pip_install --editable . || die "the Python packages could not be installed"
   if [ "${1:-}" = dev ]; then
-    .venv/bin/python -c "$DEV_PACKAGES" >.venv/dev.txt
-    log "+ .venv/bin/pip install --constraint constraints.txt --requirement .venv/dev.txt"
+    log "+ .venv/bin/pip install --constraint constraints.txt --group dev"
     # Most of the tools' modules are never imported, so they are not compiled in advance.
-    pip_install --no-compile --requirement .venv/dev.txt ||
-      die "the test tools could not be installed"
+    pip_install --no-compile --group dev || die "the test tools could not be installed"
   fi
   printf '%s\n' "$wanted" >"$mark"
 }
 
 pip_install() { # ARGUMENT...
-  # pip before 22.1 (Ubuntu 22.04) rejects the equivalent flag but ignores the variable.
-  PIP_ROOT_USER_ACTION=ignore .venv/bin/python -m pip install --quiet \
+  .venv/bin/python -m pip install --quiet --root-user-action=ignore \
     --disable-pip-version-check --no-input --constraint constraints.txt "$@" >&2
 }
-
-# Prints the `dev` dependency group, which pip before 25.1 cannot read itself.
-DEV_PACKAGES='
-import tomllib
-with open("pyproject.toml", "rb") as file:
-    print("\n".join(tomllib.load(file)["dependency-groups"]["dev"]))
-'

@@ -1,7 +1,5 @@
 """The host's cgroup layout, and a memory-limited cgroup that acts as a small host."""
 
-from __future__ import annotations
-
 import os
 import signal
 from dataclasses import dataclass

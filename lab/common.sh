@@ -1,7 +1,9 @@
 # shellcheck shell=bash
-# Shell functions shared by engine.sh, podman.sh and .ci/run.
+# Shell functions shared by engine.sh, podman.sh, guest.sh and .ci/run.
 
 export DEBIAN_FRONTEND=noninteractive
+# The Python of evictd's image, which Debian stable does not have.
+PYTHON_VERSION=3.15
 
 # Another process may hold apt's lock: wait for it instead of failing.
 apt_get() { apt-get -qq -o DPkg::Lock::Timeout=300 "$@"; }
@@ -24,6 +26,14 @@ install_missing() { # LOG PACKAGE...
   apt_get update
   # RUNLEVEL=1 keeps packages from starting their services.
   RUNLEVEL=1 apt_get install -y --no-install-recommends "${missing[@]}" >"$log"
+}
+
+# Installs conda-forge's Python in a directory that will be an image's /opt/python.
+fetch_python() { # DIRECTORY
+  rm -rf "$1"
+  micromamba create --yes --quiet --always-copy --override-channels --channel=conda-forge \
+    --prefix "$1" --relocate-prefix /opt/python "python=$PYTHON_VERSION" pip >&2
+  rm -rf "$1"/{conda-meta,include,share}
 }
 
 # Retries a command every 0.1 s until it succeeds, at most TRIES times.

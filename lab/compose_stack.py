@@ -1,7 +1,5 @@
 """Run the Compose files on the lab's Docker Engine."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Run a private Docker Engine under a capped cgroup, through `engine/engine.sh`. Needs root."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import subprocess
@@ -30,7 +28,7 @@ class DockerEngine:
     socket: Path
     cgroup: str
     environment: dict[str, str]
-    image: str = "python:3.12-slim"
+    image: str = "python:3.15-slim"
 
     @property
     def host(self) -> str:

@@ -1,7 +1,5 @@
 """Run all workers, a broker and a subscriber for one node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, closing, contextmanager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Sample observations for a demo node that has no collector."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

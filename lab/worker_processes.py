@@ -3,8 +3,6 @@
 Processes are only signalled by PID. Expectations about evictions belong in the tests.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

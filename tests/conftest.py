@@ -16,6 +16,7 @@ import pytest
 import structlog
 from blockbuster import BlockBuster
 from hypothesis import HealthCheck, settings
+from hypothesis.internal import entropy
 from hypothesis.internal.conjecture import providers
 from looptime._internal import plugin as looptime_plugin
 
@@ -183,7 +184,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 def pytest_collection_finish() -> None:
     """Exclude the imported modules and the collected tests from later garbage collections."""
-    gc.freeze()
+    # Hypothesis checks that its generator has a referrer, and would not find a frozen one.
+    with entropy.deterministic_PRNG():
+        gc.freeze()
 
 
 @pytest.fixture(scope="session", autouse=True)

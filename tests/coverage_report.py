@@ -1,7 +1,6 @@
 """A pytest plugin that reports the line coverage of the pure packages. `.ci/coverage` loads it.
 
-On Python 3.11, tracing with coverage.py doubles the time of these packages' tests. SlipCover puts
-a cheap probe on each line instead. Subprocesses are not measured.
+SlipCover puts a cheap probe on each line. Subprocesses are not measured.
 """
 
 import json

@@ -22,7 +22,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - uses: azure/setup-helm@v5
       - run: .ci/check-tag "$GITHUB_REF_NAME"
       - name: Build the source distribution, and the wheel from it

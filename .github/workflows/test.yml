@@ -1,5 +1,5 @@
 # Runs the stages of .ci/run that need no root, and checks the image on its real base. The README's
-# test command runs on the oldest and the newest supported Python, and on that of the image.
+# test command runs on both supported versions of Python. The image has the newer one.
 name: test
 
 on:
@@ -21,7 +21,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
@@ -35,10 +35,9 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - {command: .ci/coverage ./test, python: "3.11"}
-          - {command: ./test, python: "3.12"}
-          - {command: ./test, python: "3.14"}
-          - {command: ./test integration, python: "3.11"}
+          - {command: .ci/coverage ./test, python: "3.14"}
+          - {command: ./test, python: "3.15"}
+          - {command: ./test integration, python: "3.15"}
     steps:
       - uses: actions/checkout@v7
         with:

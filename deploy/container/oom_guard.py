@@ -104,7 +104,7 @@ class OomGuard:
             if REMOVED_SOCKET_MOUNT.search(mounts.read_text(errors="replace")):
                 with self._request(f"/containers/{container_id}/restart?t=1", {}):
                     log.info("restarted %s, because the engine has replaced its socket", service)
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             log.debug("%s has already exited", container_id)
         except EngineError as error:
             log.warning("cannot reconnect %s to the engine: %s; recreate it", service, error)
@@ -112,7 +112,7 @@ class OomGuard:
     def _protect(self, container_id: str) -> None:
         try:
             self._protect_process(self._fetch_pid(container_id))
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             log.debug("%s has already exited", container_id)
         except EngineError as error:
             outcome = f"evictd runs without OOM protection; the engine refused: {error}"

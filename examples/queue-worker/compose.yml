@@ -2,7 +2,7 @@ name: evictd-queue
 
 services:
   worker:
-    image: python:3.12-slim
+    image: python:3.15-slim
     command: [python3, worker.py]
     init: true # as process 1, Python would ignore SIGTERM
     working_dir: /app

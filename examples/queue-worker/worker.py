@@ -78,7 +78,7 @@ class EvictionWebhook(BaseHTTPRequestHandler):
             length = int(self.headers["Content-Length"])
             body = self.rfile.read(length) if 0 < length <= NOTICE_BYTES_MAX else b""
             return str(json.loads(body)["state"])
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             return None
 
     def _reply(self, status: HTTPStatus, text: str) -> None:

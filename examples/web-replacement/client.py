@@ -14,7 +14,7 @@ def send_request() -> str:
     try:
         with urlopen("http://proxy/", timeout=5) as response:
             return str(response.read().decode())
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return "failed"
 
 

@@ -1,7 +1,7 @@
 name: evictd-web
 
 x-python: &python
-  image: python:3.12-slim
+  image: python:3.15-slim
   init: true
   working_dir: /app
   volumes: [".:/app:ro,z"]

@@ -3,7 +3,7 @@
 #
 #   engine.sh packages           install engine, Compose 1.29, Compose v2 and buildx
 #   engine.sh sudo               unpack sudo into the cache, without installing it
-#   engine.sh base               build the root filesystem of the stand-in images
+#   engine.sh base               build the root filesystem of the stand-in images, and print its path
 #   engine.sh start host|netns   start dockerd on the host's network, or in an isolated namespace
 #   engine.sh reboot host|netns  restart dockerd but keep its containers, as a host reboot would
 #   engine.sh relaunch           restart dockerd in its namespaces, as its service manager would
@@ -29,8 +29,8 @@
 #                  data root. Its root, ENGINE_FOLDER/containerd, is a tmpfs of this size in dockerd's
 #                  mount namespace. Implies ENGINE_CONTAINERD_STORE.
 #
-# Packages come from the host's apt and pip sources. Images are built from Debian packages, so no
-# registry is needed.
+# Packages come from the host's apt and pip sources. Images are built from Debian packages and
+# conda-forge's Python, so no registry is needed.
 set -euo pipefail
 
 ENGINE_CACHE=${ENGINE_CACHE:-/var/tmp/evictd-engine}
@@ -49,18 +49,18 @@ DATA=$ENGINE_FOLDER/data
 [ -z "$ENGINE_DATA_MIB" ] || DATA=$ENGINE_FOLDER/small
 [ -z "${ENGINE_REMAP:-}" ] || DATA=$ENGINE_FOLDER/remapped
 CONTAINERD_ROOT=$ENGINE_FOLDER/containerd
-BASE=$ENGINE_CACHE/base.tar
 PLUGINS=$ENGINE_CACHE/client/cli-plugins
 RECENT_RELEASE=forky
 RECENT=$ENGINE_CACHE/$RECENT_RELEASE
 TRUSTED=/etc/ssl/certs/ca-certificates.crt
-# Debian's release for the stand-ins: its Python and Mosquitto are the ones nearest to the real images.
+# Debian's release for the stand-ins: its Mosquitto is the one nearest to the real images.
 RELEASE=trixie
 # The name of each stand-in's Dockerfile, by image.
-declare -A STAND_INS=([python:3.12-slim]=python [eclipse-mosquitto:2.1.2-alpine]=mosquitto
-  [wollomatic/socket-proxy:1.10.0]=socket-proxy)
+declare -A STAND_INS=([python:3.15-slim]=python [python:3.12-slim]=earlier-python
+  [eclipse-mosquitto:2.1.2-alpine]=mosquitto [wollomatic/socket-proxy:1.10.0]=socket-proxy)
 export DOCKER_HOST=unix://$ENGINE_FOLDER/docker.sock DOCKER_CONFIG=$ENGINE_CACHE/client
 . "$HERE/../common.sh"
+BASE=$ENGINE_CACHE/base-$RELEASE-$PYTHON_VERSION.tar
 
 mirror() {
   # shellcheck disable=SC2016 # apt expands it
@@ -109,19 +109,26 @@ unpack() { # RELEASE DIRECTORY PACKAGE...
 
 base() {
   lock_cache "$ENGINE_CACHE"
-  [ -s "$BASE" ] && return
+  [ -s "$BASE" ] || build_base >&2
+  echo "$BASE"
+}
+
+build_base() {
+  fetch_python "$ENGINE_CACHE/python"
   # Copy the host's CA bundle, since the package index may use a private CA.
   mmdebstrap --quiet --variant=minbase --mode=root --format=tar \
     --include=python3,python3-pip,python3-venv,ca-certificates,mosquitto,mosquitto-clients \
     --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' \
     --dpkgopt='path-exclude=/usr/share/locale/*' \
     --customize-hook="copy-in $TRUSTED ${TRUSTED%/*}" \
+    --customize-hook="copy-in $ENGINE_CACHE/python /opt" \
     "$RELEASE" "$BASE.partial" "$(mirror)"
+  rm -rf "$ENGINE_CACHE/python"
   mv "$BASE.partial" "$BASE"
 }
 
 images() {
-  docker image inspect evictd-lab-base >/dev/null 2>&1 || import_base
+  [ "$(docker image inspect --format '{{.Comment}}' evictd-lab-base 2>/dev/null)" = "$BASE" ] || import_base
   # BuildKit would need a network to look the base image up by name; the classic builder does not.
   export DOCKER_BUILDKIT=0
   local image
@@ -152,7 +159,7 @@ import_base() {
   index=$(python3 -m pip config get global.index-url 2>/dev/null || true)
   index=${PIP_INDEX_URL:-$index}
   [ -z "$index" ] || settings="$settings PIP_INDEX_URL=$index"
-  docker import --change "$settings" "$BASE" evictd-lab-base >/dev/null
+  docker import --message "$BASE" --change "$settings" "$BASE" evictd-lab-base >/dev/null
 }
 
 memory_group() {

@@ -1,5 +1,6 @@
-# Stands in for python:3.12-slim where no image registry can be reached: any Python from 3.11 on will do.
+# Stands in for python:3.15-slim where no image registry can be reached.
 # Like the real image, it has no Mosquitto, so evictd's image has to install it.
 FROM evictd-lab-base
-RUN dpkg --purge mosquitto mosquitto-clients && { ! id mosquitto || userdel mosquitto; }
+RUN dpkg --purge mosquitto mosquitto-clients && { ! id mosquitto || userdel mosquitto; } \
+ && ln -s /opt/python/bin/python3 /usr/local/bin/python3 && python3 --version
 CMD ["python3"]

@@ -7,19 +7,19 @@
 #
 # ENGINE_CACHE   cache directory, shared with the lab's engines
 #
-# Packages come from the host's apt and pip sources. The guest has no network. The image does not
-# contain evictd, which is copied in with each job.
+# Packages come from the host's apt and pip sources, and Python from conda-forge. The guest has no
+# network. The image does not contain evictd, which is copied in with each job.
 set -euo pipefail
 
 CACHE=${ENGINE_CACHE:-/var/tmp/evictd-engine}/guests
 HERE=$(cd "$(dirname "$0")" && pwd)
 PROJECT=$(cd "$HERE/../.." && pwd)
-PYTHON=$PROJECT/.venv/bin/python # created by ./test; the system Python may lack tomllib
+PYTHON=$PROJECT/.venv/bin/python # created by ./test
 TRUSTED=/etc/ssl/certs/ca-certificates.crt
-# Debian stable, which tests a newer kernel, systemd and Python than bookworm.
+# Debian stable, which tests a newer kernel and systemd than bookworm.
 RELEASE=trixie
 KERNEL=linux-image-cloud-amd64
-INCLUDED=python3,python3-pip,ca-certificates,mosquitto,mosquitto-clients,docker.io,docker-cli
+INCLUDED=ca-certificates,mosquitto,mosquitto-clients,docker.io,docker-cli
 INCLUDED+=,docker-compose,apparmor,iptables,podman,crun
 INCLUDED+=,systemd-sysv,dbus,iproute2,procps,kmod,e2fsprogs
 INCLUDED+=,sudo,python3-venv,git # for the commands of docs/deployments/installation.md
@@ -27,21 +27,11 @@ INCLUDED+=,sudo,python3-venv,git # for the commands of docs/deployments/installa
 DISK_MODULES=(virtio/virtio_ring virtio/virtio virtio/virtio_pci_legacy_dev virtio/virtio_pci_modern_dev
   virtio/virtio_pci block/virtio_blk)
 IMAGE_SIZE=4G # sparse
-export DEBIAN_FRONTEND=noninteractive
+. "$HERE/../common.sh"
 
 mirror() {
   # shellcheck disable=SC2016 # apt expands it
   apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Component: main' | head -n 1
-}
-
-# Another process may hold apt's lock: wait for it instead of failing.
-apt_get() { apt-get -qq -o DPkg::Lock::Timeout=300 "$@"; }
-
-# Serializes cache preparation between concurrent test runs.
-lock_cache() {
-  mkdir -p "$CACHE"
-  exec 9>"$CACHE/preparation.lock"
-  flock 9
 }
 
 die() { # MESSAGE
@@ -50,16 +40,10 @@ die() { # MESSAGE
 }
 
 packages() {
-  local missing=()
-  lock_cache
-  for package in qemu-system-x86 seabios busybox-static mmdebstrap debian-archive-keyring e2fsprogs kmod xz-utils; do
-    dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'ok installed' || missing+=("$package")
-  done
-  if ((${#missing[@]})); then
-    [ "$(id -u)" = 0 ] || die "missing, and only root can install: ${missing[*]}"
-    apt_get update
-    RUNLEVEL=1 apt_get install -y --no-install-recommends "${missing[@]}" >"$CACHE/apt.log"
-  fi
+  [ "$(id -u)" = 0 ] || die "the guest needs root"
+  lock_cache "$CACHE"
+  install_missing "$CACHE/apt.log" qemu-system-x86 seabios busybox-static mmdebstrap debian-archive-keyring \
+    e2fsprogs kmod xz-utils
 }
 
 # Prints evictd's dependencies and the test tools needed in the guest.
@@ -79,8 +63,8 @@ PROGRAM
 # The directory name is a hash of all build inputs, so a stale image is never reused.
 image() {
   local key directory
-  lock_cache
-  key=$( (python_packages && cat "$PROJECT/constraints.txt" "$0" "$HERE"/inside/*) | sha256sum | cut -c 1-16)
+  lock_cache "$CACHE"
+  key=$( (python_packages && cat "$PROJECT/constraints.txt" "$0" "$HERE/../common.sh" "$HERE"/inside/*) | sha256sum | cut -c 1-16)
   directory=$CACHE/$key
   if [ ! -d "$directory" ]; then
     [ "$(id -u)" = 0 ] || die "the image can only be built by root"
@@ -113,7 +97,7 @@ make() { # DIRECTORY
   : >"$root/etc/fstab"
   truncate -s "$IMAGE_SIZE" "$1/root.ext4"
   mkfs.ext4 -q -F -d "$root" "$1/root.ext4"
-  rm -rf "$root"
+  rm -rf "$root" "$1/python"
 }
 
 # Installs Debian with a kernel, engines and Python packages. Scenarios start services as needed.
@@ -122,6 +106,7 @@ system() { # DIRECTORY ROOT
   local index
   index=${PIP_INDEX_URL:-$("$PYTHON" -m pip config get global.index-url 2>/dev/null || true)}
   cp "$PROJECT/constraints.txt" "$1/constraints.txt"
+  fetch_python "$1/python"
   cat >"$1/inside.sh" <<PROGRAM
 set -eu
 cd /tmp
@@ -130,9 +115,10 @@ apt-get -qq download "\$kernel"
 dpkg-deb -x "\$kernel"_*.deb /
 rm "\$kernel"_*.deb
 depmod "\$(ls /lib/modules)"
-export PIP_CERT=$TRUSTED ${index:+PIP_INDEX_URL=$index}
-python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore --break-system-packages \
-  --no-cache-dir --ignore-installed --constraint constraints.txt --requirement python.txt
+ln -s /opt/python/bin/python3 /usr/local/bin/python3
+export PATH=/usr/local/bin:\$PATH PIP_CERT=$TRUSTED ${index:+PIP_INDEX_URL=$index}
+python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
+  --no-cache-dir --constraint constraints.txt --requirement python.txt
 python3 -m pip download --quiet --disable-pip-version-check --no-cache-dir --dest /var/cache/wheels \
   --constraint constraints.txt --requirement python.txt hatchling
 printf '[global]\nno-index = true\nfind-links = /var/cache/wheels\n' >/etc/pip.conf
@@ -148,6 +134,7 @@ PROGRAM
     --dpkgopt='path-exclude=/usr/share/locale/*' \
     --customize-hook="copy-in $TRUSTED ${TRUSTED%/*}" \
     --customize-hook="copy-in $1/inside.sh $1/python.txt $1/constraints.txt /tmp" \
+    --customize-hook="copy-in $1/python /opt" \
     --customize-hook='chroot "$1" sh /tmp/inside.sh' \
     "$RELEASE" "$2" "$(mirror)"
 }

@@ -4,8 +4,6 @@ The lab's engine builds the images on the host. The guest mounts the disk instea
 `docker load`, which would take minutes under emulation.
 """
 
-from __future__ import annotations
-
 import hashlib
 import tempfile
 from pathlib import Path

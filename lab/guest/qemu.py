@@ -3,8 +3,6 @@
 Software emulation needs no KVM access. Disk writes go to a temporary snapshot.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import shlex

@@ -3,8 +3,6 @@
 Lines are written immediately, so earlier results survive a guest crash.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -216,7 +216,7 @@ class ControlPlane:
             assert process.poll() is None, (self.directory / f"{name}.log").read_text()[-2000:]
         try:
             return self.request("GET", "/readyz")[0] == 200
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             return False
 
     def _spawn(self, program: str, *arguments: str) -> None:

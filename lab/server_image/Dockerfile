@@ -1,5 +1,6 @@
 # Debian's servers in one image, because the lab has no registry.
-FROM python:3.12-slim
+# Some of them need Debian's own Python, which the lab's base image has.
+FROM evictd-lab-base
 RUN apt-get update && apt-get install --yes --no-install-recommends \
       gunicorn nginx node-pg nodejs php-fpm php-pgsql postgresql python3-psycopg2 redis-server \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb /var/lib/postgresql/*

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import cached_property, lru_cache
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from evictd_schemas.decision import Decision
 from evictd_schemas.events import Event, WorkerStatus
@@ -27,8 +27,6 @@ PAYLOAD_BYTES_MAX = 1 << 20
 """Larger payloads get a `MessageRejected` event. The broker allows 4 MiB so that evictd
 sees them.
 """
-
-M = TypeVar("M")
 
 
 class Role(StrEnum):
@@ -63,7 +61,7 @@ ALL = "all"
 
 
 @dataclass(frozen=True, kw_only=True)
-class Topic(Generic[M]):
+class Topic[M]:
     """The topic pattern of one message type.
 
     `writer` publishes the messages. `judge` is the worker that reports invalid ones, if any.
@@ -99,7 +97,7 @@ class Topic(Generic[M]):
 
 
 @dataclass(frozen=True, kw_only=True)
-class ParsedTopic(Generic[M]):
+class ParsedTopic[M]:
     """A parsed topic: its pattern (`kind`), its node and its placeholder values (`names`)."""
 
     kind: Topic[M]

@@ -10,7 +10,7 @@ def describe_parameters(function):
     """List parameters as `name` (required) or `name=`, with a leading `*` if keyword-only."""
     try:
         parameters = inspect.signature(function).parameters.values()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return []
     return [
         "*" * (item.kind is item.KEYWORD_ONLY) + item.name + "=" * (item.default is not item.empty)

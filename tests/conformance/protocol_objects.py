@@ -5,13 +5,11 @@ Vectors express times as seconds, counted here from `ORIGIN`. Null and absent bo
 
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime, timedelta
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
 from evictd_schemas import Condition, Container, DeclaredResponder, Pod
-
-T = TypeVar("T")
 
 Operation = Callable[[Any], Any]
 
@@ -68,7 +66,7 @@ def convert_times(value: Any) -> Any:
     return [convert_times(item) for item in value] if isinstance(value, list) else value
 
 
-def decode(given: Any, kind: type[T]) -> T:
+def decode[T](given: Any, kind: type[T]) -> T:
     """Convert a vector document to the schema type `kind`."""
     return msgspec.convert(convert_times(given or {}), kind)
 

@@ -178,9 +178,7 @@ class FakeNode:
             ),
         )
 
-    def _classify_error(
-        self, result: "PassRecorder", *, failing: bool, detected: bool
-    ) -> str | None:
+    def _classify_error(self, result: PassRecorder, *, failing: bool, detected: bool) -> str | None:
         disabled = not (self.rules.thresholds or self.rules.local_storage_capacity_isolation)
         if result.evaluated or detected or disabled:
             return None

@@ -1,7 +1,5 @@
 """A minimal container image that needs no registry: programs come from the mounted /usr."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 

@@ -4,8 +4,6 @@ A scenario is a pytest test that runs inside the guest. Some are reused from `te
 ones are in `scenario_*.py`, which pytest does not collect on the host.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from lab.guest.boot import PLAIN_INIT, SYSTEMD_INIT, Boot

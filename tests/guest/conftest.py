@@ -1,7 +1,5 @@
 """Fixtures that boot each guest once and share its results between tests."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 import pytest

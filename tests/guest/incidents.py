@@ -1,7 +1,5 @@
 """Start a leak on a `StockHost`, and check how it ends."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 
 from tests.guest import machine

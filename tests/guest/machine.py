@@ -1,7 +1,5 @@
 """The guest as a whole: its memory, swap, kernel log and host processes."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import re

@@ -1,7 +1,5 @@
 """Runs Podman's socket-activated API service in the guest."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 from collections.abc import Iterator

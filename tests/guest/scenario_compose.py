@@ -4,8 +4,6 @@ The tests share one stack and run in order. A protected database is always the l
 the kernel would kill it first. Only the process that causes an incident may end.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -1,7 +1,5 @@
 """Docker on cgroup v2, with an engine that has all capabilities."""
 
-from __future__ import annotations
-
 import json
 import socket
 import subprocess

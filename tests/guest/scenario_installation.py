@@ -3,8 +3,6 @@
 The scenarios run in order, and each continues with the host that the one before it has left.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

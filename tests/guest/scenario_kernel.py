@@ -1,7 +1,5 @@
 """Checks of the guest kernel features that the other scenarios rely on."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 CGROUPS = Path("/sys/fs/cgroup")

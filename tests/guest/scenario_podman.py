@@ -1,7 +1,5 @@
 """Listing, measuring and stopping Podman 5 containers on cgroup v2."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator
 from contextlib import suppress
 from pathlib import Path

@@ -4,8 +4,6 @@ Unlike in `tests/lab`, workloads stop growing after the breach, because an emula
 the race against the OOM killer.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`evictProcesses` in the single container, while one worker exhausts memory and swap."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Podman Quadlet containers, which must be stopped and started through their systemd units."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 The tests share one container and run in order, beside the neighbors of `scenario_compose.py`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

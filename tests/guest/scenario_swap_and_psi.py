@@ -1,7 +1,5 @@
 """Swap and PSI statistics on cgroup v2, which need full root privileges."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The systemd runtime against a real systemd."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """evictd running as the shipped systemd unit, evicting and restoring other units."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

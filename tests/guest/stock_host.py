@@ -1,7 +1,5 @@
 """A shipped Compose file in the guest, beside a protected database and healthy bystanders."""
 
-from __future__ import annotations
-
 import json
 import os
 import re
@@ -24,7 +22,7 @@ from lab.paths import PROGRAMS, ROOT
 from lab.worker_processes import MosquittoSubscriber, ReceivedMessage, until
 
 NODE = "guest"
-IMAGE = "python:3.12-slim"
+IMAGE = "python:3.15-slim"
 LEAKER = PROGRAMS / "leaker.py"
 BROKER_PROFILE = Path(__file__).with_name("mosquitto.apparmor")
 IMAGE_DISK = "/dev/vdc"

@@ -1,7 +1,5 @@
 """Reports each guest scenario's result as a test on the host."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -5,7 +5,6 @@ import subprocess
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from anyio import to_thread
 
@@ -13,10 +12,8 @@ from lab.worker_processes import until
 
 CALL_SECONDS = 100
 
-T = TypeVar("T")
 
-
-async def off_loop(function: Callable[..., T], *arguments: object, **named: object) -> T:
+async def off_loop[T](function: Callable[..., T], *arguments: object, **named: object) -> T:
     """Run a blocking function in a worker thread."""
     return await to_thread.run_sync(partial(function, *arguments, **named))
 

@@ -1,7 +1,5 @@
 """Run commands against a deployment."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import subprocess

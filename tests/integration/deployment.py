@@ -1,7 +1,5 @@
 """Run evictd processes and interact with them through the Mosquitto command-line clients."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager

@@ -1,7 +1,5 @@
 """Run `evictd doctor` and parse its findings."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -5,8 +5,6 @@ the processes listed there. When one exits, this module empties its cgroup and r
 as the kernel would.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

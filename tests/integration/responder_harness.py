@@ -1,7 +1,5 @@
 """Test external responder processes with a simulated node and a real controller and broker."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 from collections.abc import Iterator

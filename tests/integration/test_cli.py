@@ -1,7 +1,5 @@
 """CLI subcommands against `evictd up`, without connection flags."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -1,7 +1,5 @@
 """`evictd restore`, `forget` and `hold`, with the test acting as the built-in responder."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -84,7 +84,6 @@ async def test_snapshot_completes_during_live_traffic(broker: Any) -> None:
     """Near a threshold, a node publishes ten observations per second, so traffic never pauses."""
     topic = topics.OPERATOR_COMMAND.at("edge-7", **COMMAND_LEVELS)
 
-    # On Python 3.11, a publish loses a cancellation that arrives with its acknowledgement.
     finished = asyncio.Event()
 
     async def keep_publishing(client: Client) -> None:

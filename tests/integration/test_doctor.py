@@ -1,7 +1,5 @@
 """`evictd doctor` as a subprocess, and its broker probe."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

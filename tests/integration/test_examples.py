@@ -1,7 +1,5 @@
 """Run the unmodified examples against a real controller and broker."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator

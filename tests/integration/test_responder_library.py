@@ -1,7 +1,5 @@
 """Custom responder processes and `evictd respond` with a real controller and broker."""
 
-from __future__ import annotations
-
 import re
 import signal
 import sys

@@ -1,7 +1,5 @@
 """Run a project with real nginx or a shared network, under the entries that `init` writes."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Callable, Iterator
@@ -42,7 +40,7 @@ http { access_log off; server { location / { proxy_pass http://web:8000; } } }
 """
 
 
-def define_server(port: int, image: str = "python:3.12-slim", **keys: Any) -> dict[str, Any]:
+def define_server(port: int, image: str = "python:3.15-slim", **keys: Any) -> dict[str, Any]:
     command = ["python3", "-m", "http.server", str(port)]
     return {"image": image, "command": command, "init": True, "restart": "unless-stopped", **keys}
 

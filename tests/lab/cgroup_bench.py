@@ -1,7 +1,5 @@
 """The runtime contract's bench for real cgroups."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

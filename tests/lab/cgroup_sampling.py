@@ -1,7 +1,5 @@
 """Point a collector at a cgroup, and wait for its samples."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

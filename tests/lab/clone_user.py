@@ -1,7 +1,5 @@
 """A user who runs `./up` and other commands in a fresh clone."""
 
-from __future__ import annotations
-
 import json
 import os
 import pwd

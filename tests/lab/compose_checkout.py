@@ -4,8 +4,6 @@ The stack runs from a copy of the checkout that is private to a non-root user, w
 deploy/evictd.yaml. The engine's capped cgroup is the test host.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -6,8 +6,6 @@ tests fail, because a skip would hide that nothing was tested.
 No fixture outlives a module, because the modules that share a process differ from run to run.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 

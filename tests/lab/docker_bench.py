@@ -1,7 +1,5 @@
 """The runtime contract's bench for a real engine."""
 
-from __future__ import annotations
-
 import itertools
 import signal
 from contextlib import suppress

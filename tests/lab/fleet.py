@@ -4,8 +4,6 @@ The namespaces are unnamed and have no route to the host, so they vanish with th
 Workloads are real processes in a fake cgroup tree.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Make the lab's own engine hang."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Iterator

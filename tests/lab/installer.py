@@ -5,8 +5,6 @@ beforehand. That is also where the lab's two settings are: the engine's capped c
 the host, and `lastResort` is `none`, because the container sees the machine's real processes.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

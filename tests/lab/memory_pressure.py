@@ -1,7 +1,5 @@
 """Put a capped cgroup under memory pressure, and check the victim."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Helpers that run Compose projects on a lab engine (Docker or Podman)."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Iterator, Mapping

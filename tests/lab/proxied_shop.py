@@ -1,7 +1,5 @@
 """Run two services behind the host's own nginx binary, with a client and the single container."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import time

@@ -1,7 +1,5 @@
 """Run deploy/compose.single.yml as an operator would, pasted into a project of their own."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A small ext4 file system that a test can fill or make read-only."""
 
-from __future__ import annotations
-
 import errno
 import itertools
 import os

@@ -1,7 +1,5 @@
 """A node on an engine whose data root is a small file system."""
 
-from __future__ import annotations
-
 import io
 import os
 import tarfile

@@ -1,7 +1,5 @@
 """Test processes that allocate memory in a cgroup and report when they receive SIGTERM."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -12,7 +12,6 @@ from evictd.cli.health import HEARTBEAT_TIMEOUT_SECONDS
 
 SCRIPTS = Path(__file__).parents[2] / "deploy/container"
 LIBRARY = '''"""Module."""
-from __future__ import annotations
 def check(value):
     """Function."""
     assert value, "assertion"

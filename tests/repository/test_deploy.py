@@ -99,7 +99,7 @@ def test_workers_share_one_image_and_the_broker_is_pinned() -> None:
         assert brokers == {"eclipse-mosquitto:2.1.2-alpine"}
         images = {item["image"] for name, item in file.items() if name not in ("bus", "bus-init")}
         assert images == {"${EVICTD_IMAGE:-evictd:local}"}
-    assert "\nARG BASE=python:3.12-slim\n" in (ROOT / "Dockerfile").read_text()
+    assert "\nARG BASE=python:3.15-slim\n" in (ROOT / "Dockerfile").read_text()
 
 
 @pytest.mark.parametrize("file", [SYSTEM, SMALL])

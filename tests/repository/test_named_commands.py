@@ -50,7 +50,8 @@ def find_unknown_word(line: str) -> str | None:
 
 
 def test_named_commands_exist() -> None:
-    files = [file for pattern in SOURCES for file in ROOT.glob(pattern) if file.is_file()]
+    paths = [path for pattern in SOURCES for path in ROOT.glob(pattern)]
+    files = [path for path in paths if path.is_file() and path.suffix != ".pyc"]
     commands = {
         (str(file.relative_to(ROOT)), line)
         for file in files

@@ -80,7 +80,7 @@ def read_command(pid: int) -> bytes:
     """Return the NUL-separated command line, which is empty once the process is exiting."""
     try:
         return Path(f"/proc/{pid}/cmdline").read_bytes()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return b""
 
 

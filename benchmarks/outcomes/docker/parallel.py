@@ -8,14 +8,12 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
 from benchmarks.outcomes.runs import run_directory
 from benchmarks.sandbox import STOP_SIGNALS
 
-T = TypeVar("T")
 POLL_SECONDS = 0.5
 RunKey = tuple[str, str, int]
 """A run's scenario, policy and round."""
@@ -59,7 +57,7 @@ def run_side_by_side(
                 yield key, logs
 
 
-def report_runs(
+def report_runs[T](
     ended: Iterable[tuple[RunKey, Path]],
     options: argparse.Namespace,
     read_result: Callable[[Path], T],

@@ -12,7 +12,6 @@ from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -22,7 +21,6 @@ from benchmarks.outcomes.host import require_host
 from benchmarks.reaction.compose import build_images
 from benchmarks.sandbox import STOP_SIGNALS
 
-T = TypeVar("T")
 EVICTD, NO_DAEMON = "evictd", "none"
 RESULT = "result.json"
 
@@ -82,6 +80,6 @@ def write_result(logs: Path, result: object) -> None:
     (logs / RESULT).write_bytes(msgspec.json.format(msgspec.json.encode(result)))
 
 
-def read_result(kind: type[T], logs: Path) -> T:
+def read_result[T](kind: type[T], logs: Path) -> T:
     """Raises `FileNotFoundError` if the run did not finish."""
     return msgspec.json.decode((logs / RESULT).read_bytes(), type=kind)

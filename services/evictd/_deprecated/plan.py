@@ -5,7 +5,7 @@ It is a struct of its own, so that `Plan(own=...)` and `structs.replace(plan, ow
 
 from collections.abc import Callable, Mapping
 from operator import attrgetter
-from typing import Any, TypeAlias
+from typing import Any
 
 from msgspec import Struct, defstruct, field, structs
 
@@ -46,7 +46,7 @@ PATHS = {
 """Each released field with its path in `EvictorState`. Do not add to these."""
 
 
-History: TypeAlias = Mapping[str, WorkloadEvictions]
+type History = Mapping[str, WorkloadEvictions]
 
 
 class Returns(RestoreState, frozen=True, kw_only=True):

@@ -131,7 +131,7 @@ def saved_client_address() -> Address | None:
     """Read the broker address saved by `evictd client-config`; None if missing or invalid."""
     try:
         text = (client_options_directory() / CLIENTS[0]).read_text(encoding="utf-8")
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         return None
     if not is_own_option_file(text):
         return None

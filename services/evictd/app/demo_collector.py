@@ -7,7 +7,7 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -27,8 +27,6 @@ IDLE_SECONDS = 1_800.0
 """A node without a new observation is removed. This exceeds the default heartbeat deadline."""
 STARTUP_SECONDS = 10.0
 """The least wait before a removal, so that worker statuses can identify a node as a real host."""
-
-Message = TypeVar("Message")
 
 
 @dataclass
@@ -132,7 +130,7 @@ class DemoCollector:
             self._bus.relay(topics.OBSERVATION.at(name), b"", retain=True)
 
 
-def try_decode(payload: bytes, message_type: type[Message]) -> Message | None:
+def try_decode[Message](payload: bytes, message_type: type[Message]) -> Message | None:
     """Decode a message, or return None if it is a deletion or invalid."""
     try:
         return msgspec.json.decode(payload, type=message_type)

@@ -10,7 +10,6 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 import anyio
 import msgspec
@@ -20,8 +19,6 @@ from evictd.core.errors import HostError
 from evictd.infra.bus import Delivery, RetainedSnapshot
 from evictd.infra.concurrency import DECODE_ERRORS, in_thread
 from evictd_schemas import Event, topics
-
-T = TypeVar("T")
 
 CURRENT = "events.jsonl"
 BYTES_MAX = 1 << 20
@@ -95,7 +92,7 @@ def rotated_path(path: Path) -> Path:
     return path.with_name(f"{path.name}.1")
 
 
-def read_records(path: Path, kind: type[T]) -> Iterator[T]:
+def read_records[T](path: Path, kind: type[T]) -> Iterator[T]:
     """Yield the records of a `RotatingLog` in order of arrival, skipping damaged lines.
 
     Blocking. Raises `HostError` if the log exists but cannot be read.

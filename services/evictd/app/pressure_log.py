@@ -12,7 +12,6 @@ from collections.abc import Hashable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TypeAlias
 
 import anyio
 import msgspec
@@ -114,7 +113,7 @@ class Activity(Struct, frozen=True, kw_only=True, rename="camel", tag=True):
         return self.reason, self.signal, self.hard, self.workloads
 
 
-Record: TypeAlias = ConditionChange | Activity
+type Record = ConditionChange | Activity
 
 
 class _DecisionOutline(Struct, frozen=True):

@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 from functools import wraps
 from operator import attrgetter
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
@@ -36,7 +36,6 @@ from evictd.infra.tuning.gc_tuning import raise_gc_threshold
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import DECISION, OBSERVATION, PRESSURE, WORKER, Topic, segment_problem
 
-T = TypeVar("T")
 CONNECT_SECONDS = 5.0
 """How long the broker may be silent until the command has received all retained messages."""
 CHECK_QUIET_SECONDS = 0.02
@@ -186,7 +185,7 @@ def _with_bus_options(command: Command) -> Command:
     return call
 
 
-def run_async(work: Coroutine[Any, Any, T]) -> T:
+def run_async[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine. On Ctrl-C, exit with code 130 and no traceback."""
     try:
         return asyncio.run(work)

@@ -133,7 +133,7 @@ async def describe_resource(
             return [*describe_workload(cache, node, msgspec.convert(item.document, Pod), now)]
     kind = KINDS[selection.kind]
     labels = map(str.capitalize, (*kind.columns, *kind.wide_columns))
-    lines = [*map(format_field, labels, (*item.cells, *item.wide))]
+    lines = [*map(format_field, labels, (*item.cells, *item.wide), strict=False)]
     if selection.kind == "nodes":
         for name in NODE_SECTIONS:
             lines += _format_node_section(name, [*KINDS[name].items(cache.select(node), now)])

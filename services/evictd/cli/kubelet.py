@@ -4,7 +4,6 @@ import asyncio
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TypeVar
 
 import click
 import msgspec
@@ -32,8 +31,6 @@ from evictd_schemas import Pod
 from evictd_schemas.sources import KubernetesSource
 from evictd_schemas.topics import segment_problem
 
-T = TypeVar("T")
-
 FILE = click.Path(dir_okay=False, allow_dash=True)
 DUMP_BYTES_MAX = 64 << 20
 NAMES_MAX = 3
@@ -47,7 +44,7 @@ class Dump:
     source: str
     text: str
 
-    def decode(self, result: type[T], endpoint: str) -> T:
+    def decode[T](self, result: type[T], endpoint: str) -> T:
         try:
             return msgspec.json.decode(self.text, type=result)
         except DECODE_ERRORS as error:

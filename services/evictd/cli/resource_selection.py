@@ -76,7 +76,7 @@ class ResourceSelection:
     def singular(self) -> str:
         return self.kind.removesuffix("s")
 
-    def resolve(self, cache: Cache) -> "ResourceSelection":
+    def resolve(self, cache: Cache) -> ResourceSelection:
         """Replace container names and IDs with workload names."""
         if self.kind not in NAMESPACED:
             return self

@@ -10,7 +10,7 @@ import time
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -25,8 +25,6 @@ from evictd.infra.bus.retained_loss_detection import Revision, read_revision
 from evictd_schemas import Eviction, Registration, topics
 from evictd_schemas.topics import ParsedTopic, Topic
 
-M = TypeVar("M")
-
 ALL_NODES = "+"
 """The MQTT wildcard that stands for every node name."""
 CHANGES_MAX = 10_000
@@ -39,7 +37,7 @@ CONNECT_SECONDS = 10.0
 
 
 @dataclass(frozen=True, kw_only=True)
-class CacheEntry(Generic[M]):
+class CacheEntry[M]:
     """A decoded message with its topic, parsed topic (`place`) and raw payload.
 
     `listed` is true if it came from the broker's retained messages instead of a live publish.
@@ -107,7 +105,7 @@ class Cache:
         """Wait until all retained messages have been received."""
         await self._complete.wait()
 
-    def objects(self, kind: Topic[M], node: str | None = None) -> list[CacheEntry[M]]:
+    def objects[M](self, kind: Topic[M], node: str | None = None) -> list[CacheEntry[M]]:
         """Return the cached MQTT messages of one type, such as `topics.EVICTION`, sorted by topic.
 
         `node=None` means all nodes.
@@ -118,7 +116,7 @@ class Cache:
         ]
         return sorted(entries, key=lambda entry: entry.topic)
 
-    def get(self, kind: Topic[M], node: str, **names: str) -> M | None:
+    def get[M](self, kind: Topic[M], node: str, **names: str) -> M | None:
         """Return a cached message, or None if its topic has no valid message."""
         entry: CacheEntry[M] | None = self._nodes.get(node, {}).get(kind.at(node, **names))
         return None if entry is None else entry.message
@@ -147,7 +145,7 @@ class Cache:
         finally:
             self._watchers.remove(queue)
 
-    def publish(self, kind: Topic[M], message: M, node: str, **names: str) -> None:
+    def publish[M](self, kind: Topic[M], message: M, node: str, **names: str) -> None:
         """Publish a message without waiting for delivery. The broker's access rules apply."""
         topic = kind.at(node, **names)
         self._send(topic, msgspec.json.encode(message), retain=kind.retained)
@@ -179,7 +177,7 @@ class Cache:
         self.authoritative = listing.authoritative
         self._complete.set()
 
-    def select(self, node: str) -> "Cache":
+    def select(self, node: str) -> Cache:
         """Return a copy of one node's messages, for functions that scan a whole cache."""
         view = Cache(self._bus, node)
         view._nodes, view._bridges = {node: dict(self._nodes.get(node, {}))}, self._bridges

@@ -7,7 +7,6 @@ is overdue is reported, but the last result stays in effect: a thrashing host mu
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 import anyio
 from anyio.abc import TaskGroup
@@ -17,8 +16,6 @@ from evictd.core.time import Now
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking
 
-T = TypeVar("T")
-
 DEADLINE_SECONDS = 5.0
 """A source that takes longer than this counts as failed. Normal reads take milliseconds."""
 
@@ -27,7 +24,7 @@ def ignore_late_result(_name: str) -> None:
     """Do nothing when a data source responds late; the next scheduled sample uses its result."""
 
 
-class Probe(Generic[T]):
+class Probe[T]:
     """Reads one data source and holds its latest result or error.
 
     `on_late_result` is called when a read finishes after its sample stopped waiting.
@@ -137,5 +134,5 @@ class ProbeFactory:
     run_blocking: RunBlocking
     on_late_result: Callable[[str], None]
 
-    def create(self, name: str, read: Callable[[], T]) -> Probe[T]:
+    def create[T](self, name: str, read: Callable[[], T]) -> Probe[T]:
         return Probe(name, lambda: self.run_blocking(read), self.clock, self.on_late_result)

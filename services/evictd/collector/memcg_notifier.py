@@ -45,7 +45,7 @@ class MemcgNotifier:
             if opened is not None:
                 self.disarm()
                 self._listen(*opened)
-        except (HostError, OSError):
+        except HostError, OSError:
             self.disarm()
 
     def disarm(self) -> None:

@@ -155,7 +155,7 @@ class MemoryWatcher:
         self.polls += 1
         try:
             polled = self._read()
-        except (EvictdError, OSError):  # The next sample reports the error.
+        except EvictdError, OSError:  # The next sample reports the error.
             self._is_gauge_outdated = True
             self._available = self.breach_expected_seconds = math.inf
             return schedule.MEMORY_POLL_SECONDS_MAX

@@ -401,7 +401,7 @@ class Collector:
             try:
                 async for change in runtime.watch():
                     self._on_runtime_change(change)
-            except (EvictdError, OSError):
+            except EvictdError, OSError:
                 await anyio.sleep(WATCH_RETRY_SECONDS)
             else:
                 return

@@ -312,7 +312,7 @@ def _advance(
             return None
     except PermissionError:
         return DENIED
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return UNREADABLE
     return TreeSize(
         time=time,

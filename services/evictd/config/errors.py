@@ -30,7 +30,7 @@ class SourceLocation:
             return self.source
         return f"{self.source}:{self.line}:{self.column}"
 
-    def shifted(self, characters: int) -> "SourceLocation":
+    def shifted(self, characters: int) -> SourceLocation:
         """Return the location that is `characters` columns further to the right."""
         if self.column is None:
             return self

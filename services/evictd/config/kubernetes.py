@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterator
-from typing import TypeVar
 
 from evictd.config.errors import Note
 from evictd.config.profiles import merge_settings
@@ -27,7 +26,6 @@ DEFAULT_SOFT_THRESHOLDS = NodeSettings(
     eviction_soft=Signals(memory_available="10%", allocatable_memory_available="10%"),
     eviction_soft_grace_period=Signals(memory_available="30s"),
 )
-Settings = TypeVar("Settings", bound=NodeSettings)
 
 
 def with_kubernetes_defaults(configuration: Configuration) -> Configuration:
@@ -53,7 +51,7 @@ def _complete_override(entry: NodeOverride, periods: Signals | None) -> NodeOver
     )
 
 
-def _share_grace_period(settings: Settings) -> Settings:
+def _share_grace_period[Settings: NodeSettings](settings: Settings) -> Settings:
     """Give allocatable memory the grace period of `memory.available`, unless it has its own."""
     periods = settings.eviction_soft_grace_period
     if periods is None or periods.allocatable_memory_available is not None:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from functools import cache
 from itertools import pairwise
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 import yaml
 from msgspec import UNSET, inspect
@@ -127,9 +127,9 @@ class Mapping:
     """A YAML mapping, with entries in file order and duplicate keys preserved."""
 
     place: SourceLocation
-    entries: tuple[tuple[Scalar, "Node"], ...]
+    entries: tuple[tuple[Scalar, Node], ...]
 
-    def get(self, name: str) -> "Node | None":
+    def get(self, name: str) -> Node | None:
         """Return the first value with this key, or None."""
         return next((value for key, value in self.entries if key.text == name), None)
 
@@ -139,16 +139,16 @@ class Items:
     """A YAML sequence."""
 
     place: SourceLocation
-    items: tuple["Node", ...]
+    items: tuple[Node, ...]
 
 
-Node: TypeAlias = Scalar | Mapping | Items
+type Node = Scalar | Mapping | Items
 
 
 class PlainLoader(Loader):
     """A YAML loader that does not infer the types of scalars."""
 
-    yaml_implicit_resolvers: dict[str, list[tuple[str, re.Pattern[str]]]] = {}  # noqa: RUF012 - PyYAML's own class attribute
+    yaml_implicit_resolvers: dict[str | None, list[tuple[str, re.Pattern[str]]]] = {}  # noqa: RUF012 - PyYAML's own class attribute
 
 
 def read_file(file: Path) -> str:

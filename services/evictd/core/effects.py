@@ -6,7 +6,6 @@ the UID. Every runtime reports the same outcome types.
 """
 
 from enum import StrEnum
-from typing import TypeAlias, TypeVar
 
 from msgspec import Struct
 
@@ -106,7 +105,7 @@ class StartOutcome(Struct, frozen=True, kw_only=True):
         return self.result in {StartResult.STARTED, StartResult.RUNNING}
 
 
-OwnedMessage: TypeAlias = (
+type OwnedMessage = (
     Observation
     | DiskInventory
     | Pressure
@@ -121,7 +120,6 @@ OwnedMessage: TypeAlias = (
     | WorkerStatus
 )
 """The message types that evictd workers publish as state."""
-M = TypeVar("M", bound=OwnedMessage)
 
 
 class Publish(Struct, frozen=True, kw_only=True, tag="Publish"):
@@ -183,9 +181,9 @@ class Tick(Struct, frozen=True, kw_only=True, tag="Tick"):
     """The step input delivered when a `WakeAt` timer fires. Every step function accepts it."""
 
 
-BusEffect: TypeAlias = Publish | Retract | Emit | WakeAt
-BusEffects: TypeAlias = tuple[BusEffect, ...]
-ControllerEffect: TypeAlias = BusEffect | SaveToHistory
+BusEffect = Publish | Retract | Emit | WakeAt
+type BusEffects = tuple[BusEffect, ...]
+ControllerEffect = BusEffect | SaveToHistory
 
 
 def has_revision(message: OwnedMessage) -> bool:
@@ -193,12 +191,12 @@ def has_revision(message: OwnedMessage) -> bool:
     return "rev" in type(message).__struct_fields__
 
 
-def with_revision(message: M, epoch: int, rev: int) -> M:
+def with_revision[M: OwnedMessage](message: M, epoch: int, rev: int) -> M:
     """Return a copy of a message for which `has_revision` holds, which mypy cannot express."""
     return structs.replace(message, epoch=epoch, rev=rev)  # type: ignore[arg-type]
 
 
-def without_revision(message: M) -> M:
+def without_revision[M: OwnedMessage](message: M) -> M:
     """Zero `epoch` and `rev` so that messages with the same content compare equal."""
     return with_revision(message, 0, 0) if has_revision(message) else message
 

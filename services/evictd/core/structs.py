@@ -5,7 +5,7 @@ and type, and treats a struct as a dataclass. Only the type checker sees that su
 """
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate
 
 from msgspec.structs import asdict, astuple, fields
 
@@ -16,11 +16,8 @@ else:
 
 __all__ = ["asdict", "astuple", "build_updater", "fields", "replace"]
 
-Fields = ParamSpec("Fields")
-Owner = TypeVar("Owner")
 
-
-def build_updater(
+def build_updater[Owner, **Fields](
     name: str, _part: Callable[Fields, object]
 ) -> Callable[Concatenate[Owner, Fields], Owner]:
     """Build a method that copies its struct, with some fields of the member `name` replaced.

@@ -13,7 +13,7 @@ from evictd.core.text.formatting import describe_breach, format_limit
 from evictd.core.time import Now, elapsed_seconds
 from evictd.eviction_manager.inputs import PressureUpdate, is_hard_threshold
 from evictd.eviction_manager.mode import describe_mode_fallback
-from evictd.eviction_manager.state import State
+from evictd.eviction_manager.state import ManagerState
 from evictd_schemas import (
     Decision,
     Pressure,
@@ -37,7 +37,7 @@ class Action(StrEnum):
     EVICT = "Evict"
 
 
-def publish_decision(
+def publish_decision[State: ManagerState](
     rules: Rules,
     state: State,
     update: PressureUpdate,

@@ -1,7 +1,6 @@
 """Build the events of an eviction pass, each with a message and supporting data."""
 
 from collections.abc import Sequence
-from typing import TypeVar
 
 from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
@@ -35,7 +34,7 @@ from evictd.core.workloads.pods import pod_reference
 from evictd.eviction_manager.eligibility import Verdict
 from evictd.eviction_manager.inputs import PressureUpdate, is_hard_threshold
 from evictd.eviction_manager.mode import describe_mode
-from evictd.eviction_manager.state import State
+from evictd.eviction_manager.state import ManagerState
 from evictd_schemas import (
     OrderStatus,
     Pod,
@@ -48,7 +47,6 @@ from evictd_schemas import (
 
 CONSUMERS_MAX = 5
 """Number of workloads listed in a `NothingLeftToEvict` or `WouldEvict` event."""
-ThresholdData = TypeVar("ThresholdData", EvictionThresholdMet, WouldEvict, NothingLeftToEvict)
 
 
 def build_event(
@@ -83,7 +81,7 @@ def build_workload_event(
     return build_event(rules, now, data, about=pod.uid, transition=transition, subject=subject)
 
 
-def threshold_met(
+def threshold_met[State: ManagerState](
     rules: Rules, state: State, update: PressureUpdate, threshold: ThresholdStatus, now: Now
 ) -> tuple[State, tuple[Emit, ...]]:
     """Emit `EvictionThresholdMet`, unless it was already emitted for this breach or pass.
@@ -112,7 +110,7 @@ def _describe_attempt(rules: Rules, threshold: ThresholdStatus) -> str:
     return f"Would reclaim {resource}: {describe_breach(threshold)}; {describe_mode(rules)}"
 
 
-def would_evict(
+def would_evict[State: ManagerState](
     rules: Rules,
     state: State,
     threshold: ThresholdStatus,
@@ -232,7 +230,9 @@ def _deduplication_key(rules: Rules, update: PressureUpdate, threshold: Threshol
     return f"{update.pressure.epoch}|{update.pressure.sequence}"
 
 
-def _add_threshold(data: ThresholdData, threshold: ThresholdStatus) -> ThresholdData:
+def _add_threshold[ThresholdData: (EvictionThresholdMet, WouldEvict, NothingLeftToEvict)](
+    data: ThresholdData, threshold: ThresholdStatus
+) -> ThresholdData:
     return structs.replace(
         data,
         signal=threshold.signal,

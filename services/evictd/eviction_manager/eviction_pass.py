@@ -45,7 +45,7 @@ from evictd.eviction_manager.requests.builder import (
     publish_request,
 )
 from evictd.eviction_manager.selection import NoVictim, VictimChoice
-from evictd.eviction_manager.state import ENTRIES_MAX, ManagerState, State, Step
+from evictd.eviction_manager.state import ENTRIES_MAX, ManagerState, Step
 from evictd.eviction_manager.state.evictions import TrackedRequest
 from evictd.eviction_manager.state.failures import clear_failures, find_failure
 from evictd.eviction_manager.state.reclaims import PendingReclaim
@@ -53,7 +53,9 @@ from evictd.eviction_manager.storage_limits import LimitViolation, find_violatio
 from evictd_schemas import Pod, RankedPod, ThresholdStatus
 
 
-def synchronize(policy: PassPolicy[State], context: PassContext, state: State) -> Step[State]:
+def synchronize[State: ManagerState](
+    policy: PassPolicy[State], context: PassContext, state: State
+) -> Step[State]:
     """Run one eviction pass: enforce storage limits, or else reclaim or evict one victim."""
     rules = context.rules
     select = cache(partial(policy.select_victim, context, state))
@@ -114,7 +116,7 @@ def _find_limit_violations(context: PassContext, state: ManagerState) -> tuple[L
     return find_violations(context.active_pods, context.layout, is_eligible)
 
 
-def _evict_limit_violators(
+def _evict_limit_violators[State: ManagerState](
     context: PassContext, state: State, violations: Sequence[LimitViolation]
 ) -> Step[State]:
     """Request a hard eviction of every pod that exceeds one of its local storage limits."""
@@ -149,7 +151,9 @@ def _violation_row(violation: LimitViolation) -> RankedPod:
     )
 
 
-def _report_idle(context: PassContext, state: State, select: Select) -> Step[State]:
+def _report_idle[State: ManagerState](
+    context: PassContext, state: State, select: Select
+) -> Step[State]:
     """Publish a Decision message that explains why nothing needs to be evicted right now."""
     pressure = context.update.pressure
     requests = [request for request in state.evictions.requests if not request.withdrawn]
@@ -184,7 +188,7 @@ def _report_idle(context: PassContext, state: State, select: Select) -> Step[Sta
     return state, (publish,)
 
 
-def evict(
+def evict[State: ManagerState](
     policy: PassPolicy[State],
     context: PassContext,
     state: State,
@@ -222,7 +226,7 @@ def evict(
     return state, (publish_request(request), *effects)
 
 
-def _report_would_evict(
+def _report_would_evict[State: ManagerState](
     policy: PassPolicy[State],
     context: PassContext,
     state: State,
@@ -267,7 +271,7 @@ def _find_postponement(
     return None
 
 
-def _start_reclaim(
+def _start_reclaim[State: ManagerState](
     policy: PassPolicy[State],
     context: PassContext,
     state: State,
@@ -309,7 +313,7 @@ def _start_reclaim(
     return state, (*order_effects, *effects)
 
 
-def list_due_reclaim_steps(
+def list_due_reclaim_steps[State: ManagerState](
     policy: PassPolicy[State],
     context: PassContext,
     state: State,
@@ -338,7 +342,7 @@ def list_due_reclaim_steps(
     return policy.list_reclaim_steps(context, signal)
 
 
-def _wait(
+def _wait[State: ManagerState](
     context: PassContext,
     state: State,
     threshold: ThresholdStatus,
@@ -348,7 +352,7 @@ def _wait(
     return _publish_decision(context, state, threshold, Action.WAIT, reason=reason, choice=choice)
 
 
-def _publish_decision(
+def _publish_decision[State: ManagerState](
     context: PassContext,
     state: State,
     threshold: ThresholdStatus,
@@ -389,7 +393,7 @@ def _list_causes(signal: str, result: NoVictim) -> tuple[str, ...]:
     return (f"{signal}/cause",) if result.is_cause_known else ()
 
 
-def _report_no_victim(
+def _report_no_victim[State: ManagerState](
     policy: PassPolicy[State],
     context: PassContext,
     state: State,
@@ -435,7 +439,7 @@ def _report_no_victim(
     return state, (event, *effects)
 
 
-def build_request(
+def build_request[State: ManagerState](
     policy: PassPolicy[State],
     context: PassContext,
     state: State,

@@ -18,7 +18,7 @@ from evictd.eviction_manager.inputs import (
     observation_times,
 )
 from evictd.eviction_manager.policy import PassPolicy
-from evictd.eviction_manager.state import ManagerState, State, Step, pressure_sort_key
+from evictd.eviction_manager.state import ManagerState, Step, pressure_sort_key
 from evictd_schemas import Layout
 
 
@@ -33,7 +33,7 @@ def resolve_layout(state: ManagerState, update: PressureUpdate) -> Layout | None
     return state.last_pass.layout if layout.error is not None else layout
 
 
-def begin_pass(
+def begin_pass[State: ManagerState](
     rules: Rules, state: State, update: PressureUpdate, layout: Layout, now: Now
 ) -> tuple[PassContext, State]:
     """Record what the pass is based on, and find the due thresholds that have new statistics."""
@@ -51,7 +51,9 @@ def begin_pass(
     return context, state
 
 
-def run_pass(policy: PassPolicy[State], context: PassContext, state: State) -> Step[State]:
+def run_pass[State: ManagerState](
+    policy: PassPolicy[State], context: PassContext, state: State
+) -> Step[State]:
     """Run `synchronize`, or resume the pass that is waiting for a reclaim.
 
     The kubelet reclaims within its pass. Here the responder does that, so the pass is suspended.

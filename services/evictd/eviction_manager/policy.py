@@ -4,7 +4,6 @@
 """
 
 from collections.abc import Callable, Iterable
-from typing import Generic, TypeAlias
 
 from msgspec import Struct
 
@@ -17,13 +16,13 @@ from evictd.eviction_manager import reclaim, selection
 from evictd.eviction_manager.inputs import PassContext
 from evictd.eviction_manager.requests.waiting import wait_reason
 from evictd.eviction_manager.selection import NoVictim, Subject, VictimChoice
-from evictd.eviction_manager.state import ManagerState, State, Step
+from evictd.eviction_manager.state import ManagerState, Step
 from evictd.eviction_manager.state.evictions import TrackedRequest
 from evictd_schemas import Order, StepOutcome, ThresholdStatus
 
-Select: TypeAlias = Callable[[ThresholdStatus], VictimChoice]
+type Select = Callable[[ThresholdStatus], VictimChoice]
 """`PassPolicy.select_victim` for one pass, which remembers its results."""
-Wait: TypeAlias = tuple[ThresholdStatus, str | None]
+type Wait = tuple[ThresholdStatus, str | None]
 """A due threshold, and why it has to wait. The reason is None if it can be acted on."""
 
 
@@ -78,7 +77,7 @@ class EvictionFailed(Struct, frozen=True):
     request: TrackedRequest
 
 
-Fact: TypeAlias = (
+type Fact = (
     VictimRequested
     | NoVictimFound
     | ReclaimOrdered
@@ -89,7 +88,7 @@ Fact: TypeAlias = (
 )
 
 
-class PassPolicy(Generic[State]):
+class PassPolicy[State: ManagerState]:
     """The choices of an eviction pass, in the order in which `synchronize` makes them."""
 
     def defer_thresholds(self, context: PassContext, state: State, select: Select) -> PassContext:

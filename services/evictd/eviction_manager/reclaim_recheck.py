@@ -23,12 +23,12 @@ from evictd.eviction_manager.inputs import (
     sort_by_urgency,
 )
 from evictd.eviction_manager.policy import PassPolicy, SpaceReclaimed
-from evictd.eviction_manager.state import State, Step
+from evictd.eviction_manager.state import ManagerState, Step
 from evictd.eviction_manager.state.reclaims import PendingReclaim
 from evictd_schemas import Layout, OrderStatus, ReclaimOutcome, StepOutcome
 
 
-def handle_pressure(
+def handle_pressure[State: ManagerState](
     policy: PassPolicy[State],
     rules: Rules,
     state: State,
@@ -43,7 +43,7 @@ def handle_pressure(
     return _synchronize_during_reclaim(policy, rules, state, reclaiming, update, now=now)
 
 
-def cancel_dry_run(rules: Rules, state: State) -> Step[State]:
+def cancel_dry_run[State: ManagerState](rules: Rules, state: State) -> Step[State]:
     """Cancel a dry-run reclaim if the mode has changed to `act`.
 
     A dry run frees nothing, and a real reclaim must precede any eviction.
@@ -54,7 +54,7 @@ def cancel_dry_run(rules: Rules, state: State) -> Step[State]:
     return state.with_reclaims(pending=None), (reclaim.retract_order(rules),)
 
 
-def handle_order_status(
+def handle_order_status[State: ManagerState](
     policy: PassPolicy[State], rules: Rules, state: State, status: OrderStatus | None, now: Now
 ) -> Step[State]:
     """Record a disk cleanup's result, then recheck free space or, if it failed, go on to evict."""
@@ -95,7 +95,9 @@ def handle_order_status(
     return state, (WakeAt(boot_seconds=deadline),)
 
 
-def handle_tick(policy: PassPolicy[State], rules: Rules, state: State, now: Now) -> Step[State]:
+def handle_tick[State: ManagerState](
+    policy: PassPolicy[State], rules: Rules, state: State, now: Now
+) -> Step[State]:
     """Treat a reclaim as unsuccessful if its result has not arrived by the deadline."""
     reclaiming = state.reclaims.pending
     if reclaiming is None:
@@ -113,7 +115,7 @@ def handle_tick(policy: PassPolicy[State], rules: Rules, state: State, now: Now)
     return _resume_eviction(policy, rules, state, reclaiming, reclaiming.latest, now=now)
 
 
-def _synchronize_during_reclaim(
+def _synchronize_during_reclaim[State: ManagerState](
     policy: PassPolicy[State],
     rules: Rules,
     state: State,
@@ -146,7 +148,7 @@ def _synchronize_during_reclaim(
     return synchronize(policy, structs.replace(context, fresh=urgent), state)
 
 
-def _recheck_thresholds(
+def _recheck_thresholds[State: ManagerState](
     policy: PassPolicy[State],
     rules: Rules,
     state: State,
@@ -168,7 +170,7 @@ def _recheck_thresholds(
     return state, (*effects, *more)
 
 
-def _resume_eviction(
+def _resume_eviction[State: ManagerState](
     policy: PassPolicy[State],
     rules: Rules,
     state: State,
@@ -219,7 +221,7 @@ def _resume_eviction(
     return state, (*retraction, *effects)
 
 
-def _record_order_result(
+def _record_order_result[State: ManagerState](
     policy: PassPolicy[State], rules: Rules, state: State, status: OrderStatus, now: Now
 ) -> State:
     """Record the result of the pending reclaim."""
@@ -233,7 +235,7 @@ def _record_order_result(
     return state
 
 
-def _record_attempt(
+def _record_attempt[State: ManagerState](
     rules: Rules,
     state: State,
     reclaiming: PendingReclaim,
@@ -258,7 +260,7 @@ def _record_attempt(
     return state.with_reclaims(attempts=attempts)
 
 
-def _store_outcome(
+def _store_outcome[State: ManagerState](
     state: State,
     reclaiming: PendingReclaim,
     now: Now,

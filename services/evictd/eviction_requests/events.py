@@ -7,7 +7,6 @@ Extension: upstream writes only the statuses, and emits no events.
 """
 
 from collections.abc import Callable, Iterator
-from typing import TypeAlias
 
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
@@ -102,7 +101,7 @@ PRESSURE_CAUSES = {
 EXPLANATION_LENGTH_MAX = 1_000
 """Characters of requester or responder text quoted in an event. The Eviction has the full text."""
 
-OutlookFunction: TypeAlias = Callable[[Evicted, Eviction, TargetState], Evicted]
+type OutlookFunction = Callable[[Evicted, Eviction, TargetState], Evicted]
 """Adds what becomes of the target to its `Evicted` event, as `add_outlook` does."""
 
 

@@ -11,7 +11,6 @@ import re
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from enum import StrEnum
-from typing import TypeAlias
 from uuid import NAMESPACE_URL, uuid5
 
 from msgspec import Struct
@@ -80,7 +79,7 @@ from evictd_schemas import (
     topics,
 )
 
-NaturalSortKey: TypeAlias = tuple[tuple[str, int], ...]
+type NaturalSortKey = tuple[tuple[str, int], ...]
 
 _EVICTED = RequestConditionType.TARGET_EVICTED
 _NUMBERS = re.compile(r"([0-9]+)")

@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from enum import StrEnum
 from itertools import takewhile
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -262,7 +261,7 @@ class Deadline(Struct, frozen=True, kw_only=True):
     cause: InterruptionReason = InterruptionReason.HEARTBEAT_DEADLINE
 
 
-DeadlineFunction: TypeAlias = Callable[[ResponderStatus], Deadline]
+type DeadlineFunction = Callable[[ResponderStatus], Deadline]
 
 
 class ChainStep(Struct, frozen=True, kw_only=True):

@@ -6,7 +6,6 @@ instead of remaining durations, so a restart does not move deadlines.
 
 from collections.abc import Iterable
 from datetime import datetime
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -119,7 +118,7 @@ class EvictionsRecovered(Struct, frozen=True, kw_only=True, tag="Recalled"):
     sighted: PodObserved | None = None
 
 
-ControllerInput: TypeAlias = (
+type ControllerInput = (
     RequestUpdate
     | RequestDeleted
     | RequestUnconfirmed

@@ -81,14 +81,14 @@ class TerminalTimes(Struct, frozen=True, kw_only=True):
 
     moments: dict[str, datetime] = {}
 
-    def put(self, holder: str, time: datetime) -> "TerminalTimes":
+    def put(self, holder: str, time: datetime) -> TerminalTimes:
         """Return a copy with the time stored for the Eviction UID `holder`, replacing any other."""
         return structs.replace(self, moments={**self.moments, holder: time})
 
     def get(self, holder: str) -> datetime | None:
         return self.moments.get(holder)
 
-    def clear(self, holder: str) -> "TerminalTimes":
+    def clear(self, holder: str) -> TerminalTimes:
         """Return a copy without the time stored for the Eviction UID `holder`."""
         rest = {name: time for name, time in self.moments.items() if name != holder}
         return structs.replace(self, moments=rest)

@@ -3,8 +3,6 @@
 Each input carries the complete state of its subject, so delivering it twice is harmless.
 """
 
-from typing import TypeAlias
-
 from msgspec import Struct
 
 from evictd.core.usage.history import UsageHistories
@@ -66,7 +64,7 @@ class NodeRemoved(Struct, frozen=True, kw_only=True):
     """A remote node has stopped reporting, so the evictor must clear its messages for that node."""
 
 
-EvictorInput: TypeAlias = (
+type EvictorInput = (
     PressureUpdate
     | EvictionUpdate
     | RequestStatusUpdate

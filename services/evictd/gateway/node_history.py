@@ -4,7 +4,6 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator
 from datetime import datetime
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 import structlog
@@ -43,8 +42,6 @@ from evictd.views.reports.restart_failures import (
 )
 from evictd.views.resources.evictions import describe_outcome, end_time
 from evictd_schemas import Event, Eviction, Relief, topics
-
-T = TypeVar("T")
 
 LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX = 500, 50
 """How many evictions, and how many events, are kept for the local node and for each other one."""
@@ -175,7 +172,7 @@ class NodeHistory:
         newest = list(self._events.values())[-limit:]
         return tuple(msgspec.json.decode(encoded, type=NodeEvent) for encoded in newest)
 
-    def _store(self, items: dict[str, T], key: str, item: T) -> None:
+    def _store[T](self, items: dict[str, T], key: str, item: T) -> None:
         items[key] = item
         drop_oldest(items, self._items_max)
 

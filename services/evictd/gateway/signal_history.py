@@ -86,7 +86,7 @@ class SignalHistory:
         )
 
     @classmethod
-    def decode(cls, content: bytes) -> "SignalHistory":
+    def decode(cls, content: bytes) -> SignalHistory:
         """Reverse `encode`. Raises `ValueError` or `msgspec.DecodeError` for damaged content."""
         history = cls()
         saved = msgspec.msgpack.decode(content, type=list[tuple[int, dict[str, bytes]]])

@@ -3,7 +3,7 @@
 import asyncio
 import signal
 from collections.abc import Callable
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import anyio
 import msgspec
@@ -19,7 +19,6 @@ A host that is out of PIDs cannot start one, but a pooled thread usually frees u
 """
 THREAD_RETRY_SECONDS = 0.02
 
-T = TypeVar("T")
 
 DECODE_ERRORS = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
 """Exceptions that decoding an untrusted payload or file can raise."""
@@ -31,10 +30,10 @@ class RunBlocking(Protocol):
     Production code uses `in_thread`. Tests on virtual time use `inline`.
     """
 
-    async def __call__(self, function: Callable[[], T]) -> T: ...
+    async def __call__[T](self, function: Callable[[], T]) -> T: ...
 
 
-async def in_thread(function: Callable[[], T]) -> T:
+async def in_thread[T](function: Callable[[], T]) -> T:
     """Run a blocking function in a worker thread. Cancellation leaves the thread running.
 
     Raises `HostError` if no thread can be started within `THREAD_START_TIMEOUT_SECONDS`.
@@ -51,7 +50,7 @@ async def in_thread(function: Callable[[], T]) -> T:
         await anyio.sleep(THREAD_RETRY_SECONDS)
 
 
-async def inline(function: Callable[[], T]) -> T:
+async def inline[T](function: Callable[[], T]) -> T:
     """Call a blocking function without a thread, for tests that run on a simulated clock."""
     return function()
 

@@ -2,18 +2,15 @@
 
 import threading
 from collections.abc import Set as AbstractSet
-from typing import Generic, TypeVar
 
 from evictd.core.bounded import store_recent
 from evictd.core.validation.decoding import PODS_MAX
-
-V = TypeVar("V")
 
 ENDED_MAX = 200
 """How many ended instances keep their value, since reports about them are still being written."""
 
 
-class InstanceMap(Generic[V]):
+class InstanceMap[V]:
     """Values by UID, for the running instances and the latest that have ended. Thread-safe."""
 
     def __init__(self) -> None:

@@ -26,5 +26,5 @@ def read_boot_id(proc: Path) -> str:
     """Return the kernel's boot ID, or an empty string if it cannot be read."""
     try:
         return read_kernel_value(proc / BOOT_ID)
-    except (OSError, ValueError):  # ValueError: the path is invalid
+    except OSError, ValueError:  # ValueError: the path is invalid
         return ""

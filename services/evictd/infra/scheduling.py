@@ -6,11 +6,8 @@ from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, nullcontext
 from contextvars import Context, ContextVar
 from enum import IntEnum
-from typing import Generic, TypeVar
 
 from evictd.infra.concurrency import RunBlocking
-
-T = TypeVar("T")
 
 THREADS_PER_URGENCY = 2
 """More threads would only compete with the event loop for the interpreter."""
@@ -48,14 +45,14 @@ def limit_threads(run_blocking: RunBlocking) -> RunBlocking:
     """Wrap `run_blocking` so that evictions cannot occupy the process's thread pool."""
     throttle = Throttle(THREADS_PER_URGENCY)
 
-    async def run(function: Callable[[], T]) -> T:
+    async def run[T](function: Callable[[], T]) -> T:
         async with throttle.slot():
             return await run_blocking(function)
 
     return run
 
 
-class SharedRead(Generic[T]):
+class SharedRead[T]:
     """Serves concurrent callers with one read, which begins after all of them have asked.
 
     `read` must have its own timeout, because cancelling a caller does not cancel it.

@@ -3,14 +3,12 @@
 import asyncio
 from collections.abc import Callable, Coroutine
 from contextvars import Context
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from evictd.infra.concurrency import cancel_and_wait
 
-T = TypeVar("T")
 
-
-class SlowRead(Generic[T]):
+class SlowRead[T]:
     """Shares one read between callers. If all of them give up, the next one gets its result.
 
     That result may be old, so use this for values that rarely change. `read` needs its own timeout.

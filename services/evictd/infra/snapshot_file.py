@@ -2,15 +2,11 @@
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import Generic, TypeVar
 
 import anyio
 
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.state_file import StateFile
-
-Saved = TypeVar("Saved")
-Loaded = TypeVar("Loaded")
 
 WRITE_BYTES_PER_SECOND = 30e6 / 86_400
 """30 MB a day, which an SD card tolerates."""
@@ -22,7 +18,7 @@ UNREADABLE_SECONDS = 600.0
 FILE_BYTES_MAX = 32 << 20
 
 
-class SnapshotFile(Generic[Saved, Loaded]):
+class SnapshotFile[Saved, Loaded]:
     """A file with data that is useful but not essential.
 
     `encode` runs off the event loop, so its argument must be immutable.

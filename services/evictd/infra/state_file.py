@@ -11,7 +11,6 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar
 
 import anyio
 import structlog
@@ -23,7 +22,6 @@ from evictd.infra.concurrency import DECODE_ERRORS, RunBlocking
 FILE_BYTES_MAX = 4 << 20
 """The default size limit, several times the size of the largest file that uses it."""
 
-T = TypeVar("T")
 log = structlog.get_logger(__name__)
 
 
@@ -58,7 +56,7 @@ class StateFile:
         self.write_problem = ""
         """Why the last write failed; empty if it did not."""
 
-    async def read(
+    async def read[T](
         self, decode: Callable[[bytes], T | None], timeout_seconds: float = math.inf
     ) -> T | None:
         """Return the decoded content, or None if it is missing, damaged or could not be read.
@@ -79,7 +77,7 @@ class StateFile:
             report("failed to save a state file", path=str(self._path), problem=problem)
         self.write_problem, self.read_problem = problem, problem and self.read_problem
 
-    async def _run(
+    async def _run[T](
         self, operation: Callable[[Path], T], timeout_seconds: float
     ) -> tuple[T | None, str]:
         """Return the result of a blocking operation, or None and the reason for its failure."""
@@ -101,7 +99,7 @@ class StateFile:
                     return None, str(error)
         return None, f"the disk did not respond within {timeout_seconds:g} s"
 
-    def _read(self, path: Path, decode: Callable[[bytes], T | None]) -> T | None:
+    def _read[T](self, path: Path, decode: Callable[[bytes], T | None]) -> T | None:
         self.is_unreadable, decoded = True, None
         # `storage.flush` can move the file into place just after it was located.
         for source in (storage.locate(path), path):
@@ -111,7 +109,7 @@ class StateFile:
         self.is_unreadable = False
         return decoded
 
-    def _decode_or_quarantine(self, path: Path, decode: Callable[[bytes], T | None]) -> T | None:
+    def _decode_or_quarantine[T](self, path: Path, decode: Callable[[bytes], T | None]) -> T | None:
         content = None
         try:
             content = read_limited(path, self._bytes_max)

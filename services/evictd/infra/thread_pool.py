@@ -12,9 +12,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from functools import partial
 from queue import SimpleQueue
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 CALLS_MAX = 40
 """Further callers wait. A call whose caller was cancelled does not count, since it may be hung."""
@@ -39,7 +37,7 @@ class ThreadPool:
         self._threads: set[_Thread] = set()
         self._idle: list[_Thread] = []
 
-    async def run(self, function: Callable[[], T]) -> T:
+    async def run[T](self, function: Callable[[], T]) -> T:
         """Call the function in the caller's context. Raises `ThreadStartError`."""
         async with self._slots:
             thread = self._idle.pop() if self._idle else self._start_thread()
@@ -84,7 +82,7 @@ class ThreadPool:
             return True
         return False
 
-    def _finish(
+    def _finish[T](
         self, thread: _Thread, future: asyncio.Future[T], result: T, failure: BaseException | None
     ) -> None:
         if len(self._idle) < IDLE_THREADS_MAX:

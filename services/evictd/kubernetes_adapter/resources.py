@@ -6,7 +6,7 @@ fields of other writers.
 
 from collections.abc import Iterable
 from hashlib import blake2b
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 
@@ -39,7 +39,7 @@ from evictd_schemas import (
     Report,
 )
 
-Resource: TypeAlias = dict[str, Any]
+Resource = dict[str, Any]
 
 GROUP = "evictd.io"
 API_VERSION = f"{GROUP}/v1alpha1"

@@ -45,7 +45,7 @@ class DrainStep:
 
     name: str
     pod: Pod
-    after: tuple["DrainStep", ...] = ()
+    after: tuple[DrainStep, ...] = ()
     state: DrainState = DrainState.PLANNED
     message: str = ""
     warnings: tuple[str, ...] = ()

@@ -3,7 +3,6 @@
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import UTC, datetime
-from typing import TypeVar
 
 from evictd.client import Cache, CacheEntry
 from evictd.core.demo.detection import NodeKind
@@ -22,9 +21,6 @@ from evictd.views.resources.evictions import target_of
 from evictd.views.text.spelling_suggestions import suggest
 from evictd_schemas import Eviction, EvictionRequest, Pod, PodReference, Stopped, topics
 
-T = TypeVar("T")
-P = TypeVar("P", bound=Pod | PodReference)
-
 NO_STOPPED_WORKLOADS = "no workloads are stopped by evictd"
 
 NAMES_MAX = 20
@@ -40,7 +36,7 @@ CONTAINER_ID = re.compile(r"[0-9a-f]{12,64}")
 """At least as long as in `docker ps`, so that a mistyped name cannot match an ID by chance."""
 
 
-def find_one(
+def find_one[T](
     kind: str,
     text: str,
     objects: Iterable[T],
@@ -193,7 +189,9 @@ def find_running_pod(cache: Cache, name: str) -> tuple[str, Pod]:
     return find_workload(cache, name, running)
 
 
-def find_workload(cache: Cache, name: str, running: Sequence[tuple[str, P]]) -> tuple[str, P]:
+def find_workload[P: Pod | PodReference](
+    cache: Cache, name: str, running: Sequence[tuple[str, P]]
+) -> tuple[str, P]:
     """Find a running workload by name and return it with its node.
 
     Raises `NotFoundError`, which suggests `evictd restore` if evictd has stopped the workload.
@@ -217,7 +215,7 @@ def find_workload(cache: Cache, name: str, running: Sequence[tuple[str, P]]) -> 
     return node, pod
 
 
-def find_listed(
+def find_listed[P: Pod | PodReference](
     cache: Cache, name: str, workloads: Sequence[tuple[str, P]], alternative: str = ""
 ) -> tuple[str, P]:
     """Like `find_one`, but do not deny a workload that an incomplete list may lack."""

@@ -15,7 +15,6 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import TypeAlias
 
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import HEARTBEAT_SECONDS
@@ -33,7 +32,7 @@ REPORT_INTERVAL_SECONDS = 20.0
 NAMED_ONLY: Mapping[str, str] = {"evictd.io/named-only": "true"}
 """A selector that matches no workload, so only workloads that name the responder use it."""
 
-Expected: TypeAlias = datetime | timedelta | None
+Expected = datetime | timedelta | None
 """An expected completion time: a timezone-aware datetime, or a duration from now."""
 
 
@@ -137,7 +136,7 @@ class Work:
         return self.subscribe(topic)
 
 
-Respond: TypeAlias = Callable[[Work], Awaitable[str | None]]
+Respond = Callable[[Work], Awaitable[str | None]]
 """A responder's handler. Returning a final message, or None, reports completion. Raising reports
 failure; either way the next responder takes over. If the handler is cancelled, `work.cancel_reason`
 gives the reason, and returning afterwards does not count as completion.

@@ -14,6 +14,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
+from typing import Any
 
 import anyio
 import msgspec
@@ -127,7 +128,7 @@ class ResponderPresence(Presence):
         registration = self.responder.registration(
             status, epoch=self.epoch.epoch, connection=self.connection
         )
-        fields = structs.asdict(registration) | {"embedded": self.embedded}
+        fields: dict[str, Any] = structs.asdict(registration) | {"embedded": self.embedded}
         return msgspec.json.encode(NumberedRegistration(**fields, lists=self._snapshot_count))
 
 

@@ -12,7 +12,7 @@ For any order of activations, cancellations, interruptions and lost connections:
 
 from datetime import datetime
 from enum import StrEnum
-from typing import TypeAlias, assert_never
+from typing import assert_never
 
 from msgspec import Struct
 
@@ -168,13 +168,11 @@ class CancelHandler(Struct, frozen=True, kw_only=True, tag=True):
     reason: CancelReason
 
 
-ActivationInput: TypeAlias = (
-    Assigned | ReportRecovered | Progressed | CommitRequested | HandlerExited
-)
-ActivationEffect: TypeAlias = BusEffect | StartHandler | RunRestore | ConfirmCommit | CancelHandler
+type ActivationInput = Assigned | ReportRecovered | Progressed | CommitRequested | HandlerExited
+ActivationEffect = BusEffect | StartHandler | RunRestore | ConfirmCommit | CancelHandler
 
 
-Step: TypeAlias = tuple[ActivationState, tuple[ActivationEffect, ...]]
+type Step = tuple[ActivationState, tuple[ActivationEffect, ...]]
 
 
 def advance(

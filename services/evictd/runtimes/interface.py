@@ -7,7 +7,7 @@ make no eviction decisions, but as a final safeguard they refuse to stop protect
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from enum import StrEnum
-from typing import Protocol, TypeAlias, runtime_checkable
+from typing import Protocol, runtime_checkable
 from uuid import UUID, uuid5
 
 import anyio
@@ -33,7 +33,7 @@ STOP_CANCELLED = StopOutcome(
 INSTANCE_UID_NAMESPACE = UUID("6f1c1f0e-4a0b-5d0e-9d53-0d0c7a2f6b10")
 """UUID namespace of workload UIDs. Changing it would invalidate every stored UID."""
 
-ShouldContinue: TypeAlias = Callable[[], Awaitable[bool]]
+type ShouldContinue = Callable[[], Awaitable[bool]]
 """Called before each item is reclaimed. Returning False ends the reclaim step."""
 
 
@@ -116,7 +116,7 @@ class WorkloadPaths(Struct, frozen=True, kw_only=True):
     writable_layer: str | None = None
     log_file: str | None = None
     mounts: tuple[WritableMount, ...] = ()
-    parts: tuple["WorkloadPaths", ...] = ()
+    parts: tuple[WorkloadPaths, ...] = ()
     data_root: str | None = None
     """The engine's directory, which also has the logs whose `log_file` is not reported."""
 

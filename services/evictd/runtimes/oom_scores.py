@@ -93,7 +93,7 @@ class _ScoreChanges:
         try:
             process.write_score(score)
             self.count += 1
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             return
         except OSError as error:
             # An exiting process has no memory map, and the kernel then gives its files to root.

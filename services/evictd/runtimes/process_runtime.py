@@ -134,7 +134,7 @@ class SingleProcessRuntime(StopOnlyRuntime, ABC):
                 if pod.protected:
                     return StopOutcome(result=StopResult.REFUSED, why=pod.protected_reason or "")
                 handle.send_signal(number)
-        except (FileNotFoundError, ProcessLookupError, ValueError):
+        except FileNotFoundError, ProcessLookupError, ValueError:
             return StopOutcome(result=StopResult.NOT_FOUND)
         except OSError as error:
             why = f"cannot signal the process: {error.strerror}; {SIGNAL_REMEDY}"

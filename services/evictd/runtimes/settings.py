@@ -6,7 +6,6 @@ MQTT message can trigger them.
 
 import re
 from collections.abc import Callable, Iterator
-from typing import TypeAlias, TypeVar
 
 import msgspec
 from msgspec import Struct, field
@@ -43,8 +42,6 @@ from evictd.eviction_requests.responders import REGISTERED_PRIORITY
 from evictd_schemas import DeclaredResponder, Pod, Resources
 from evictd_schemas.configuration import Configuration, Requests, Workload
 from evictd_schemas.reclaim import UnusedImages as UnusedImagesSection
-
-T = TypeVar("T")
 
 BUILD_CACHE_SECONDS = 86_400.0
 """How long profile `kubelet` keeps unused build cache by default."""
@@ -179,7 +176,7 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     related_protections: tuple[str, ...] = ()
     covers_shortened_name: bool = True
     names_namespace: bool = True
-    fallback: "WorkloadSettings | None" = None
+    fallback: WorkloadSettings | None = None
     priority: int | None = None
     enable: bool | None = None
     protect: Protect | None = None
@@ -201,7 +198,7 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
         return self.evict_processes if is_own_entry or not self.evict_processes else None
 
 
-SettingsFor: TypeAlias = Callable[[str, str], WorkloadSettings | None]
+type SettingsFor = Callable[[str, str], WorkloadSettings | None]
 """Looks up a workload's settings by namespace and name; returns None if it has none."""
 
 
@@ -287,7 +284,7 @@ def apply_settings(pod: Pod, settings: WorkloadSettings | None) -> Pod:
     return _with_webhooks(configured, settings.webhooks)
 
 
-def _prefer(setting: T | None, current: T) -> T:
+def _prefer[T](setting: T | None, current: T) -> T:
     return current if setting is None else setting
 
 

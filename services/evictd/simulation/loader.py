@@ -13,7 +13,7 @@ from datetime import datetime
 from fractions import Fraction
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 from msgspec import UNSET, Struct, inspect
@@ -85,7 +85,6 @@ STALL_CAPACITY = 100
 CONFIGURATION = "configuration"
 SOURCES = ("proc", "procFolder", "summary", "summaryFile", "observation", "observationFile")
 """Mutually exclusive step keys, each of which replaces all signal values."""
-S = TypeVar("S", bound=Struct)
 
 
 def expand_shorthand(node: Node) -> Node:
@@ -297,7 +296,7 @@ class _ScenarioLoader:
     def _read(self, node: Node, kind: type[Any], path: KeyPath = ()) -> Any:
         return self._reader.read(expand_shorthand(node), type_info(kind), path)
 
-    def _convert(self, values: Any, kind: type[S], path: KeyPath) -> S | None:
+    def _convert[S: Struct](self, values: Any, kind: type[S], path: KeyPath) -> S | None:
         """Convert parsed values to a struct, or record the error and return None.
 
         Values that the reader rejected are absent and have already been reported.
@@ -359,7 +358,7 @@ class _ScenarioLoader:
                 )
                 return step if entry is None else _with_observation(step, entry)
 
-    def _load_document(self, name: str | None, kind: type[S], path: KeyPath) -> S | None:
+    def _load_document[S: Struct](self, name: str | None, kind: type[S], path: KeyPath) -> S | None:
         file = self._directory / (name or "")
         text = self._try_read(lambda: read_file(file), path)
         if text is None:

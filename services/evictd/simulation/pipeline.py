@@ -1,7 +1,6 @@
 """Connect the evaluator to the evictor without a bus."""
 
 from collections.abc import Callable
-from typing import TypeVar
 
 import msgspec
 
@@ -25,7 +24,6 @@ from evictd.simulation.clock import EPOCH
 from evictd_schemas import Observation, OrderStatus, Pressure
 from evictd_schemas.topics import Role
 
-M = TypeVar("M")
 EffectHandler = Callable[[Role, BusEffect, Now], None]
 """Handles one effect. It may feed input back into the same pipeline before returning."""
 
@@ -81,6 +79,6 @@ class DecisionPipeline:
             self.decide(PressureUpdate(pressure=self.pressure, observation=self.view), now)
 
 
-def round_trip(message: M) -> M:
+def round_trip[M](message: M) -> M:
     """Encode and decode a message as JSON, as sending it over the bus would."""
     return msgspec.json.decode(msgspec.json.encode(message), type=type(message))

@@ -9,7 +9,6 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 from msgspec import Raw, Struct
@@ -24,8 +23,6 @@ from evictd.infra.concurrency import DECODE_ERRORS
 from evictd_schemas import topics
 from evictd_schemas.common import Timestamp
 from evictd_schemas.configuration import Configuration
-
-T = TypeVar("T")
 
 FORMAT_VERSION = 1
 """Increment this whenever the recording format changes."""
@@ -172,7 +169,7 @@ def _number_lines(lines: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:
             yield number, text
 
 
-def _decode_line(text: bytes, kind: type[T], source: str, number: int) -> T:
+def _decode_line[T](text: bytes, kind: type[T], source: str, number: int) -> T:
     try:
         return msgspec.json.decode(text, type=kind)
     except DECODE_ERRORS as error:

@@ -6,7 +6,7 @@ Pods and signal values persist until a later step changes them.
 
 from collections.abc import Iterator, Mapping
 from datetime import datetime, timedelta
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 from msgspec import Struct, field
@@ -33,7 +33,7 @@ DEFAULT_NODE = "simulated"
 """The node name used if neither the scenario nor its configuration sets one."""
 STEPS_MAX = 100_000
 """Step limit per scenario, including repetitions: enough for a day at one step per second."""
-PodEntry: TypeAlias = dict[str, Any]
+type PodEntry = dict[str, Any]
 """The explicitly set keys of a `PodForm`. Later entries override earlier ones."""
 
 MEMORY_SIGNALS = (MEMORY_AVAILABLE, ALLOCATABLE_MEMORY_AVAILABLE)

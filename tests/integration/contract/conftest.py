@@ -4,8 +4,6 @@ Each module starts the workers as separate processes on an external broker. Each
 separate node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field

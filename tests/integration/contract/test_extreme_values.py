@@ -1,7 +1,5 @@
 """Extreme numbers and timestamps from external clients must not crash a worker."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Messages from other clients on topics that only evictd may write."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Length and character limits of pod and node names."""
 
-from __future__ import annotations
-
 import pytest
 from tests.integration.contract.conftest import NodeClient, pod, uid
 from tests.integration.deployment import Deployment

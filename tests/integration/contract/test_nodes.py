@@ -1,7 +1,5 @@
 """Which nodes a worker serves, and how it handles other publishers on its topics."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Validation and merging of manually published observations."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

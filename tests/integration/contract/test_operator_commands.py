@@ -1,7 +1,5 @@
 """Operator commands (`Wish` messages) published directly over MQTT."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

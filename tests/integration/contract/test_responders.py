@@ -1,7 +1,5 @@
 """Validation and ordering of the responders that a pod declares."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

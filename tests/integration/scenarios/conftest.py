@@ -1,7 +1,5 @@
 """Deployments, settings and message builders for end-to-end scenarios."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Read the local node's samples and Evictions from a deployment's subscriber."""
 
-from __future__ import annotations
-
 from tests.integration.deployment import LOCAL_NODE, Deployment, until
 from tests.integration.fake_cgroups import Workload
 

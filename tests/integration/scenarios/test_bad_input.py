@@ -1,7 +1,5 @@
 """Each invalid message is rejected once by the responsible worker and changes no state."""
 
-from __future__ import annotations
-
 import copy
 import json
 from collections import Counter
@@ -159,7 +157,7 @@ def normalize(topic: str, payload: bytes) -> Any:
     """Drop timestamps and counters from a payload. Return its first bytes if it is malformed."""
     try:
         return stable_fields(topic, json.loads(payload))
-    except (ValueError, RecursionError, LookupError, TypeError):
+    except ValueError, RecursionError, LookupError, TypeError:
         return payload[:100]
 
 

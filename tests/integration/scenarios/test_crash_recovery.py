@@ -4,8 +4,6 @@ The crash happens either while a responder drains the workload or during the gra
 workload that ignores SIGTERM.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

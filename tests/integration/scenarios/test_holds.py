@@ -1,7 +1,5 @@
 """The hold file, which pauses evictions independently of the broker."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

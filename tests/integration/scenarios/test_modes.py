@@ -1,7 +1,5 @@
 """Outside `act` mode, evictd reports what it would do and stops no workload."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Replaying a recorded eviction reproduces the live decisions."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Process exit on replacement, signals and invalid configuration."""
 
-from __future__ import annotations
-
 import signal
 import time
 

@@ -1,7 +1,5 @@
 """A complete eviction on a simulated node, driven by manually published observations."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

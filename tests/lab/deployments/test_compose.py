@@ -3,8 +3,6 @@
 The base images are stand-ins built from Debian packages, so no registry is needed.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

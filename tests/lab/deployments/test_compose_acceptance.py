@@ -3,8 +3,6 @@
 The tests share one stack. test_smoke.py has the README example and a leak with its restore.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The shipped Compose file with a gateway that cannot start, and with a lost configuration."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The shipped Compose file on a real engine whose disk fails while the stack is down."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The shipped Compose files on engines that are configured differently from the default."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

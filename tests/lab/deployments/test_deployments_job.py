@@ -1,7 +1,5 @@
 """The commands of the GitHub job `deployments`, on the lab's stand-ins for the base images."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 

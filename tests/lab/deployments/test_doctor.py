@@ -1,7 +1,5 @@
 """`evictd doctor` against a real engine, directly and through a restrictive socket proxy."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -4,8 +4,6 @@ Each kind of account does so, from the directory of another Compose project.
 Notifications go to a loopback server. `tests/lab/installer.py` lists the lab's other differences.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """`./up` and `./test` in a fresh clone, as root and as an unprivileged user."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

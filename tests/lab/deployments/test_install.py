@@ -1,7 +1,5 @@
 """`./install` protects a new host and upgrades an old one, on both image stores."""
 
-from __future__ import annotations
-
 import json
 import re
 import stat

@@ -1,7 +1,5 @@
 """`./install` leaves the operator's files and programs alone, and never overstates its result."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterator

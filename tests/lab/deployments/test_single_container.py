@@ -1,7 +1,5 @@
 """deploy/compose.single.yml, from a directory that has nothing from the checkout."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The manual's steps that open the single container to a fleet and to other hosts."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import Iterator

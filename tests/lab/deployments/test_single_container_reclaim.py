@@ -1,7 +1,5 @@
 """Log truncation and image cleanup in deploy/compose.single.yml, on an engine with a small disk."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

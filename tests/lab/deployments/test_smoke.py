@@ -3,8 +3,6 @@
 `.ci/run` runs only this module of the lab, so keep it short.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Offline checks of the shipped systemd unit with `systemd-analyze`."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

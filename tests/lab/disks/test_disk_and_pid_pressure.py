@@ -3,8 +3,6 @@
 evictd must reclaim unused data first, then stop only the workload that causes the pressure.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The disk inventory of real engines, compared with `du` and with the engine's own figures."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Iterator

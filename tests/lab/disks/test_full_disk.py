@@ -1,7 +1,5 @@
 """`evictd up` with its state on a real disk that is full, out of inodes or read-only."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

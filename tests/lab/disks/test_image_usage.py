@@ -1,7 +1,5 @@
 """Image usage tracking across restarts of evictd and of a real engine."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import tarfile

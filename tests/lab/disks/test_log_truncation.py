@@ -1,7 +1,5 @@
 """`docker logs` shows new lines after every truncation, on the old engine and the recent one."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

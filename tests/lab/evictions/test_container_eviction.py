@@ -1,7 +1,5 @@
 """Memory evictions of Docker containers by an evictd that runs on the host."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

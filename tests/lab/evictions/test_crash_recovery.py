@@ -1,7 +1,5 @@
 """Recovery when evictd is killed during the grace period of a real workload."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from pathlib import Path

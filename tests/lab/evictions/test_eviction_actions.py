@@ -1,7 +1,5 @@
 """The restart action, eviction groups and external restarts on a real Docker Engine."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

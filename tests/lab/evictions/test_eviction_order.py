@@ -1,7 +1,5 @@
 """Eviction and restore order in a Compose project, and eviction while the engine hangs."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

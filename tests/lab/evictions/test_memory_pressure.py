@@ -1,7 +1,5 @@
 """End-to-end memory evictions of real processes in a capped cgroup."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Real containers that hang or loop at their own memory or PID limit."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Any

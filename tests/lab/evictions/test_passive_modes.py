@@ -1,7 +1,5 @@
 """In `observe` and `dry-run` mode, requests never stop a real workload."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """`evictProcesses` against real servers: what is ended, and that every service works afterwards."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Services that evictd starts again are reachable through nginx, on an old and a recent engine."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

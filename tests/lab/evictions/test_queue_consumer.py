@@ -1,7 +1,5 @@
 """The consumer of a real Redis yields to it. Only a backlog is notified as faster growth."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 import sys

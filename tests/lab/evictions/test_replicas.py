@@ -1,7 +1,5 @@
 """Scaling and restarting the replicas of a Compose service on a real Docker Engine."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

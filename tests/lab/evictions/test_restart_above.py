@@ -1,7 +1,5 @@
 """`restartAbove` on a real Docker Engine, with the default sampling interval."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Automatic restore of evicted containers on a real Docker Engine."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack

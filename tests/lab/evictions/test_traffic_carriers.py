@@ -1,7 +1,5 @@
 """A leaking proxy or VPN is restarted and works again, and is otherwise left running."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 from pathlib import Path
@@ -77,7 +75,7 @@ def test_nginx_keeps_running_while_evictd_has_stopped_its_upstream(
 
 @pytest.mark.parametrize(
     ("image", "keys"),
-    [("gluetun", {}), ("python:3.12-slim", {"profiles": ["later"]})],
+    [("gluetun", {}), ("python:3.15-slim", {"profiles": ["later"]})],
     ids=["vpn", "covered-automatically"],
 )
 def test_leaking_network_owner_restarts_with_its_dependents(

@@ -1,7 +1,5 @@
 """Runs a private rootful or rootless Podman API service."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -61,17 +59,18 @@ def podman_service(user: str, **extra: str) -> Iterator[PodmanService]:
         "PODMAN_USER": user,
     }
 
-    def script(script: Path, *arguments: str) -> None:
-        run_program(str(script), *arguments, environment=environment, seconds=PREPARATION_SECONDS)
+    def script(script: Path, *arguments: str) -> str:
+        command = (str(script), *arguments)
+        return run_program(*command, environment=environment, seconds=PREPARATION_SECONDS)
 
-    for step in ("packages", "base"):
-        script(ENGINE_SCRIPT, step)
+    script(ENGINE_SCRIPT, "packages")
+    base_archive = script(ENGINE_SCRIPT, "base").strip()
     for step in ("packages", "sweep"):
         script(SCRIPT, step)
     try:
         script(SCRIPT, "start")
         if "PODMAN_DATA_MIB" not in extra:
-            script(SCRIPT, "image", str(ENGINE_CACHE / "base.tar"))
+            script(SCRIPT, "image", base_archive)
         yield PodmanService(
             socket=directory / "run" / "podman" / "podman.sock",
             cgroup=f"evictd-{name}",

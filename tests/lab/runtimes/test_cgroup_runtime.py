@@ -1,7 +1,5 @@
 """The cgroup runtime against real cgroups and processes."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The collector against a real kernel: cgroup memory, PSI, filesystems and PIDs."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

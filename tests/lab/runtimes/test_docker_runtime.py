@@ -1,7 +1,5 @@
 """The Docker runtime against a real Docker Engine."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any

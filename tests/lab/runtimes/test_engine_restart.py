@@ -1,7 +1,5 @@
 """An engine with live-restore replaces its socket while evictd's containers keep running."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Callable, Iterator

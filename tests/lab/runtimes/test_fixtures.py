@@ -1,7 +1,5 @@
 """Self-tests of the lab's engine and cgroup fixtures."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Rootful and rootless Podman through the Docker-compatible socket."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 

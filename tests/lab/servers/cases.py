@@ -1,7 +1,5 @@
 """Real servers, how to make one of their processes grow, and what evictd must then end."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any

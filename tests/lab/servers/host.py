@@ -3,8 +3,6 @@
 They start before evictd, so that no case has to wait for a usage history or a restore's back-off.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

@@ -99,10 +99,26 @@ def test_installed_packages_are_skipped(sh: Script) -> None:
 
 
 def test_old_python_is_skipped(sh: Script) -> None:
-    old = {"python3": "exit 1", "python3.14": "exit 1"}
+    old = {"python3": "exit 1", "python3.15": "exit 1"}
     assert sh("find_python", **old).returncode == 1
-    found = sh('find_python; echo "$python"', **old, **{"python3.12": "exit 0"})
-    assert found.stdout == "python3.12\n"
+    found = sh('find_python; echo "$python"', **old, **{"python3.14": "exit 0"})
+    assert found.stdout == "python3.14\n"
+
+
+def test_missing_python_names_the_version_and_the_remedy(sh: Script) -> None:
+    result = sh("virtual_environment", python3="exit 1")
+    assert result.returncode == 1
+    assert "Python 3.14 or later was not found; install it" in result.stderr
+
+
+def test_virtualenv_of_an_old_python_is_replaced(sh: Script, checkout: Path) -> None:
+    binary = checkout / ".venv" / "bin" / "python"
+    binary.parent.mkdir(parents=True)
+    binary.write_text('#!/bin/sh\ncase "$*" in *version_info*) exit 1 ;; esac\n')
+    binary.chmod(0o755)
+
+    assert sh("virtual_environment", python3='echo "$*" >>calls').returncode == 0
+    assert "-m venv --clear .venv" in (checkout / "calls").read_text().splitlines()
 
 
 def test_virtualenv_is_rebuilt_only_if_incomplete_or_outdated(sh: Script, checkout: Path) -> None:
@@ -123,14 +139,6 @@ def test_virtualenv_is_rebuilt_only_if_incomplete_or_outdated(sh: Script, checko
     (checkout / "constraints.txt").write_text("click==8.5.1\n")
     assert sh("virtual_environment", **python).returncode == 0
     assert (checkout / "calls").read_text().count("--editable") == 3
-
-
-def test_dev_packages_come_from_pyproject(sh: Script) -> None:
-    result = sh('printf %s "$DEV_PACKAGES"')
-    listed = subprocess.run(
-        ["python3", "-c", result.stdout], cwd=ROOT, capture_output=True, text=True, check=True
-    )
-    assert "pytest>=8" in listed.stdout.splitlines()
 
 
 PARALLEL_OPTIONS = "--dist loadfile --no-loadscope-reorder"

@@ -1,7 +1,5 @@
 """A fake host made of procfs and cgroup files, a stub runtime and a collector harness."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Malformed kernel files yield valid statistics or a `HostError` naming the file, never a crash."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime

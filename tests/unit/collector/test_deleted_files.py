@@ -1,5 +1,6 @@
 """Deleted files that real processes hold open, read through the real procfs."""
 
+import ctypes
 import os
 import subprocess
 from collections.abc import Callable, Iterator
@@ -31,13 +32,18 @@ def devices(tmp_path: Path) -> dict[str, str]:
     return {"nodefs": disk.read(str(tmp_path), Path("/proc")).device}
 
 
+def create_memfd() -> int:
+    """Call the C library, because some builds of Python lack `os.memfd_create`."""
+    return ctypes.CDLL(None).memfd_create(b"cache", 0)
+
+
 @pytest.fixture
 def hold(tmp_path: Path, file: Path) -> Iterator[Hold]:
     """Start a workload of two processes that have `file` open, along with a memfd."""
     with ExitStack() as stack:
 
         def start(name: str, mode: str = "ab") -> Workload:
-            with file.open(mode) as opened, os.fdopen(os.memfd_create("cache"), "wb") as memory:
+            with file.open(mode) as opened, os.fdopen(create_memfd(), "wb") as memory:
                 memory.write(bytes(MIB))
                 inherited = (opened.fileno(), memory.fileno())
                 children = [

@@ -1,7 +1,5 @@
 """What the collector publishes and when it samples, tested on virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from datetime import UTC, datetime

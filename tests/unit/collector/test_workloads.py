@@ -1,7 +1,5 @@
 """How the collector reports workloads, including with slow or failing runtimes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any

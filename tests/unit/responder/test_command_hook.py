@@ -180,6 +180,6 @@ def has_exited(file: Path) -> bool:
         return False
     try:
         state = Path(f"/proc/{number}/stat").read_text().rpartition(")")[2].split()[0]
-    except (FileNotFoundError, ProcessLookupError):  # Reaped before the open, or before the read.
+    except FileNotFoundError, ProcessLookupError:  # Reaped before the open, or before the read.
         return True
     return state == "Z"

@@ -32,7 +32,7 @@ class AncestorCounts(Struct, frozen=True, kw_only=True):
     breaches_below: int = 0
     kills: int = 0
 
-    def subtract(self, earlier: "AncestorCounts") -> "AncestorCounts":
+    def subtract(self, earlier: AncestorCounts) -> AncestorCounts:
         return AncestorCounts(
             own_breaches=self.own_breaches - earlier.own_breaches,
             breaches_below=self.breaches_below - earlier.breaches_below,

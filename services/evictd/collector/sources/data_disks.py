@@ -211,7 +211,7 @@ class _MountTable:
             mode = path.stat().st_mode if self._host.may_touch(path) else stat.S_IFDIR
         except PermissionError:  # Only root may enter the engine's directories.
             mode = stat.S_IFDIR
-        except (OSError, ValueError):
+        except OSError, ValueError:
             self.missing.add(source)
             return None
 

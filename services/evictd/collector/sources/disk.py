@@ -209,14 +209,14 @@ def join_host_path(root: Path, host_path: str) -> Path:
     return root / host_path.lstrip("/") if host_path.startswith("/") else Path(host_path)
 
 
-def _find_log_files(file: Path) -> list["os.DirEntry[str]"]:
+def _find_log_files(file: Path) -> list[os.DirEntry[str]]:
     if not file.is_absolute() or not file.name:
         return []
     try:
         directory, name = os.path.split(file)
         with os.scandir(directory) as entries:
             return [entry for entry in entries if entry.name.startswith(name)]
-    except (OSError, ValueError):  # ValueError means an invalid path.
+    except OSError, ValueError:  # ValueError means an invalid path.
         return []
 
 

@@ -24,7 +24,7 @@ class Location(Struct, frozen=True, kw_only=True):
     file_system: str
     inner_path: str
 
-    def contains(self, other: "Location") -> bool:
+    def contains(self, other: Location) -> bool:
         return self.file_system == other.file_system and other.inner_path.startswith(
             self.inner_path
         )
@@ -130,7 +130,7 @@ class HostPaths:
             elif name not in ("", "."):
                 try:
                     link = os.readlink(f"{path}/{name}")  # noqa: PTH115 - much faster on strings
-                except (OSError, ValueError):  # not a link; the walk reports any other error
+                except OSError, ValueError:  # not a link; the walk reports any other error
                     path = f"{path}/{name}"
                     continue
                 path = root if link.startswith("/") else path

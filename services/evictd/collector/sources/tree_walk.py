@@ -58,7 +58,7 @@ class TreeWalk:
         """Release the open directories of an unfinished walk."""
         self._steps.close()
 
-    def _walk(self, path: Path) -> Generator[None, None, None]:
+    def _walk(self, path: Path) -> Generator[None]:
         top = path.stat()
         if not stat.S_ISDIR(top.st_mode):
             self._count(top)

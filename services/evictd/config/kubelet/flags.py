@@ -4,13 +4,12 @@ import re
 from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from typing import TypeAlias
 
 from evictd.config.errors import SourceLocation
 from evictd.config.kubelet.unit_files import Text, split_words
 from evictd.config.parser import Items, Mapping, Node, Scalar
 
-Entry: TypeAlias = tuple[Scalar, Node]
+type Entry = tuple[Scalar, Node]
 
 BOOLEAN_FLAGS = ("local-storage-capacity-isolation", "merge-default-eviction-settings")
 RENAMED_FLAGS = {

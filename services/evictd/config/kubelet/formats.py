@@ -80,7 +80,7 @@ def normalize_tree(root: Node, *, kubelet: bool = False) -> NormalizedTree:
 
 
 def _normalize_documents(
-    documents: Sequence[Node], resolver: "_Resolver", *, kubelet: bool
+    documents: Sequence[Node], resolver: _Resolver, *, kubelet: bool
 ) -> NormalizedTree | None:
     if not (kubelet or any(_is_installer_document(root) for root in documents)):
         return None

@@ -31,7 +31,7 @@ class Text:
     origins: tuple[tuple[str, int, int], ...] = ()
 
     @classmethod
-    def at(cls, value: str, start: SourceLocation) -> "Text":
+    def at(cls, value: str, start: SourceLocation) -> Text:
         """Wrap a string that begins at `start`, recording each character's line and column."""
         origins = tuple(
             (start.source, (start.line or 1) + row, index + (1 if row else start.column or 1))
@@ -41,7 +41,7 @@ class Text:
         return cls(value, origins[:-1])
 
     @classmethod
-    def join(cls, parts: Iterable["Text"]) -> "Text":
+    def join(cls, parts: Iterable[Text]) -> Text:
         """Concatenate texts, enforcing the size limit because variables can multiply them."""
         values = []
         origins: list[tuple[str, int, int]] = []
@@ -51,7 +51,7 @@ class Text:
             _check_size(len(origins), part)
         return cls("".join(values), tuple(origins))
 
-    def __getitem__(self, span: slice) -> "Text":
+    def __getitem__(self, span: slice) -> Text:
         return Text(self.value[span], self.origins[span])
 
     @property
@@ -68,13 +68,13 @@ class Text:
         location = self.place if self.value else fallback
         return Scalar(place=location, text=self.value, plain=bool(self.value))
 
-    def group(self, match: re.Match[str], index: int = 0) -> "Text":
+    def group(self, match: re.Match[str], index: int = 0) -> Text:
         """Return the substring that a regex group matched, with its source locations."""
         return self[match.start(index) : match.end(index)]
 
     def substitute(
-        self, pattern: re.Pattern[str], replacement: Callable[[re.Match[str]], "Text"]
-    ) -> "Text":
+        self, pattern: re.Pattern[str], replacement: Callable[[re.Match[str]], Text]
+    ) -> Text:
         """Replace every regex match, like `re.sub`, keeping each character's source location."""
         parts, end = [], 0
         for match in pattern.finditer(self.value):

@@ -1,20 +1,17 @@
 """The base classes of event definitions, and the lookup of a definition by its reason."""
 
 from enum import Enum, IntEnum, auto
-from typing import Annotated, ClassVar, TypeAlias, TypeVar
+from typing import Annotated, ClassVar
 
 from msgspec import Struct
 
 from evictd.core.protocol.offender import Offender
 from evictd_schemas.integrations import NotificationKind
 
-T = TypeVar("T")
-
-IF_SET = object()
-IfSet: TypeAlias = Annotated[T, IF_SET]
+type IfSet[T] = Annotated[T, "if set"]  # msgspec cannot decode an alias of a bare parameter
 """Marks a field that is left out of the payload while it has its default."""
 
-DEFINITIONS: dict[str, type["EventData"]] = {}
+DEFINITIONS: dict[str, type[EventData]] = {}
 """Every event's class by its reason."""
 
 

@@ -2,7 +2,7 @@
 
 from datetime import datetime
 from functools import cache
-from typing import Any
+from typing import Any, get_origin
 from uuid import NAMESPACE_URL, uuid5
 
 import msgspec
@@ -11,8 +11,8 @@ from evictd.core import structs
 from evictd.core.effects import Emit
 from evictd.core.events.definition import (
     DEFINITIONS,
-    IF_SET,
     EventData,
+    IfSet,
     UnknownEvent,
     find_definition,
 )
@@ -96,5 +96,5 @@ def _list_optional_fields(definition: type[EventData]) -> tuple[tuple[str, str, 
     return tuple(
         (field.name, field.encode_name, field.default)
         for field in structs.fields(definition)
-        if IF_SET in getattr(field.type, "__metadata__", ())
+        if get_origin(field.type) is IfSet
     )

@@ -139,7 +139,7 @@ def _encode_growth(growth: CauseGrowth) -> str:
 def _decode_json(model: type[Struct], text: str) -> Struct | None:
     try:
         return msgspec.json.decode(text, type=model)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return None
 
 

@@ -96,7 +96,7 @@ def _parse_commands(text: str, modified: datetime) -> tuple[OperatorCommand, ...
         try:
             decoded = msgspec.json.decode(text, type=OperatorCommand | tuple[OperatorCommand, ...])
             entries = msgspec.json.decode(document, type=list[msgspec.Raw])
-        except (msgspec.MsgspecError, RecursionError):
+        except msgspec.MsgspecError, RecursionError:
             return (hold_all,)
         commands = decoded if isinstance(decoded, tuple) else (decoded,)
         # A near miss of a safety field is invalid content, as on the bus. The decoded holds stay,

@@ -7,7 +7,6 @@ are derived, what can be reclaimed, and which parts of a pod's disk usage count 
 from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from functools import lru_cache
-from typing import TypeVar
 
 from msgspec import Struct
 
@@ -31,8 +30,6 @@ NODEFS = "nodefs"
 IMAGEFS = "imagefs"
 CONTAINERFS = "containerfs"
 
-
-_T = TypeVar("_T")
 
 NODEFS_SIGNALS = (NODEFS_AVAILABLE, NODEFS_INODES_FREE)
 IMAGEFS_SIGNALS = (IMAGEFS_AVAILABLE, IMAGEFS_INODES_FREE)
@@ -230,7 +227,7 @@ def _table_key(layout: Layout | None) -> LayoutKind:
     return LayoutKind.SINGLE if kind is LayoutKind.UNSPLIT else kind
 
 
-def _index_by_signal(rows: tuple[tuple[_T, ...], ...]) -> dict[str, tuple[_T, ...]]:
+def _index_by_signal[T](rows: tuple[tuple[T, ...], ...]) -> dict[str, tuple[T, ...]]:
     return {
         signal: row
         for signals, row in zip(

@@ -5,7 +5,6 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from enum import StrEnum
 from functools import partial
 from math import isnan
-from typing import TypeVar
 
 from msgspec import Struct
 
@@ -13,8 +12,6 @@ from evictd.core.signals import quantities
 from evictd.core.signals.filesystems import with_allocatable
 from evictd.core.signals.names import SIGNALS
 from evictd.core.signals.thresholds import Amount, Largest, Share, Smallest, Threshold, Value
-
-V = TypeVar("V")
 
 ENFORCED_PODS = "pods"
 """The key of `enforceNodeAllocatable` that copies memory thresholds to the allocatable signal."""
@@ -196,7 +193,7 @@ class _SettingsParser:
     def reject(self, setting: str, signal: str, fault: Fault) -> None:
         self.problems.append(SettingProblem(path=(setting, signal), code=fault))
 
-    def values(
+    def values[V](
         self, setting: str, entries: Mapping[str, str], read: Callable[[str], V | Fault | None]
     ) -> dict[str, V]:
         """Parse each value of a signal map with `read`, dropping those that give None."""

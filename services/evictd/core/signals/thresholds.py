@@ -7,7 +7,6 @@ from collections.abc import Hashable, Iterable, Mapping, Sequence
 from fractions import Fraction
 from functools import lru_cache
 from math import isnan
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -47,19 +46,19 @@ class Share(Struct, frozen=True, kw_only=True, tag=True, cache_hash=True):
 class Largest(Struct, frozen=True, kw_only=True, tag=True, cache_hash=True):
     """A threshold value that is the largest of several, such as `max(5%,100Mi)`."""
 
-    of: "tuple[Value, ...]"
+    of: tuple[Value, ...]
     text: str = ""
 
 
 class Smallest(Struct, frozen=True, kw_only=True, tag=True, cache_hash=True):
     """A threshold value that is the smallest of several, such as `min(10%,20Gi)`."""
 
-    of: "tuple[Value, ...]"
+    of: tuple[Value, ...]
     text: str = ""
 
 
-Value: TypeAlias = Amount | Share | Largest | Smallest
-Readings: TypeAlias = Mapping[str, SignalReading]
+Value = Amount | Share | Largest | Smallest
+type Readings = Mapping[str, SignalReading]
 
 
 class Part(Struct, frozen=True, kw_only=True):

@@ -12,7 +12,7 @@ from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from itertools import pairwise, zip_longest
 from operator import attrgetter
-from typing import TypeAlias
+from typing import Any
 
 import msgspec
 from msgspec import Struct
@@ -59,7 +59,7 @@ class Series(Struct, frozen=True, kw_only=True):
     """
 
     uid: str | None
-    usage: array  # type: ignore[type-arg]  # array is generic at run time only from Python 3.12
+    usage: array[Any]
     since_seconds: float
     initial: float | None = None
     steady: float | None = None
@@ -78,7 +78,7 @@ class UsageHistory(Struct, frozen=True, kw_only=True):
     series: dict[str, Series] = {}
 
 
-UsageHistories: TypeAlias = Mapping[str, UsageHistory]
+type UsageHistories = Mapping[str, UsageHistory]
 """The histories of memory, PIDs and disks by signal, and that of `HOST_PROCESSES`."""
 
 

@@ -2,14 +2,13 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address
-from typing import TypeAlias
 
 from evictd.core.workloads.names import qualified_name
 from evictd_schemas import AddressChange, Pod, Stopped
 
-Addresses: TypeAlias = Mapping[str, str]
+type Addresses = Mapping[str, str]
 """IP addresses by network name."""
-AddressChanges: TypeAlias = tuple[AddressChange, ...]
+type AddressChanges = tuple[AddressChange, ...]
 
 DEFAULT_NETWORK = "bridge"
 """Docker's default network, on which no container's name resolves."""

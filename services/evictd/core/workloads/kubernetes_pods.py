@@ -2,7 +2,7 @@
 
 import re
 from datetime import datetime
-from typing import Any, TypeAlias
+from typing import Any
 from uuid import UUID
 
 import msgspec
@@ -14,7 +14,7 @@ from evictd_schemas import Container, DeclaredResponder, Pod, PodResources, Reso
 
 STATIC_POD_UID = re.compile("[0-9a-f]{32}")
 
-_Quantities: TypeAlias = dict[str, str | int | float]
+type _Quantities = dict[str, str | int | float]
 
 
 class KubernetesModel(Struct, frozen=True, rename="camel"):

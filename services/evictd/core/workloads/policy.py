@@ -5,7 +5,7 @@ Labels and the configuration file share these parsers.
 
 from collections.abc import Iterable
 from enum import StrEnum
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal
 
 from evictd.core.protocol.annotations import read_annotations
 from evictd.core.signals.names import Resource, resource_of
@@ -19,7 +19,7 @@ would resume if the workload were restarted.
 
 
 UNLESS_CAUSE: Final = "unless-cause"
-Protect: TypeAlias = bool | Literal["unless-cause"]
+type Protect = bool | Literal["unless-cause"]
 """The values of the setting `protect`."""
 
 PRIORITIES = {"low": -1000, "normal": 0, "high": 1000}

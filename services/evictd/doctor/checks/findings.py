@@ -27,7 +27,7 @@ class Finding(Struct, frozen=True, kw_only=True, omit_defaults=True):
     means: str = ""
     remedy: str = ""
 
-    def redacted(self) -> "Finding":
+    def redacted(self) -> Finding:
         """Return a copy without the credentials in any URL."""
         return Finding(
             check=self.check,

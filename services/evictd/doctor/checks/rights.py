@@ -1,7 +1,6 @@
 """Describe the rights that a worker lacks to inspect or signal other processes."""
 
 from collections.abc import Iterator
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -21,7 +20,7 @@ PTRACE_DROP_IN = (
 )
 """Adds the capability to those of the shipped unit."""
 
-MissingRights: TypeAlias = Iterator[tuple[str, str]]
+type MissingRights = Iterator[tuple[str, str]]
 """What is missing, and the remedy."""
 
 

@@ -130,5 +130,5 @@ def _current_user() -> str:
     """Return the current username, falling back to the numeric user ID."""
     try:
         return getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         return f"user {os.geteuid()}"

@@ -285,7 +285,7 @@ def _try_parse_json(text: str) -> Any:
     """Parse a response body, or return None if it is not JSON (such as an event stream)."""
     try:
         return json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

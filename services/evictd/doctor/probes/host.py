@@ -73,7 +73,7 @@ def is_clock_synchronized() -> bool | None:
     """Query adjtimex(2), falling back to systemd-timesyncd's marker file; None if unknown."""
     try:
         state = int(ctypes.CDLL(None).adjtimex(ctypes.create_string_buffer(TIMEX_BYTES)))
-    except (OSError, AttributeError):
+    except OSError, AttributeError:
         state = -1
     if state < 0:
         return True if TIMESYNC_MARKER.exists() else None

@@ -96,7 +96,7 @@ async def probe_kubernetes(configuration: Configuration, node: str) -> Kubernete
     return facts
 
 
-async def _has_native_api(client: "Client") -> bool:
+async def _has_native_api(client: Client) -> bool:
     """Look for native EvictionRequests in the discovery API, which every account may read."""
     from evictd.runtimes.kubernetes.client import ApiError  # noqa: PLC0415 - an optional extra
 
@@ -114,7 +114,7 @@ async def _has_native_api(client: "Client") -> bool:
     return False
 
 
-async def _is_allowed(client: "Client", action: str) -> bool:
+async def _is_allowed(client: Client, action: str) -> bool:
     verb, target = action.split()
     qualified, _, subresource = target.partition("/")
     resource, _, group = qualified.partition(".")

@@ -56,7 +56,7 @@ def probe_coverage(
         )
         try:
             yield _examine(coverage, proc, paths.get(pod.uid, WorkloadPaths()), scope)
-        except (HostError, PermissionError):
+        except HostError, PermissionError:
             yield structs.replace(coverage, gap=Gap.UNREADABLE)
 
 

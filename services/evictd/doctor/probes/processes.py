@@ -57,7 +57,7 @@ def read_regular_file(path: Path) -> str | None:
             return None
         with path.open(encoding="utf-8", errors="replace") as file:
             return file.read(FILE_BYTES_MAX)
-    except (OSError, ValueError):  # ValueError: the path is invalid
+    except OSError, ValueError:  # ValueError: the path is invalid
         return None
 
 

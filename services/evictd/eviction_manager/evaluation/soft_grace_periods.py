@@ -7,7 +7,6 @@ from the evaluator's clock.
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import TypeVar
 
 from evictd.core.signals.thresholds import Readings, Threshold, ThresholdComparator
 from evictd.core.time import elapsed_seconds, has_rebooted, observation_moment
@@ -19,10 +18,10 @@ from evictd.eviction_manager.evaluation.hard_threshold_forecast import (
 from evictd.eviction_manager.evaluation.state import EvaluatorState, threshold_key
 from evictd_schemas import Moment
 
-K = TypeVar("K")
 
-
-def update_grace_timers(met: Iterable[K], last: Mapping[K, Moment], now: Moment) -> dict[K, Moment]:
+def update_grace_timers[K](
+    met: Iterable[K], last: Mapping[K, Moment], now: Moment
+) -> dict[K, Moment]:
     """Start a timer for each newly met threshold, and drop the timers of those no longer met.
 
     Equivalent to the kubelet's `thresholdsFirstObservedAt`.
@@ -30,7 +29,7 @@ def update_grace_timers(met: Iterable[K], last: Mapping[K, Moment], now: Moment)
     return {key: last.get(key, now) for key in met}
 
 
-def find_due_thresholds(
+def find_due_thresholds[K](
     thresholds: Iterable[Threshold],
     key: Callable[[Threshold], K],
     observed: Mapping[K, Moment],

@@ -1,7 +1,6 @@
 """The evaluator's per-node state and the inputs of its step function."""
 
 from datetime import datetime
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -91,9 +90,7 @@ class NodeRemoved(Struct, frozen=True, kw_only=True, tag=True):
     """The node's retained observation was deleted, so the node is no longer monitored."""
 
 
-EvaluatorInput: TypeAlias = (
-    ObservationUpdate | RecoveredPressure | ReclaimUpdate | NodeRemoved | Tick
-)
+type EvaluatorInput = ObservationUpdate | RecoveredPressure | ReclaimUpdate | NodeRemoved | Tick
 
 
 def threshold_key(threshold: Threshold) -> str:

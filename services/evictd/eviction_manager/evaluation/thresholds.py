@@ -31,7 +31,6 @@ from evictd.eviction_manager.evaluation.reading_plausibility import (
     gather_evidence,
 )
 from evictd.eviction_manager.evaluation.soft_grace_periods import (
-    K,
     carry_over_timers,
     find_due_thresholds,
     forecast_early_expiry,
@@ -283,7 +282,7 @@ def _keys(thresholds: tuple[Threshold, ...]) -> frozenset[str]:
     return frozenset(threshold_key(threshold) for threshold in thresholds)
 
 
-def update_last_observed(
+def update_last_observed[K](
     conditions: Collection[K], last: Mapping[K, Moment], now: Moment
 ) -> dict[K, Moment]:
     """Set the last-observed time of the current node conditions to `now`, and keep the others.
@@ -298,7 +297,7 @@ def update_last_observed(
     return {**kept, **dict.fromkeys(conditions, now)}
 
 
-def find_recent_conditions(
+def find_recent_conditions[K](
     last: Mapping[K, Moment], transition_seconds: float, now: Moment
 ) -> tuple[K, ...]:
     """Return the node conditions last observed strictly less than the transition period ago."""

@@ -6,7 +6,6 @@ kills the pod itself and waits for the result.
 """
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
@@ -40,7 +39,7 @@ from evictd.eviction_manager.requests.builder import (
     request_outcome,
 )
 from evictd.eviction_manager.requests.waiting import HARD_WAIT_SECONDS, is_stuck
-from evictd.eviction_manager.state import ENTRIES_MAX, ManagerState, State, Step
+from evictd.eviction_manager.state import ENTRIES_MAX, ManagerState, Step
 from evictd.eviction_manager.state.evictions import Instant, Orphan, TrackedRequest
 from evictd.eviction_manager.state.failures import (
     SKIP_SECONDS,
@@ -52,21 +51,21 @@ from evictd.eviction_manager.storage_limits import find_violations
 from evictd.eviction_requests.conditions import is_condition_true, is_eviction_finished
 from evictd_schemas import Eviction, Layout, Moment, PodTarget, Pressure
 
-V = TypeVar("V")
-
 BLOCKING_CAUSES: dict[str, str] = {
     RetryCause.DISRUPTION_BUDGET: "a PodDisruptionBudget blocked its eviction",
     RetryCause.ADMISSION: "admission control denied its eviction",
 }
 
 
-def note_gone_targets(policy: PassPolicy[State], context: PassContext, state: State) -> State:
+def note_gone_targets[State: ManagerState](
+    policy: PassPolicy[State], context: PassContext, state: State
+) -> State:
     """Stop waiting for the evictions whose target has exited."""
     state = _mark_gone_targets(policy, context.rules, state, context.update, context.now)
     return _follow_orphans(state, context.now)
 
 
-def reconcile_requests(context: PassContext, state: State) -> Step[State]:
+def reconcile_requests[State: ManagerState](context: PassContext, state: State) -> Step[State]:
     """Fail the evictions that are overdue, and take back the requests that are no longer needed."""
     rules = context.rules
     update = context.update
@@ -83,7 +82,9 @@ def reconcile_requests(context: PassContext, state: State) -> Step[State]:
     return state, (*retractions, *withdrawals)
 
 
-def retract_matching(state: State, unwanted: Callable[[TrackedRequest], bool]) -> Step[State]:
+def retract_matching[State: ManagerState](
+    state: State, unwanted: Callable[[TrackedRequest], bool]
+) -> Step[State]:
     """Clear the retained requests that match the predicate, and stop tracking them."""
     gone = [request for request in state.evictions.requests if unwanted(request)]
     kept = tuple(request for request in state.evictions.requests if request not in gone)
@@ -119,7 +120,7 @@ def _is_obsolete(
     return not violations
 
 
-def _mark_gone_targets(
+def _mark_gone_targets[State: ManagerState](
     policy: PassPolicy[State], rules: Rules, state: State, update: PressureUpdate, now: Now
 ) -> State:
     """Stop waiting for eviction targets that are missing from a complete pod list."""
@@ -137,7 +138,9 @@ def _mark_gone_targets(
     return state
 
 
-def _discount_outage(rules: Rules, state: State, update: PressureUpdate) -> State:
+def _discount_outage[State: ManagerState](
+    rules: Rules, state: State, update: PressureUpdate
+) -> State:
     """Restart the wait for evictions that no worker could carry out."""
     outage = update.outage_boot_seconds
     if outage is not None and rules.profile.failed_victim_moves_on:
@@ -147,7 +150,7 @@ def _discount_outage(rules: Rules, state: State, update: PressureUpdate) -> Stat
     return state
 
 
-def _fail_stuck_evictions(rules: Rules, state: State, now: Now) -> State:
+def _fail_stuck_evictions[State: ManagerState](rules: Rules, state: State, now: Now) -> State:
     """Treat overdue hard evictions as failed, if the profile then moves on to another victim."""
     failed = prune_failures(state.evictions.failures, now)
     if rules.profile.failed_victim_moves_on:
@@ -168,7 +171,9 @@ def _build_failure_entry(request: TrackedRequest, now: Now) -> dict[str, Failure
     return record_failure(request.pod, now, soft=soft, retry_delay_seconds=retry_delay_seconds)
 
 
-def _track_cleared_signals(state: State, pressure: Pressure, observed: Moment) -> State:
+def _track_cleared_signals[State: ManagerState](
+    state: State, pressure: Pressure, observed: Moment
+) -> State:
     """Record since when each signal has met no threshold, and reset state for ended conditions.
 
     A condition with status Unknown has not ended.
@@ -196,7 +201,7 @@ def _track_cleared_signals(state: State, pressure: Pressure, observed: Moment) -
     )
 
 
-def keep_unresolved(entries: dict[str, V], pressure: Pressure) -> dict[str, V]:
+def keep_unresolved[V](entries: dict[str, V], pressure: Pressure) -> dict[str, V]:
     """Drop the entries whose node condition has ended. Each key is, or starts with, a signal."""
     if not entries:
         return entries
@@ -216,7 +221,9 @@ def _clear_start_time(earlier: Moment | None, observed: Moment) -> Moment:
     return observed if earlier is None or has_rebooted(earlier, observed) else earlier
 
 
-def _withdraw_unneeded(rules: Rules, state: State, observed: Moment, now: Now) -> Step[State]:
+def _withdraw_unneeded[State: ManagerState](
+    rules: Rules, state: State, observed: Moment, now: Now
+) -> Step[State]:
     """Withdraw eviction requests that an operator has paused or whose pressure has ended.
 
     The pressure must have been absent for the whole transition period.
@@ -256,7 +263,7 @@ def _is_resolved(signal: str, resolved: set[str]) -> bool:
     return condition is None or condition in resolved
 
 
-def handle_request_status(
+def handle_request_status[State: ManagerState](
     policy: PassPolicy[State], rules: Rules, state: State, update: RequestStatusUpdate, now: Now
 ) -> Step[State]:
     """Apply the controller's status of an eviction request, and clear the request once final."""
@@ -288,7 +295,7 @@ def handle_request_status(
     return state, (Retract(topic=request.topic), *events)
 
 
-def handle_eviction(state: State, update: EvictionUpdate) -> State:
+def handle_eviction[State: ManagerState](state: State, update: EvictionUpdate) -> State:
     """Track which pods are being evicted or have been evicted, by any requester."""
     name = f"{update.namespace}/{update.name}"
     targets = {key: uid for key, uid in state.evictions.target_uids.items() if key != name}
@@ -321,7 +328,7 @@ def _find_orphan(state: ManagerState, eviction: Eviction, pod: PodTarget) -> Orp
     )
 
 
-def _follow_orphans(state: State, now: Now) -> State:
+def _follow_orphans[State: ManagerState](state: State, now: Now) -> State:
     """Start the wait for each orphaned eviction, and end it like that for a tracked request."""
     targets = state.evictions.target_uids
     if not state.evictions.orphans:
@@ -341,7 +348,7 @@ def _follow_orphans(state: State, now: Now) -> State:
     return state.with_evictions(orphans=orphans)
 
 
-def skip_blocked_victim(
+def skip_blocked_victim[State: ManagerState](
     policy: PassPolicy[State], rules: Rules, state: State, update: EvictionUpdate, now: Now
 ) -> Step[State]:
     """Make way for the next candidate if the Eviction API refuses to evict a pressure victim.
@@ -374,7 +381,7 @@ def skip_blocked_victim(
     return state, tuple(effects)
 
 
-def _record_outcome(
+def _record_outcome[State: ManagerState](
     policy: PassPolicy[State],
     rules: Rules,
     state: State,
@@ -401,5 +408,5 @@ def _record_outcome(
     return policy.record(rules, _add_failure(state, failure), EvictionFailed(request), now)
 
 
-def _add_failure(state: State, failure: dict[str, Failure]) -> State:
+def _add_failure[State: ManagerState](state: State, failure: dict[str, Failure]) -> State:
     return state.with_evictions(failures={**state.evictions.failures, **failure})

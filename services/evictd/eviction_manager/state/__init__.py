@@ -4,7 +4,7 @@ The state is immutable. The evictor extends it, so each function returns the typ
 """
 
 from datetime import datetime
-from typing import Self, TypeAlias, TypeVar
+from typing import Self
 
 from msgspec import Struct
 
@@ -101,8 +101,7 @@ class ManagerState(Struct, frozen=True, kw_only=True):
         return None
 
 
-State = TypeVar("State", bound=ManagerState)
-Step: TypeAlias = tuple[State, tuple[BusEffect, ...]]
+type Step[State: ManagerState] = tuple[State, tuple[BusEffect, ...]]
 """The new state, and the messages to publish."""
 
 

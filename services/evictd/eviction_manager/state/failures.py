@@ -1,7 +1,6 @@
 """Temporarily skip workloads whose eviction failed or was undone by an external restart."""
 
 from collections.abc import Iterable, Mapping
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -34,7 +33,7 @@ class Failure(Struct, frozen=True, kw_only=True):
     open_boot_seconds: float
 
 
-Failures: TypeAlias = Mapping[str, Failure]
+type Failures = Mapping[str, Failure]
 
 
 def find_failure(failures: Failures, pod: Pod, now: Now, *, hard: bool) -> Failure | None:

@@ -1,7 +1,6 @@
 """Report the same event at most once per `repeatInterval`."""
 
 from math import inf
-from typing import TypeAlias
 
 from evictd.core.bounded import store_recent
 from evictd.core.events.cleanups import CleanupEvent
@@ -17,7 +16,7 @@ from evictd.gateway.notifications.notices import Notice
 
 KEYS_MAX = 10_000
 
-Keys: TypeAlias = tuple[str, ...]
+type Keys = tuple[str, ...]
 """What a notice shares with its repeats. It is a repeat only if each of its keys is."""
 
 

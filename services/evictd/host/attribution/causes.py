@@ -70,10 +70,10 @@ class GrowingConsumer(Struct, frozen=True):
     amount: float
     unsettled: float
     per_second: float
-    replicas: tuple["GrowingConsumer", ...] = ()
+    replicas: tuple[GrowingConsumer, ...] = ()
 
     @classmethod
-    def of(cls, pod: Pod | None, growth: Growth, exemption: Exemption) -> "GrowingConsumer":
+    def of(cls, pod: Pod | None, growth: Growth, exemption: Exemption) -> GrowingConsumer:
         return cls(pod, growth, exemption, growth.amount, growth.unsettled, growth.per_second)
 
     @property
@@ -91,7 +91,7 @@ class GrowingConsumer(Struct, frozen=True):
         settled = self.amount - self.unsettled if is_stoppable else 0
         return self.unsettled + settled * SETTLED_WEIGHT
 
-    def list_stand_ins(self) -> list["GrowingConsumer"]:
+    def list_stand_ins(self) -> list[GrowingConsumer]:
         """Return this consumer once for each replica that shares its growth, heaviest first."""
         return [
             structs.replace(self, pod=item.pod, growth=item.growth, exemption=item.exemption)

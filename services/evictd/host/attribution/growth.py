@@ -117,7 +117,7 @@ class Growth(Struct, frozen=True, kw_only=True, dict=True):
             for (start, end), level in zip(pairwise(self.times), self.levels, strict=False)
             if end < start + STEP_SECONDS and end < latest
         )
-        return float(max((*map(sub, self.levels[1:], self.levels), *longer)))
+        return float(max((*map(sub, self.levels[1:], self.levels, strict=False), *longer)))
 
     def find_plateau(self, below: float) -> float | None:
         """Return the highest level under `below` that has lasted for much of the rise."""

@@ -9,7 +9,6 @@ until the record is gone, across restarts of either worker.
 
 import math
 from collections.abc import Collection
-from typing import TypeAlias
 from uuid import NAMESPACE_URL, uuid5
 
 from evictd.core import structs
@@ -72,7 +71,7 @@ SAMPLE_AGE_SECONDS_MAX = 30.0
 
 STILL_STOPPED_SECONDS = 3_600.0
 
-RestoreStep: TypeAlias = tuple[RestoreState, tuple[BusEffect, ...]]
+type RestoreStep = tuple[RestoreState, tuple[BusEffect, ...]]
 
 
 def forget_workloads(rules: Rules, restores: RestoreState, names: Collection[str]) -> RestoreStep:

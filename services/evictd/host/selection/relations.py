@@ -12,13 +12,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from heapq import heappop, heappush
 from itertools import chain
-from typing import TypeAlias
 
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
 from evictd_schemas import Pod
 
-EvictionUnit: TypeAlias = tuple[Pod, ...]
+type EvictionUnit = tuple[Pod, ...]
 """A workload and all workloads that must be evicted with it, in eviction order."""
 
 

@@ -5,7 +5,6 @@ is read from a file.
 """
 
 from collections.abc import Iterable
-from typing import TypeAlias
 
 from msgspec import Struct, field
 
@@ -88,12 +87,12 @@ class EvictorState(ManagerState, frozen=True, kw_only=True):
             workload = next(running, workload)
         return find_hold(commands.values(), workload, hard=hard, utc=now.utc)
 
-    def with_holds(self, holds: Iterable[OperatorCommand]) -> "EvictorState":
+    def with_holds(self, holds: Iterable[OperatorCommand]) -> EvictorState:
         """Return a copy that also obeys holds which have no topic, for display only."""
         added = {f"hold {index}": hold for index, hold in enumerate(holds)}
         return self.with_commands(received={**self.commands.received, **added})
 
-    def with_published_growth(self, decision: Decision | None) -> "EvictorState":
+    def with_published_growth(self, decision: Decision | None) -> EvictorState:
         """Return a copy with the disk growth published in a Decision, for display only.
 
         The evictor itself measures again after a restart, because those writes may have ended.
@@ -101,7 +100,7 @@ class EvictorState(ManagerState, frozen=True, kw_only=True):
         return self if decision is None else self.with_disk(declines=decision.losses)
 
 
-Step: TypeAlias = tuple[EvictorState, tuple[BusEffect, ...]]
+type Step = tuple[EvictorState, tuple[BusEffect, ...]]
 
 
 def apply_restore_step(

@@ -2,7 +2,6 @@
 
 import math
 from itertools import pairwise
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -26,7 +25,7 @@ STEADY_FRACTION = 0.01
 """Usage is steady if it has gained less than this fraction in the last `STEADY_SECONDS`."""
 RAISE_FRACTION = 0.1
 
-Samples: TypeAlias = tuple[tuple[float, int], ...]
+type Samples = tuple[tuple[float, int], ...]
 """Times in seconds and usages in bytes, oldest first."""
 
 
@@ -52,7 +51,7 @@ class Excess(Struct, frozen=True, kw_only=True):
         """How long the present stay above the level has lasted."""
         return self.last - self.since if self.samples else 0.0
 
-    def with_polls(self, polls: Samples, time: float) -> "Excess":
+    def with_polls(self, polls: Samples, time: float) -> Excess:
         """Return a copy that includes the usages polled between the last sample and `time`."""
         recent = self.recent
         for polled, usage in polls[-TREND_PERIODS:]:
@@ -60,7 +59,7 @@ class Excess(Struct, frozen=True, kw_only=True):
                 recent = _add_sample(recent, polled, usage)
         return structs.replace(self, recent=recent)
 
-    def with_sample(self, use: MemoryUse, time: float) -> "Excess":
+    def with_sample(self, use: MemoryUse, time: float) -> Excess:
         """Return a copy that includes this sample."""
         recent = _add_sample(self.recent, time, use.usage)
         if use.usage <= max(use.level, self.raised_level):
@@ -69,7 +68,7 @@ class Excess(Struct, frozen=True, kw_only=True):
         samples = _add_sample(self.samples, time, use.usage)
         return structs.replace(self, samples=samples, recent=recent, since=since, last=time)
 
-    def with_raised_level(self, use: MemoryUse) -> "Excess":
+    def with_raised_level(self, use: MemoryUse) -> Excess:
         """Return a copy whose level is a tenth above this usage, or halfway to the limit."""
         margin = use.usage * RAISE_FRACTION
         if use.headroom is not None:

@@ -98,7 +98,7 @@ class ReplicaRecord(Struct, frozen=True, kw_only=True):
         start = now.boot_seconds - EVICTION_WINDOW_SECONDS
         return tuple(end for end in ends if end.boot_seconds > start)
 
-    def with_evictions(self, added: WorkloadEvictions, now: Now) -> "ReplicaRecord":
+    def with_evictions(self, added: WorkloadEvictions, now: Now) -> ReplicaRecord:
         """Count evictions. Each instance counts once, since its status may be delivered again."""
         if self.evictions and self.evictions.pod.uid == added.pod.uid:
             return self
@@ -107,7 +107,7 @@ class ReplicaRecord(Struct, frozen=True, kw_only=True):
 
     def with_stop(
         self, pod: PodReference, time: datetime, now: Now, *, is_requested: bool = False
-    ) -> "ReplicaRecord":
+    ) -> ReplicaRecord:
         """Count a stop, unless a restarted responder has only republished its record."""
         earlier = self.stops
         first = now.boot_seconds
@@ -130,7 +130,7 @@ class ReplicaRecord(Struct, frozen=True, kw_only=True):
         )
         return structs.replace(self, stops=stops)
 
-    def merge(self, newer: "ReplicaRecord", now: Now) -> "ReplicaRecord":
+    def merge(self, newer: ReplicaRecord, now: Now) -> ReplicaRecord:
         """Add a newer record of the same replica."""
         record = structs.replace(
             self,

@@ -8,7 +8,7 @@ wall-clock times, which are published in the Decision and survive a restart, and
 import math
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
-from typing import TypeAlias, TypedDict, Unpack
+from typing import TypedDict, Unpack
 
 from msgspec import Struct
 
@@ -140,7 +140,7 @@ class Baseline(Struct, frozen=True, kw_only=True):
     headroom: float
 
 
-Baselines: TypeAlias = Mapping[Resource, Mapping[str, Baseline]]
+type Baselines = Mapping[Resource, Mapping[str, Baseline]]
 """Each pod's reference usage for sizing a later restore, by resource and then by pod UID."""
 
 
@@ -210,7 +210,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
     def record_of(self, key: str) -> ReplicaRecord:
         return self.records.get(key) or ReplicaRecord()
 
-    def with_record(self, key: str, record: ReplicaRecord) -> "RestoreState":
+    def with_record(self, key: str, record: ReplicaRecord) -> RestoreState:
         """Return a copy with this record, dropping the oldest of running workloads if necessary."""
         records = {**self.records, key: record}
         if len(records) > max(len(self.records), PAST_NAMES_MAX):
@@ -220,11 +220,11 @@ class RestoreState(Struct, frozen=True, kw_only=True):
                 del records[name]
         return structs.replace(self, records=records)
 
-    def with_parts(self, key: str, **parts: Unpack[RecordChanges]) -> "RestoreState":
+    def with_parts(self, key: str, **parts: Unpack[RecordChanges]) -> RestoreState:
         """Return a copy with the given fields of one record replaced."""
         return self.with_record(key, structs.replace(self.record_of(key), **parts))
 
-    def follow_renames(self, pods: Sequence[Pod], now: Now) -> "RestoreState":
+    def follow_renames(self, pods: Sequence[Pod], now: Now) -> RestoreState:
         """Move the record of each replica that scaling has renamed to its present name."""
         records = dict(self.records)
         taken = {*map(qualified_name, pods), *self.absent}
@@ -234,17 +234,17 @@ class RestoreState(Struct, frozen=True, kw_only=True):
                 records[name] = records.pop(former).merge(self.record_of(name), now)
         return structs.replace(self, records=records)
 
-    def with_stopped(self, name: str, workload: StoppedWorkload) -> "RestoreState":
+    def with_stopped(self, name: str, workload: StoppedWorkload) -> RestoreState:
         """Return a copy with a newly stopped workload, dropping the oldest beyond the limit."""
         absent = keep_newest({**self.without(name).absent, name: workload}, NAMES_MAX)
         return structs.replace(self, absent=absent)
 
-    def changed(self, name: str, **changes: Unpack[StoppedChanges]) -> "RestoreState":
+    def changed(self, name: str, **changes: Unpack[StoppedChanges]) -> RestoreState:
         """Return a copy with the given fields of one stopped workload replaced."""
         changed = structs.replace(self.absent[name], **changes)
         return structs.replace(self, absent={**self.absent, name: changed})
 
-    def without(self, name: str) -> "RestoreState":
+    def without(self, name: str) -> RestoreState:
         """Return a copy in which the workload is no longer listed as stopped."""
         absent = {key: item for key, item in self.absent.items() if key != name}
         return structs.replace(self, absent=absent)
@@ -255,7 +255,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
         assert stops is not None  # noqa: S101 - every stop is counted
         return stops.published
 
-    def with_history(self, name: str, **changes: Unpack[HistoryChanges]) -> "RestoreState":
+    def with_history(self, name: str, **changes: Unpack[HistoryChanges]) -> RestoreState:
         """Return a copy with the given fields of one workload's stop history replaced."""
         record = self.records[name]
         published = structs.replace(self.history_of(name), **changes)

@@ -1,7 +1,6 @@
 """What the evictor remembers about its victims, and which of them something else has restarted."""
 
 from collections.abc import Iterable, Mapping
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -37,7 +36,7 @@ class Victim(Struct, frozen=True, kw_only=True):
     was_cause: bool = False
 
 
-Victims: TypeAlias = Mapping[str, Victim]
+type Victims = Mapping[str, Victim]
 
 
 def recover_victims(restores: RestoreState, now: Now) -> dict[str, Victim]:

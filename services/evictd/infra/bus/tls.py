@@ -62,7 +62,7 @@ def create_context(settings: Tls, section: str = "brokerTls") -> ssl.SSLContext:
     else:
         context = _trust(read_pem(settings.ca, f"{section}.ca"), f"{section}.ca")
     context.sslsocket_class = _ClosingSocket
-    # Python 3.13 sets this flag, which rejects a CA made as mosquitto-tls(7) describes.
+    # Python sets this flag, which rejects a CA made as mosquitto-tls(7) describes.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if settings.certificate is None or settings.key is None:
         return context

@@ -7,9 +7,6 @@ drain would take hours to reach, so tombstones also expire.
 import time
 from collections import OrderedDict
 from collections.abc import Iterator
-from typing import Generic, TypeVar
-
-V = TypeVar("V")
 
 TOMBSTONES_MAX = 10_000
 KEPT_SECONDS = 960.0
@@ -18,7 +15,7 @@ KEPT_MIN = 250
 """How many of the newest tombstones never expire, for a broker restored from an older database."""
 
 
-class Tombstones(Generic[V]):
+class Tombstones[V]:
     """Cleared topics with a value each, oldest first. Adding one drops those that have expired."""
 
     def __init__(self) -> None:

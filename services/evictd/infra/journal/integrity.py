@@ -101,7 +101,7 @@ def scan(
             if connection.execute(exists, (table,)).fetchone() is None:
                 return
             for row in connection.execute(f"{select} {direction}"):
-                if not all(map(_is_valid, row, columns.values())):
+                if not all(map(_is_valid, row, columns.values(), strict=True)):
                     report(f"table {table}, key {row[0]!r:.200}: invalid column value")
                 elif row[0] not in seen:
                     seen.add(row[0])

@@ -8,7 +8,7 @@ by topic.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Generic, Literal, Protocol, TypeVar, Union, get_args, get_origin
+from typing import Any, Literal, Protocol, Union, get_args, get_origin
 
 import msgspec
 from msgspec import Raw, Struct
@@ -16,9 +16,6 @@ from msgspec import Raw, Struct
 from evictd.core.effects import OwnedMessage, Publish, without_revision
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd_schemas import topics
-
-S = TypeVar("S")
-E = TypeVar("E")
 
 FINISHED_KEYS_MAX = 1_000
 """Number of finished keys whose last effects `MemoryJournal` keeps."""
@@ -35,7 +32,7 @@ ROW_DECODE_ERRORS = (*DECODE_ERRORS, ValueError)
 
 
 @dataclass(frozen=True, kw_only=True)
-class Row(Generic[S, E]):
+class Row[S, E]:
     """The saved state of one object, such as a node or an Eviction, and its pending actions.
 
     `effects` are the actions, such as MQTT publishes, to replay after a crash. `state` is None if
@@ -53,7 +50,7 @@ def is_recorded(topic: str) -> bool:
     return parsed_topic is not None and parsed_topic.kind in RECORDED_TOPICS
 
 
-def split_records(row: Row[S, E]) -> tuple[Row[S, E], dict[str, OwnedMessage]]:
+def split_records[S, E](row: Row[S, E]) -> tuple[Row[S, E], dict[str, OwnedMessage]]:
     """Split off a journal row's messages about stopped workloads, which are stored separately.
 
     Returns the remaining row and those messages by topic. They must survive the row's deletion.
@@ -68,7 +65,7 @@ def split_records(row: Row[S, E]) -> tuple[Row[S, E], dict[str, OwnedMessage]]:
     return (replace(row, effects=tuple(rest)) if records else row), records
 
 
-class Journal(Protocol[S, E]):
+class Journal[S, E](Protocol):
     """Storage for worker state and selected retained messages that survives a crash."""
 
     async def rows(self) -> Sequence[Row[S, E]]:
@@ -91,7 +88,7 @@ class Journal(Protocol[S, E]):
         ...
 
 
-class MemoryJournal(Generic[S, E]):
+class MemoryJournal[S, E]:
     """A non-persistent journal, for tests, simulations and workers that recover from the broker."""
 
     def __init__(self) -> None:
@@ -137,10 +134,11 @@ class _Published(Struct, frozen=True, kw_only=True):
     type: Literal["Publish"] = "Publish"
 
 
-class Codec(Generic[S, E]):
+class Codec[S, E]:
     """Converts a worker's saved state and pending actions (effects) to and from JSON.
 
-    `effects` is the union of the worker's effect types, or a tuple type of that union.
+    `effects` is the union of the worker's effect types, or a tuple type of that union. It is read
+    at run time, so define it with an assignment: a `type` statement would hide its members.
     """
 
     def __init__(self, state: type[S], effects: Any) -> None:

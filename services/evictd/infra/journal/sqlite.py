@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 import msgspec
 import structlog
@@ -32,10 +32,6 @@ from evictd.infra.journal.store import HISTORY_MAX, WRITE_ERRORS, HistoryEntry, 
 from evictd.infra.tuning.gc_tuning import pause_gc
 from evictd_schemas import Eviction
 
-S = TypeVar("S")
-E = TypeVar("E")
-T = TypeVar("T")
-
 COMMIT_SECONDS = 0.05
 """How long a worker waits for a journal commit before it performs the effects anyway."""
 RETRY_SECONDS = 1.0
@@ -52,7 +48,7 @@ log = structlog.get_logger(__name__)
 
 
 @dataclass(kw_only=True)
-class _Batch(Generic[S, E]):
+class _Batch[S, E]:
     """The journal changes to write in one transaction. A value of None deletes its entry."""
 
     rows: dict[str, Row[S, E] | None] = field(default_factory=dict)
@@ -65,7 +61,7 @@ class _Batch(Generic[S, E]):
         parts = (self.rows, self.revisions, self.records, self.history)
         return any(parts) or self.epoch is not None
 
-    def merge(self, newer: "_Batch[S, E]") -> "_Batch[S, E]":
+    def merge(self, newer: _Batch[S, E]) -> _Batch[S, E]:
         """Combine two batches; `newer` wins where both contain a key."""
         return _Batch(
             rows=self.rows | newer.rows,
@@ -82,7 +78,7 @@ class _Batch(Generic[S, E]):
                 del changes[key]
 
 
-class SqliteJournal(Generic[S, E]):
+class SqliteJournal[S, E]:
     """Saves a worker's state in SQLite for crash recovery. Use as an async context manager.
 
     Published events stay in their row for `DELIVERED_SECONDS`, because the row can be overwritten
@@ -158,7 +154,7 @@ class SqliteJournal(Generic[S, E]):
         encoded = await self._in_thread(self._store.records)
         return await self._decode("records", encoded.items(), read_message)
 
-    async def _decode(
+    async def _decode[T](
         self, table: str, rows: Iterable[tuple[Any, ...]], decode: Callable[..., T]
     ) -> dict[str, T]:
         """Decode database rows by key, moving undecodable ones to a backup copy of the database."""
@@ -318,7 +314,7 @@ class SqliteJournal(Generic[S, E]):
                     await self._in_thread(self._store.checkpoint, self._checkpoint_thread)
                     await self._in_thread(self._store.restart_log)
 
-    async def _in_thread(
+    async def _in_thread[T](
         self, function: Callable[[], T], threads: ThreadPoolExecutor | None = None
     ) -> T:
         return await asyncio.get_running_loop().run_in_executor(threads or self._threads, function)

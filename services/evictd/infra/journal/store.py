@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 import structlog
@@ -86,7 +86,6 @@ EncodedRow = tuple[str, bytes | None, bytes]
 WRITE_ERRORS = (OSError, HostError, *SQLITE_ERRORS)
 """What a write raises if it fails."""
 
-S = TypeVar("S")
 Report = Callable[[str], None]
 
 log = structlog.get_logger(__name__)
@@ -419,7 +418,9 @@ def read_history(
     return [*_decode(messages, Eviction, report).values()]
 
 
-def read_states(path: Path, state: type[S], report: Report = lambda _problem: None) -> dict[str, S]:
+def read_states[S](
+    path: Path, state: type[S], report: Report = lambda _problem: None
+) -> dict[str, S]:
     """Read a worker's saved state for each object from its SQLite file. Raises `HostError`."""
     rows = _read_table(path, "rows", report)
     return _decode(((key, text) for key, text, *_ in rows if text is not None), state, report)
@@ -471,7 +472,7 @@ def _read_table(path: Path, table: str, report: Report) -> list[tuple[Any, ...]]
         return [*scan(connection, table, report)]
 
 
-def _decode(rows: Iterable[tuple[str, bytes]], kind: type[S], report: Report) -> dict[str, S]:
+def _decode[S](rows: Iterable[tuple[str, bytes]], kind: type[S], report: Report) -> dict[str, S]:
     decoded = {}
     for key, text in rows:
         try:

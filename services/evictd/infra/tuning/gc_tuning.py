@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 GC_THRESHOLD = 50_000
-"""Allocations between garbage collections (default 700)."""
+"""Allocations between garbage collections (default 2,000)."""
 FREEZE_ROWS_MIN = 1_000
 """Journals with fewer rows than this are not worth a `gc.freeze`."""
 COLLECTION_SECONDS = {1: 20.0, 2: 300.0}

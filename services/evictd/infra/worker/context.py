@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from evictd.core.compiled_config import Rules
 from evictd.infra.bus import Bus
@@ -12,14 +11,9 @@ from evictd.infra.journal.interface import Journal
 from evictd.infra.revision_counter import Epoch
 from evictd.infra.worker.inbox import Inbox
 
-G = TypeVar("G")
-
-S = TypeVar("S")
-E = TypeVar("E")
-
 
 @dataclass(frozen=True, kw_only=True)
-class WorkerContext(Generic[S, G, E]):
+class WorkerContext[S, G, E]:
     """The dependencies injected into a worker.
 
     `node` is the local node. `scope` is the node segment of the worker's topic filters: `+` or the

@@ -272,7 +272,7 @@ class Health:
     explain_degraded: Callable[[], str] = report_nothing
     find_fault: Callable[[], WorkerFault | None] | None = None
 
-    # Each heartbeat asks all reporters, and checking for a protocol is slow on Python 3.11.
+    # Each heartbeat asks all reporters, and checking for a protocol is slow.
     @cached_property
     def _problem_reporters(self) -> list[ProblemReporter]:
         return [item for item in self.workers.values() if isinstance(item, ProblemReporter)]

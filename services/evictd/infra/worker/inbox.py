@@ -7,14 +7,12 @@ busy.
 import asyncio
 from collections.abc import AsyncIterator, Hashable
 from itertools import islice
-from typing import Generic, TypeVar, cast
+from typing import cast
 
 import anyio
 
 from evictd.core.effects import Tick
 from evictd.infra.clock import Clock
-
-G = TypeVar("G")
 
 ITEMS_MAX = 200_000
 """Inbox capacity. Keys are workloads and requests, so one host stays far below this."""
@@ -28,7 +26,7 @@ during suspend.
 """
 
 
-class Inbox(Generic[G]):
+class Inbox[G]:
     """A coalescing queue with timers that yields batches of `(key, input)` to a worker.
 
     Inputs for one key stay in order. A new input replaces a queued one with the same key and slot.

@@ -5,7 +5,6 @@ journal and then performs the effects.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TypeVar
 
 from evictd.core.effects import Emit, Tick
 from evictd.core.time import Now
@@ -14,16 +13,11 @@ from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.inbox import BATCH_KEYS_MAX
 from evictd.infra.worker.publisher import IS_REPLAYING
 
-G = TypeVar("G")
-
-S = TypeVar("S")
-E = TypeVar("E")
-
-Step = Callable[[str, S, G | Tick, Now], tuple[S, Sequence[E]]]
+type Step[S, G, E] = Callable[[str, S, G | Tick, Now], tuple[S, Sequence[E]]]
 """A pure state transition from `(key, state, input, now)` to `(state, effects)`."""
 
 
-async def run_steps(
+async def run_steps[S, G, E](
     step: Step[S, G, E],
     start: S,
     context: WorkerContext[S, G, E],
@@ -65,7 +59,7 @@ async def run_steps(
             await context.inbox.gather()
 
 
-def _apply_batch(
+def _apply_batch[S, G, E](
     step: Step[S, G, E],
     start: S,
     now: Now,

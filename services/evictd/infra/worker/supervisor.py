@@ -145,7 +145,7 @@ class Extensions:
         """Return the router of a process that serves other nodes besides its own."""
         return Router()
 
-    def build_recorders(self, process: "Process", spec: WorkerSpec) -> Sequence[Recorder]:  # noqa: ARG002
+    def build_recorders(self, process: Process, spec: WorkerSpec) -> Sequence[Recorder]:  # noqa: ARG002
         """Return the recorders that run beside a worker."""
         return ()
 

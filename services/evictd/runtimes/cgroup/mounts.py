@@ -86,7 +86,7 @@ def try_read_text(path: Path) -> str | None:
     """Read a kernel file, or return None if it is missing or unreadable."""
     try:
         return read_kernel_file(path)
-    except (OSError, ValueError):  # ValueError: the path contains NUL
+    except OSError, ValueError:  # ValueError: the path contains NUL
         return None
 
 

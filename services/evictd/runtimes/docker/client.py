@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequen
 from contextlib import AbstractAsyncContextManager, closing, suppress
 from datetime import datetime
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import aiodocker
 import aiohttp
@@ -96,9 +96,6 @@ MALFORMED_RESPONSE_ERRORS = (
     RecursionError,
 )
 """Raised by aiodocker on truncated, empty or invalid responses, as from a proxy shutting down."""
-
-T = TypeVar("T")
-M = TypeVar("M")
 
 
 class Engine:
@@ -425,7 +422,7 @@ class Engine:
             raise
         return True
 
-    async def _fetch_optional(
+    async def _fetch_optional[M](
         self,
         operation: str,
         timeout_seconds: float,
@@ -440,7 +437,7 @@ class Engine:
                 return None
             raise
 
-    async def _fetch(
+    async def _fetch[M](
         self,
         operation: str,
         timeout_seconds: float,
@@ -449,7 +446,7 @@ class Engine:
     ) -> M:
         return _decode(operation, await self._call(operation, timeout_seconds, request), model)
 
-    async def _call(
+    async def _call[T](
         self, operation: str, timeout_seconds: float, request: Callable[[], Awaitable[T]]
     ) -> T:
         try:
@@ -475,7 +472,7 @@ def _status_of(error: PeerError) -> int | None:
     return cause.status if isinstance(cause, aiodocker.DockerError) else None
 
 
-def _decode(operation: str, response: Any, model: type[M]) -> M:
+def _decode[M](operation: str, response: Any, model: type[M]) -> M:
     try:
         return msgspec.convert(response, model)
     except msgspec.ValidationError as error:

@@ -166,7 +166,7 @@ def parse_stop_signal(value: str | int | None) -> int:
     base, _, offset = name.partition("+")
     try:
         return int(name) if name.isdecimal() else signal.Signals[f"SIG{base}"] + int(offset or 0)
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return signal.SIGTERM
 
 

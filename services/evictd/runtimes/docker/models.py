@@ -6,7 +6,7 @@ Podman and older Docker versions omit many fields, so most are optional.
 import re
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from msgspec import Struct, field
 
@@ -16,7 +16,6 @@ from evictd_schemas import MemoryStatistics
 NANOSECONDS = re.compile(r"(\.\d{6})\d+")
 """Matches fractional seconds beyond the microsecond precision of `datetime`."""
 
-T = TypeVar("T")
 
 STOPPING = "stopping"
 """Podman's status for a container that is in its grace period."""
@@ -486,7 +485,7 @@ class VolumeSize(Struct, frozen=True, kw_only=True, rename="pascal"):
     usage_data: VolumeUsage | None = None
 
 
-class UsageSummary(Struct, Generic[T], frozen=True, kw_only=True, rename="pascal"):
+class UsageSummary[T](Struct, frozen=True, kw_only=True, rename="pascal"):
     """One type of object. The engine lists `items` only if `verbose` was requested."""
 
     total_size: int = 0
@@ -523,7 +522,7 @@ class DiskUsage(Struct, frozen=True, kw_only=True, rename="pascal"):
         return _get_items(self.volume_usage, self.volumes)
 
 
-def _get_items(summary: UsageSummary[T] | None, legacy: tuple[T, ...] | None) -> tuple[T, ...]:
+def _get_items[T](summary: UsageSummary[T] | None, legacy: tuple[T, ...] | None) -> tuple[T, ...]:
     return (summary and summary.items) or legacy or ()
 
 

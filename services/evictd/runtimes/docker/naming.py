@@ -7,7 +7,6 @@ service of a Coolify or Kamal release lacks its version.
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -29,7 +28,7 @@ BUILDX_PREFIX = "buildx_buildkit_"
 SHORT_ID_LENGTH = 12
 
 
-Replicas: TypeAlias = Mapping[str, tuple[str, ...]]
+type Replicas = Mapping[str, tuple[str, ...]]
 
 
 class WorkloadName(Struct, frozen=True, kw_only=True, order=True):

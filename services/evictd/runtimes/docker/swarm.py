@@ -7,7 +7,6 @@ manager node answers for either.
 import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from math import ceil, inf
-from typing import Generic, TypeVar
 
 import anyio
 from msgspec import Struct
@@ -40,8 +39,6 @@ UNREADABLE_REMEDY = (
     f"set {STOP_GRACE_PERIOD} and evictd.protect under `labels`, or on a manager node allow "
     "GET /tasks/ID and /services/ID in the socket proxy"
 )
-
-T = TypeVar("T")
 
 
 class SwarmSpec(Struct, frozen=True, kw_only=True):
@@ -76,7 +73,7 @@ def apply_swarm_spec(
     )
 
 
-class _Lookup(Generic[T]):
+class _Lookup[T]:
     """Caches one kind of Swarm object by the ID in a container's label.
 
     A failed call keeps the last value. `failure` is its message until calls are tried again.

@@ -9,7 +9,6 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from itertools import pairwise
 from pathlib import Path
-from typing import TypeAlias
 
 import anyio
 from msgspec import Struct
@@ -31,7 +30,7 @@ LABEL = "PODMAN_SYSTEMD_UNIT"
 SUFFIX = ".service"
 CLEANUP_SECONDS = 15
 """Time allowed after the grace period for a unit's cleanup commands on slow hardware."""
-Kill: TypeAlias = Callable[[], Awaitable[None]]
+type Kill = Callable[[], Awaitable[None]]
 """Kills the container immediately, ignoring errors."""
 
 NO_SYSTEMD = StopOutcome(result=StopResult.FAILED, why="systemd does not manage this host")

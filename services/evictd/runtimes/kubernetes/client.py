@@ -10,7 +10,7 @@ import ssl
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 import anyio
@@ -40,7 +40,6 @@ except ModuleNotFoundError as missing:
         "Kubernetes support is not installed; install evictd with its extra `kubernetes`"
     ) from missing
 
-T = TypeVar("T")
 
 REQUEST_SECONDS = 15.0
 RESPONSE_BYTES_MAX = 32 << 20
@@ -118,7 +117,7 @@ class Client:
         ]
         try:
             self._tls = client_adapter.verify_cluster(cluster, user, Path)
-            # Unlike kubectl, Python 3.13 rejects CAs without key identifiers, as older ones are.
+            # Unlike kubectl, Python rejects CAs without key identifiers, as older ones are.
             self._tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
             self._http = httpx2.AsyncClient(
                 base_url=cluster.server,
@@ -136,7 +135,7 @@ class Client:
                 f"{redact(str(error))}; check the files that the kubeconfig and kubeletCaFile name"
             ) from error
 
-    async def request(
+    async def request[T](
         self,
         verb: str,
         resource: str,
@@ -207,7 +206,7 @@ class KubeletClient:
             cluster = structs.replace(trust, server=settings.kubelet_url)
             self._direct = Client(api.login._replace(cluster=cluster), api.plugin)
 
-    async def get(self, endpoint: str, result: type[T]) -> T:
+    async def get[T](self, endpoint: str, result: type[T]) -> T:
         """Read `stats/summary`, `pods` or `configz`. Raises `ApiError`."""
         if self._direct is not None:
             resource = f"nodes/{endpoint.partition('/')[0]}"

@@ -6,7 +6,6 @@ only if the server no longer has that version. A failure never removes objects f
 
 import random
 from collections.abc import Callable, Mapping
-from typing import Generic, TypeVar
 
 import anyio
 import msgspec
@@ -22,8 +21,6 @@ from evictd.runtimes.kubernetes.client import (
     api_path,
     read_lines,
 )
-
-T = TypeVar("T")
 
 PAGE_SIZE = 250
 WATCH_SECONDS = 60
@@ -55,7 +52,7 @@ class _Event(Struct, frozen=True):
     object: Raw
 
 
-class Informer(Generic[T]):
+class Informer[T]:
     """A cache of one resource in all namespaces, kept current while `run` runs.
 
     `parse` converts an object's JSON. `query` holds a `fieldSelector` or `labelSelector`.

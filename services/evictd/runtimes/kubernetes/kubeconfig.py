@@ -2,7 +2,7 @@
 
 import os
 from pathlib import Path
-from typing import Any, Literal, NamedTuple, TypeVar
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 import yaml
@@ -10,8 +10,6 @@ from lightkube.config import models
 from msgspec import Struct, field
 
 from evictd.core.errors import InputError
-
-T = TypeVar("T")
 
 
 class Extension(Struct):
@@ -103,7 +101,9 @@ def _read_file(path: Path) -> _File:
         raise InputError(f"{path} is not valid YAML{line}") from error
 
 
-def _find_entry(files: dict[Path, _File], kind: str, name: str, model: type[T]) -> tuple[T, Path]:
+def _find_entry[T](
+    files: dict[Path, _File], kind: str, name: str, model: type[T]
+) -> tuple[T, Path]:
     """Return a cluster, user or context, and the directory of the file that defines it."""
     for path, file in files.items():
         for entry in getattr(file, f"{kind}s") or ():

@@ -12,7 +12,6 @@ from contextlib import nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from subprocess import DEVNULL, PIPE
-from typing import TypeAlias
 
 import anyio
 from anyio.abc import ByteReceiveStream, Process
@@ -80,7 +79,7 @@ SHARED_POLL_SECONDS = 0.25
 START_SECONDS = 30.0
 """Time to wait for a unit to start. A slower start continues in the background."""
 
-StopCheck: TypeAlias = Callable[[StopSet], Awaitable[StopOutcome | None]]
+type StopCheck = Callable[[StopSet], Awaitable[StopOutcome | None]]
 """A final check just before a unit is stopped. Returning an outcome cancels the stop."""
 
 

@@ -7,7 +7,6 @@ Stopping a unit also stops its slice members and the units tied to it by `Requir
 import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -229,7 +228,7 @@ def _parse_timestamp(text: str) -> datetime | None:
         return None
 
 
-Show: TypeAlias = Callable[[Sequence[str]], Awaitable[tuple[Unit, ...]]]
+type Show = Callable[[Sequence[str]], Awaitable[tuple[Unit, ...]]]
 """Returns the current state of the named units. Raises `EvictdError` on failure."""
 
 

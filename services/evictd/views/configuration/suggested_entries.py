@@ -3,7 +3,7 @@
 import json
 import math
 from collections.abc import Collection, Iterator, Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 import yaml
@@ -38,7 +38,7 @@ from evictd.views.resources.workloads import memory_used
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration
 
-Keys: TypeAlias = dict[str, Any]
+type Keys = dict[str, Any]
 
 BACKEND_COMMENT = "evictProcesses ends only the connection of a runaway query"
 

@@ -102,7 +102,7 @@ def describe_eviction(eviction: CacheEntry[Eviction], now: datetime) -> Iterator
 
 def describe_responder(cache: Cache, item: Item, now: datetime) -> Iterator[str]:
     """Yield a responder's settings and each Eviction in which it is Active."""
-    yield from map(format_field, RESPONDER_LABELS, (*item.cells, *item.wide))
+    yield from map(format_field, RESPONDER_LABELS, (*item.cells, *item.wide), strict=False)
     for eviction in cache.objects(topics.EVICTION, item.cells[0]):
         active = active_responder(eviction.message.status.target_responders)
         if active is not None and active.name == item.name:

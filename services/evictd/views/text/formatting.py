@@ -187,5 +187,5 @@ class ResourceTable:
 
     columns: tuple[str, ...]
     wide_columns: tuple[str, ...]
-    items: Callable[["Cache", datetime], Iterator[Item]]
+    items: Callable[[Cache, datetime], Iterator[Item]]
     """Builds all rows from the client cache and the current time."""

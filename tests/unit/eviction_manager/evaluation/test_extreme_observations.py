@@ -107,7 +107,7 @@ def test_any_observation_is_rejected_or_evaluated(documents: list[dict[str, Any]
         payload = json.dumps(document).encode()
         try:
             observation = msgspec.json.decode(payload, type=Observation)
-        except (msgspec.MsgspecError, UnicodeDecodeError):
+        except msgspec.MsgspecError, UnicodeDecodeError:
             continue
         if observation_problems("edge", observation, previous):
             continue

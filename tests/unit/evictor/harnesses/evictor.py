@@ -6,7 +6,7 @@ The test plays the controller and advances a simulated clock.
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 from uuid import NAMESPACE_OID, uuid5
 
 import msgspec
@@ -55,8 +55,6 @@ from evictd_schemas import (
 START = datetime(2026, 1, 1, tzinfo=UTC)
 NODE = "edge"
 CAPACITY = "16Gi"
-
-M = TypeVar("M")
 
 
 @lru_cache(maxsize=1024)
@@ -366,6 +364,6 @@ class EvictorHarness:
         self.answer(name, uid="one")
 
 
-def round_trip(message: M) -> M:
+def round_trip[M](message: M) -> M:
     """Encode and decode a message, as sending it over MQTT would."""
     return msgspec.json.decode(msgspec.json.encode(message), type=type(message))

@@ -36,7 +36,7 @@ class ReliefHost:
         self.victims: list[str] = []
         self.reports: list[str] = []
 
-    def add(self, names: str, usage: int, **fields: Any) -> "ReliefHost":
+    def add(self, names: str, usage: int, **fields: Any) -> ReliefHost:
         for name in names.split():
             self.usage[name], self.fields[name] = usage, fields
         return self

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 from unittest.mock import AsyncMock, patch
 
 from msgspec import structs
@@ -14,8 +13,6 @@ from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
 from evictd.infra.scheduling import THREADS_PER_URGENCY, URGENCY, SharedRead, Urgency, limit_threads
 from evictd.responder.builtin.hold_file import HoldFile
-
-T = TypeVar("T")
 
 
 async def test_runtime_without_lookup_is_listed_once_for_many_stops() -> None:
@@ -59,7 +56,7 @@ async def test_hard_threshold_overtakes_queued_stops() -> None:
     running: list[Urgency] = []
     finish = asyncio.Event()
 
-    async def slow_thread(function: Callable[[], T]) -> T:
+    async def slow_thread[T](function: Callable[[], T]) -> T:
         running.append(URGENCY.get())
         await finish.wait()
         return function()

@@ -5,7 +5,6 @@ import os
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 
@@ -17,8 +16,6 @@ from evictd.infra.concurrency import in_thread
 from evictd.responder.builtin import hold_file
 from evictd.responder.builtin.hold_file import HoldFile
 from evictd_schemas import OperatorCommand
-
-T = TypeVar("T")
 
 MODIFIED = datetime(2026, 1, 1, tzinfo=UTC)
 DAY = MODIFIED + timedelta(seconds=FILE_HOLD_SECONDS_MAX)
@@ -103,7 +100,7 @@ async def test_nothing_is_held_without_a_path() -> None:
 async def test_slow_first_read_postpones_only_soft_stops(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def hung(function: Callable[[], T]) -> T:
+    async def hung[T](function: Callable[[], T]) -> T:
         await asyncio.Event().wait()
         return function()
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 import anyio
 import pytest
@@ -20,11 +19,10 @@ from evictd.responder.builtin.hold_file import HoldFile
 from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine
 from evictd.runtimes.settings import DeadContainers, LongLogs, ReclaimOptions, UnusedImages
 
-T = TypeVar("T")
 NO_THREAD = "no thread can be started"
 
 
-async def fail_to_start_thread(function: Callable[[], T]) -> T:
+async def fail_to_start_thread[T](function: Callable[[], T]) -> T:
     del function
     raise HostError(NO_THREAD)
 

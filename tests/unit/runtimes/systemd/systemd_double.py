@@ -6,7 +6,7 @@ import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from functools import partial, wraps
 from pathlib import Path
-from typing import Concatenate, ParamSpec, TypeVar
+from typing import Concatenate
 
 from anyio import to_thread
 from msgspec import structs
@@ -21,17 +21,13 @@ from evictd_schemas.sources import SystemdSource
 PROGRAM = Path(__file__).with_name("systemctl_program.py")
 
 
-P = ParamSpec("P")
-T = TypeVar("T")
-
-
-def threaded(
-    method: Callable[Concatenate["SystemdDouble", P], T],
-) -> Callable[Concatenate["SystemdDouble", P], Awaitable[T]]:
+def threaded[**P, T](
+    method: Callable[Concatenate[SystemdDouble, P], T],
+) -> Callable[Concatenate[SystemdDouble, P], Awaitable[T]]:
     """Run a method in a thread, because file access blocks."""
 
     @wraps(method)
-    async def wrapper(host: "SystemdDouble", *arguments: P.args, **named: P.kwargs) -> T:
+    async def wrapper(host: SystemdDouble, *arguments: P.args, **named: P.kwargs) -> T:
         return await to_thread.run_sync(partial(method, host, *arguments, **named))
 
     return wrapper

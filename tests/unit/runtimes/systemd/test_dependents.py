@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 import anyio
 import pytest
@@ -19,8 +18,6 @@ from evictd.runtimes.systemd import Manager, Systemctl, SystemdRuntime, dependen
 from evictd.runtimes.systemd.dependents import DependentsStore, DependentsTracker
 from evictd.runtimes.systemd.systemctl_client import SYSTEMCTL_TIMEOUT_SECONDS, SystemctlResult
 from evictd.runtimes.systemd.units import StopSet, Unit
-
-T = TypeVar("T")
 
 SLICES = select_units(slices=("batch",))
 JOBS = ("in-a.service", "in-b.service")
@@ -137,7 +134,7 @@ class SlowDisk:
         self.in_flight = 0
         self.peak = 0
 
-    async def __call__(self, function: Callable[[], T]) -> T:
+    async def __call__[T](self, function: Callable[[], T]) -> T:
         self.in_flight += 1
         self.peak = max(self.peak, self.in_flight)
         await anyio.sleep(0.05)

@@ -4,8 +4,6 @@ No Eviction is involved. The workload is started again even if its stop fails. E
 all effects of the current phase, so the restart resumes after a worker crash.
 """
 
-from typing import TypeAlias
-
 from evictd.core import structs
 from evictd.core.backoff import BACK_OFF_SECONDS_MAX, back_off_seconds
 from evictd.core.effects import StartResult, Stop, Tick, WakeAt
@@ -27,7 +25,7 @@ from evictd_schemas import Pod
 START_ATTEMPTS_MAX = 30
 """Failed starts before giving up. With backoff, these take about a day."""
 
-Step: TypeAlias = tuple[StopState, tuple[ResponderEffect, ...]]
+type Step = tuple[StopState, tuple[ResponderEffect, ...]]
 
 
 def begin_reattach(pod: Pod, now: Now) -> Step:

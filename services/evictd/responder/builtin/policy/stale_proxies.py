@@ -7,7 +7,6 @@ of those workloads are back at the addresses that it knows. evictd cannot see a 
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -36,7 +35,7 @@ class Suspect(Struct, frozen=True, kw_only=True, rename="camel"):
     is_reloaded: bool = False
 
 
-Suspects: TypeAlias = dict[str, Suspect]
+type Suspects = dict[str, Suspect]
 """By the proxy's UID."""
 
 

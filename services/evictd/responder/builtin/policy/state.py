@@ -5,7 +5,6 @@ State and effects are journaled, so their field names and tags must not change.
 
 from enum import StrEnum
 from math import ceil
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -197,7 +196,5 @@ class LookUpWorkload(Struct, frozen=True, kw_only=True, tag="Look"):
     everyone: bool = False
 
 
-ResponderInput: TypeAlias = (
-    Assigned | LookupResult | StopEnded | StartEnded | ReattachNetwork | OomKilled
-)
-ResponderEffect: TypeAlias = BusEffect | Stop | Start | LookUpWorkload
+type ResponderInput = Assigned | LookupResult | StopEnded | StartEnded | ReattachNetwork | OomKilled
+ResponderEffect = BusEffect | Stop | Start | LookUpWorkload

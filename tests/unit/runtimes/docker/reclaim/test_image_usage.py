@@ -58,7 +58,7 @@ class FakeHost:
         await in_thread((self.data / "containers" / container).mkdir)
 
     @asynccontextmanager
-    async def run_evictd(self, *, killed: bool = False) -> AsyncIterator["TrackerProcess"]:
+    async def run_evictd(self, *, killed: bool = False) -> AsyncIterator[TrackerProcess]:
         """Run the image tracker. With `killed`, discard what it saves on shutdown."""
         self.store.replayed = anyio.Event()
         process = TrackerProcess(self)

@@ -140,7 +140,7 @@ class Breach:
             item.pod.uid for item in self.state.evictions.requests if not item.withdrawn
         )
 
-    def without_regained_levels(self) -> "Breach | None":
+    def without_regained_levels(self) -> Breach | None:
         """Return this breach without the restarted workloads that have only regained their level.
 
         None if no cause is such a workload.

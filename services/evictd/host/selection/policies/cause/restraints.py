@@ -1,7 +1,6 @@
 """The reasons for which no workload is stopped, although a threshold is met."""
 
 from datetime import datetime
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -66,7 +65,7 @@ class NoCandidateStarves(Struct, frozen=True):
     cause: Cause | None
 
 
-Restraint: TypeAlias = (
+type Restraint = (
     GrowthEnded
     | CauseIsHeld
     | CauseIsStopping

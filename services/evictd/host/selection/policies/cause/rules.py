@@ -27,7 +27,7 @@ from collections.abc import Collection, Mapping, Sequence
 from enum import Enum, auto
 from heapq import nlargest
 from itertools import takewhile
-from typing import Self, TypeAlias
+from typing import Self
 
 from msgspec import Struct
 
@@ -68,7 +68,7 @@ INEFFECTIVE_MAX = 2
 SMALL_FRACTION = 0.25
 """A candidate is small if it frees less than this fraction of what is needed."""
 
-Case: TypeAlias = "StopCause | MakeRoom | FullHost | StopNothing"
+type Case = "StopCause | MakeRoom | FullHost | StopNothing"
 Units = Mapping[str, EvictionUnit]
 """Each candidate's UID, in ranking order, with the workloads that its eviction would stop."""
 
@@ -170,7 +170,7 @@ class MakeRoom(Struct, frozen=True, kw_only=True):
     above_median: tuple[str, ...]
 
     @classmethod
-    def of(cls, situation: Situation) -> "Self | StopNothing":
+    def of(cls, situation: Situation) -> Self | StopNothing:
         breach = situation.breach
         above_median = situation.list_above_median()
         heaviest = choose_exempt_cause(situation)

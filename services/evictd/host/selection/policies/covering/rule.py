@@ -5,7 +5,6 @@ too small to count. The next two suffice together, so the larger of them is evic
 """
 
 from collections.abc import Mapping, Sequence
-from typing import TypeAlias
 
 from msgspec import Struct
 
@@ -59,7 +58,7 @@ class NotEnough(Struct, frozen=True):
     """All useful candidates together would not free what is needed."""
 
 
-Outcome: TypeAlias = Evict | BackOff | NotEnough
+type Outcome = Evict | BackOff | NotEnough
 
 
 def measure_coverage(
