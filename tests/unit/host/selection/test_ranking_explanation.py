@@ -80,9 +80,11 @@ def test_suggestion_names_the_dependent_that_stops_first() -> None:
     }
 
 
-def test_priority_is_not_suggested_if_the_pod_still_stops_with_its_group() -> None:
+def test_suggested_priority_spares_the_pod_instead_of_reordering_its_group() -> None:
     group = [pod_of(name, uses=None, group="app") for name in ("api", "web")]
-    assert suggest_priorities("api", *group, pod_of("db", uses=None, priority=7)) == {}
+    assert suggest_priorities("api", *group, pod_of("db", uses=None, priority=7)) == {
+        "priority: 8": "shop/db is evicted before it"
+    }
 
 
 @pytest.mark.parametrize(
