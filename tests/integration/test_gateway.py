@@ -13,6 +13,7 @@ from tests.integration.gateway_api import GATEWAY, TOKEN, Api
 from tests.integration.scenarios.conftest import settings
 
 from lab.mosquitto import Mosquitto
+from lab.ports import free_port
 
 EXAMPLES = Path(__file__).parents[2] / "examples/messages"
 
@@ -80,7 +81,7 @@ def test_schemathesis_finds_no_server_error_or_undocumented_response(
 
 
 def test_eviction_works_while_the_port_is_taken(tmp_path: Path) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as other_program:
+    with socket.create_server(("127.0.0.1", free_port())) as other_program:
         address = f"127.0.0.1:{other_program.getsockname()[1]}"
         configured = settings(nodes=[], gateway={"listen": address})
         with Deployment(directory=tmp_path, settings=configured).running("up") as up:
