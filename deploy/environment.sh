@@ -59,7 +59,8 @@ find_python() {
 
 ensure_python() {
   find_python || has python3 || packages python3 python3-venv
-  find_python || die "Python 3.14 or later was not found; install it, and set PYTHON=PATH if it is not on the PATH"
+  find_python || die "Python 3.14 or later was not found; install it, and name it as in PYTHON=/opt/python/bin/python3
+evictd: see docs/deployments/installation.md"
   # Each interpreter has its own package, such as python3-venv or python3.15-venv.
   if ! "$python" -c 'import ensurepip, venv' 2>/dev/null; then
     packages "$(basename "$python")-venv"
@@ -77,7 +78,7 @@ virtual_environment() { # [dev]
   [ -w . ] || die "$(pwd) cannot be written to; evictd keeps its environment in .venv there"
   ensure_python
   if ! { is_supported_python .venv/bin/python && .venv/bin/python -c 'import pip' 2>/dev/null; }; then
-    log "+ $python -m venv .venv"
+    log "+ $python -m venv --clear .venv"
     "$python" -m venv --clear .venv || die "the virtual environment could not be created"
   fi
   log "+ .venv/bin/pip install --constraint constraints.txt --editable ."

@@ -3,6 +3,7 @@
 import os
 import shutil
 import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -109,6 +110,15 @@ def test_missing_python_names_the_version_and_the_remedy(sh: Script) -> None:
     result = sh("virtual_environment", python3="exit 1")
     assert result.returncode == 1
     assert "Python 3.14 or later was not found; install it" in result.stderr
+
+
+def test_old_python_gets_a_message_instead_of_a_syntax_error() -> None:
+    program = "import sys; sys.version_info = (3, 13, 5); import evictd.cli"
+    result = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, text=True, check=False
+    )
+    assert result.returncode == 1
+    assert result.stderr.startswith("evictd: Python 3.14 or later is needed")
 
 
 def test_virtualenv_of_an_old_python_is_replaced(sh: Script, checkout: Path) -> None:
