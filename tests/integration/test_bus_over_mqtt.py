@@ -5,12 +5,14 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from aiomqtt import Client, ProtocolVersion
+from tests.integration.link_endpoints import STATUS, CommandRecorder, StubEvictor, running
 from tests.unit.infra.bus_contract import NODE, BusContract, Pair
 
-from evictd.infra.bus import Router
+from evictd.infra.bus import Router, mqtt
 from evictd.infra.bus.address import parse_address
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.bus.presence import Presence, ProcessIdentity
@@ -48,6 +50,20 @@ async def pair(broker: Any) -> AsyncIterator[Any]:
         yield BrokerPair(*(router for router, _ in endpoints), broker.port)
         for _, link in endpoints:
             link.stop()
+
+
+async def test_own_status_is_never_subscribed_to_with_no_local(broker, monkeypatch) -> None:
+    """Mosquitto 2.0 ignores that option of a repeated subscription, but other brokers apply it."""
+    subscribe = AsyncMock(wraps=mqtt.subscribe)
+    monkeypatch.setattr(mqtt, "subscribe", subscribe)
+    process = StubEvictor(broker.url)
+    process.router.attach(CommandRecorder(filters=(STATUS,)))
+
+    async with running(process):
+        link_client = subscribe.call_args.args[0]
+        calls = [call for call in subscribe.call_args_list if call.args[0] is link_client]
+
+    assert [call.kwargs["no_local"] for call in calls if STATUS in call.args[1]] == [False]
 
 
 class TestLinkedRouters(BusContract):

@@ -131,7 +131,7 @@ class MqttLink:
         self._router = router
         self._address = address
         self._presence = presence
-        self._filters = dict.fromkeys(filters)
+        self._filters: dict[str, None] = {}
         self._resubscribe = asyncio.Event()
         self._stop = asyncio.Event()
         self._has_taken_over = presence is None
@@ -162,6 +162,7 @@ class MqttLink:
         """True while the connection is open but the broker is not responding."""
         self.answer_seconds = 0.0
         """The most recent round-trip time to the broker."""
+        self.interested(filters)
         if presence is not None and presence.identity.worker in (ALL, *WORKERS):
             self.interested(list_bridge_filters(presence.identity))
         router.attach_link(self)
@@ -170,7 +171,10 @@ class MqttLink:
         self.outbox.put(topic, payload, retain=retain)
 
     def interested(self, filters: Sequence[str]) -> None:
-        self._filters.update(dict.fromkeys(filters))
+        # The link already subscribes to its own status. Doing so again would set that
+        # subscription's No Local option (MQTT 5, section 3.8.4), and the marker would not return.
+        own_status = None if self._presence is None else self._presence.identity.topic
+        self._filters.update(dict.fromkeys(name for name in filters if name != own_status))
         self._resubscribe.set()
 
     def republish_status(self) -> None:
