@@ -53,14 +53,14 @@ PLUGINS=$ENGINE_CACHE/client/cli-plugins
 RECENT_RELEASE=forky
 RECENT=$ENGINE_CACHE/$RECENT_RELEASE
 TRUSTED=/etc/ssl/certs/ca-certificates.crt
-# Debian's release for the stand-ins: its Mosquitto is the one nearest to the real images.
+# Debian's release for the stand-ins, as in the real Python image.
 RELEASE=trixie
 # The name of each stand-in's Dockerfile, by image.
 declare -A STAND_INS=([python:3.15-slim]=python [python:3.12-slim]=earlier-python
   [eclipse-mosquitto:2.1.2-alpine]=mosquitto [wollomatic/socket-proxy:1.10.0]=socket-proxy)
 export DOCKER_HOST=unix://$ENGINE_FOLDER/docker.sock DOCKER_CONFIG=$ENGINE_CACHE/client
 . "$HERE/../common.sh"
-BASE=$ENGINE_CACHE/base-$RELEASE-$PYTHON_VERSION.tar
+BASE=$ENGINE_CACHE/base-$RELEASE-$RECENT_RELEASE-$PYTHON_VERSION.tar
 
 mirror() {
   # shellcheck disable=SC2016 # apt expands it
@@ -115,15 +115,16 @@ base() {
 
 build_base() {
   fetch_python "$ENGINE_CACHE/python"
+  unpack "$RECENT_RELEASE" "$ENGINE_CACHE/mosquitto" mosquitto mosquitto-clients libmosquitto1 libdlt3 libpicohttpparser1
   # Copy the host's CA bundle, since the package index may use a private CA.
   mmdebstrap --quiet --variant=minbase --mode=root --format=tar \
-    --include=python3,python3-pip,python3-venv,ca-certificates,mosquitto,mosquitto-clients \
+    --include=python3,python3-pip,python3-venv,ca-certificates,mosquitto,mosquitto-clients,libmicrohttpd12t64 \
     --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' \
     --dpkgopt='path-exclude=/usr/share/locale/*' \
     --customize-hook="copy-in $TRUSTED ${TRUSTED%/*}" \
-    --customize-hook="copy-in $ENGINE_CACHE/python /opt" \
+    --customize-hook="copy-in $ENGINE_CACHE/python $ENGINE_CACHE/mosquitto /opt" \
     "$RELEASE" "$BASE.partial" "$(mirror)"
-  rm -rf "$ENGINE_CACHE/python"
+  rm -rf "$ENGINE_CACHE"/{python,mosquitto}
   mv "$BASE.partial" "$BASE"
 }
 
