@@ -457,7 +457,7 @@ def describe_worker_problems(statuses: Collection[WorkerStatus]) -> Iterator[str
     for status in statuses:
         if status.status != PresenceStatus.READY:
             process = "evictd" if status.worker == ALL else status.worker
-            yield f"{process} is {status.status} {status.message}".rstrip()
+            yield f"{process} is {status.status}: {status.message}".removesuffix(": ")
             continue
         affected = [
             other.worker
