@@ -10,7 +10,8 @@ import pytest
 from evictd.core.errors import PeerError
 from evictd.doctor.probes.broker_connection import probe_broker
 from evictd.infra.broker import OwnedBroker, apparmor
-from evictd.infra.files import find_quarantined
+from evictd.infra.broker.directory import BrokerDirectory
+from evictd.infra.files import find_quarantined, write_atomically
 
 
 async def can_publish(directory: Path, port: int | None = None) -> bool:
@@ -36,6 +37,25 @@ def test_damaged_file_is_set_aside(tmp_path: Path, name: str, content: bytes) ->
     path.write_bytes(content)
     assert asyncio.run(can_publish(tmp_path))
     assert [copy.read_bytes() for copy in find_quarantined(path.parent)] == [content]
+
+
+def test_damaged_database_is_kept_although_the_broker_replaces_it(tmp_path: Path) -> None:
+    """Mosquitto 2.1 saves an empty database when it exits."""
+    directory = BrokerDirectory(tmp_path)
+    directory.path.mkdir()
+    directory.database.write_bytes(b"damaged")
+
+    directory.preserve_database()
+    write_atomically(directory.database, b"empty")
+    directory.discard_database("unreadable")
+
+    assert [path.read_bytes() for path in directory.path.iterdir()] == [b"damaged"]
+
+
+def test_started_broker_keeps_no_link_to_its_old_database(tmp_path: Path) -> None:
+    for _ in range(2):
+        assert asyncio.run(can_publish(tmp_path))
+    assert [path.name for path in tmp_path.glob("broker/mosquitto.db*")] == ["mosquitto.db"]
 
 
 def test_other_failures_keep_the_database_and_show_the_apparmor_remedy(

@@ -89,6 +89,7 @@ class BrokerDirectory:
         self.path = state_directory / "broker"
         self.configuration = self.path / "mosquitto.conf"
         self.database = self.path / DATABASE_FILE
+        self._database_at_start = self.path / f"{DATABASE_FILE}.at-start"
         self._logins = state_directory / "broker-logins.json"
         self._record = state_directory / "broker-record.json"
         self._is_database_usable = True
@@ -129,10 +130,23 @@ class BrokerDirectory:
                 if not _set_aside(storage.locate(path), reason):
                     _save_or_warn(path, {})
 
+    def preserve_database(self) -> None:
+        """Link to the database, because Mosquitto 2.1 replaces even one that it could not read."""
+        self.release_database()
+        with suppress(OSError):
+            os.link(self.database, self._database_at_start, follow_symlinks=False)
+
+    def release_database(self) -> None:
+        """Remove the link of `preserve_database`, which would keep an old database on the disk."""
+        with suppress(OSError):
+            self._database_at_start.unlink()
+
     def discard_database(self, reason: str) -> None:
         """Rename Mosquitto's damaged database or, if the disk refuses, do without a database."""
         with suppress(OSError):
             (self.fallback / DATABASE_FILE).unlink()
+        with suppress(OSError):
+            self._database_at_start.replace(self.database)
         if self.database.exists():
             self._is_database_usable = _set_aside(self.database, reason)
 

@@ -207,6 +207,7 @@ class OwnedBroker:
             self.port, self._logins, self._responders, self._bridge, account
         )
         self._is_on_disk = file == self._directory.configuration
+        self._directory.preserve_database()
         options = ("--pdeathsig=TERM", *_setpriv_user_options(account))
         return (setpriv, *options, program, "-c", file.name), file.parent
 
@@ -235,6 +236,7 @@ class OwnedBroker:
                 ) from error
             else:
                 raise
+        await in_thread(self._directory.release_database)
 
     async def _spawn(self) -> None:
         """Start Mosquitto and wait until it accepts connections.
