@@ -115,7 +115,8 @@ base() {
 
 build_base() {
   fetch_python "$ENGINE_CACHE/python"
-  unpack "$RECENT_RELEASE" "$ENGINE_CACHE/mosquitto" mosquitto mosquitto-clients libmosquitto1 libdlt3 libpicohttpparser1
+  unpack "$RECENT_RELEASE" "$ENGINE_CACHE/mosquitto" mosquitto mosquitto-clients libmosquitto1 \
+    libc6 libc-bin libdlt3 libpicohttpparser1
   # Copy the host's CA bundle, since the package index may use a private CA.
   mmdebstrap --quiet --variant=minbase --mode=root --format=tar \
     --include=python3,python3-pip,python3-venv,ca-certificates,mosquitto,mosquitto-clients,libmicrohttpd12t64 \
@@ -129,7 +130,7 @@ build_base() {
 }
 
 images() {
-  [ "$(docker image inspect --format '{{.Comment}}' evictd-lab-base 2>/dev/null)" = "$BASE" ] || import_base
+  [ "$(docker image inspect --format '{{.Comment}}' evictd-lab-base 2>/dev/null)" = "$(describe_base)" ] || import_base
   # BuildKit would need a network to look the base image up by name; the classic builder does not.
   export DOCKER_BUILDKIT=0
   local image
@@ -154,13 +155,16 @@ stand_in() {
     || { cat "$ENGINE_FOLDER/build.log" >&2; exit 1; }
 }
 
+# Identifies the archive, so that an engine imports it again when it has been rebuilt.
+describe_base() { stat --format '%n %Y' "$BASE"; }
+
 import_base() {
   local index settings
   settings="ENV PIP_CERT=$TRUSTED PIP_DISABLE_PIP_VERSION_CHECK=1"
   index=$(python3 -m pip config get global.index-url 2>/dev/null || true)
   index=${PIP_INDEX_URL:-$index}
   [ -z "$index" ] || settings="$settings PIP_INDEX_URL=$index"
-  docker import --message "$BASE" --change "$settings" "$BASE" evictd-lab-base >/dev/null
+  docker import --message "$(describe_base)" --change "$settings" "$BASE" evictd-lab-base >/dev/null
 }
 
 memory_group() {

@@ -2,7 +2,8 @@
 # directories, port and command, with Mosquitto 2.1 from Debian testing. Like the real image, it has no Python.
 FROM evictd-lab-base
 RUN rm -rf /usr/bin/python3* /usr/lib/python3* /opt/python \
- && cp -a /opt/mosquitto/usr/. /usr/ && ldconfig && mosquitto -h | grep 'mosquitto version 2.[1-9]' \
+ && cp -a --remove-destination /opt/mosquitto/usr/. /usr/ && ldconfig \
+ && mosquitto -h | grep 'mosquitto version 2.[1-9]' \
  && usermod --uid 1883 mosquitto && groupmod --gid 1883 mosquitto \
  && mkdir -p /mosquitto/config /mosquitto/data /mosquitto/log \
  && chown -R mosquitto:mosquitto /mosquitto
