@@ -115,6 +115,7 @@ base() {
 
 build_base() {
   fetch_python "$ENGINE_CACHE/python"
+  # Mosquitto 2.1 for mosquitto.dockerfile, with the libraries that are missing or too old in $RELEASE.
   unpack "$RECENT_RELEASE" "$ENGINE_CACHE/mosquitto" mosquitto mosquitto-clients libmosquitto1 \
     libc6 libc-bin libdlt3 libpicohttpparser1
   # Copy the host's CA bundle, since the package index may use a private CA.
