@@ -31,20 +31,32 @@ log = structlog.get_logger(__name__)
 
 
 class NextSteps:
-    """A bus listener that logs the steps once, when the workers have first evaluated the node."""
+    """A bus listener that logs the steps once, when they can be followed.
+
+    The workers of one process evaluate the node without the broker, but clients need it too.
+    """
 
     def __init__(self, node: str, steps: Sequence[tuple[str, str]]) -> None:
         self.filters: Sequence[str] = (topics.DECISION.at(node),)
         self._steps = steps
+        self._is_evaluated = False
+        self._is_connected = False
 
     def deliver(self, delivery: Delivery) -> None:
+        """Note a Decision, unless it is a retained one from an earlier run."""
         if delivery.payload and not delivery.listed:
+            self._is_evaluated = True
+            self._log_if_ready()
+
+    def listed(self, listing: RetainedSnapshot) -> None:  # noqa: ARG002 - required by Listener
+        self._is_connected = True
+        self._log_if_ready()
+
+    def _log_if_ready(self) -> None:
+        if self._is_evaluated and self._is_connected:
             for purpose, text in self._steps:
                 log.info(purpose, text=text)
             self._steps = ()
-
-    def listed(self, listing: RetainedSnapshot) -> None:
-        """Ignore the retained messages, which are from an earlier run."""
 
 
 def list_steps(
