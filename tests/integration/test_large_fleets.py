@@ -1,6 +1,7 @@
 """Commands that read more retained messages than the broker sends quickly, or queues at all."""
 
 import asyncio
+import subprocess
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing, suppress
 from datetime import UTC, datetime
@@ -24,6 +25,13 @@ TIMEOUT_SECONDS = 2.0
 CHUNK_BYTES = 128
 CHUNK_SECONDS = 0.025
 """At this rate, the nodes' messages take longer than `TIMEOUT_SECONDS`."""
+
+
+def count_deliverable(queued_max, inflight_max):
+    """Return how many retained messages Mosquitto sends to a client before it drops the rest."""
+    usage = subprocess.run(["mosquitto", "-h"], capture_output=True, text=True, check=False).stdout
+    windows = 1 if "version 2.0." in usage else 2
+    return queued_max + windows * inflight_max
 
 
 async def publish_nodes(broker: Mosquitto, count: int = NODES, **settings: str) -> None:
@@ -92,8 +100,9 @@ def test_commands_warn_if_the_broker_drops_nodes(
     subcommand, *arguments = command.split()
     result = run_cli(tmp_path, *arguments, subcommand=subcommand, EVICTD_BROKER=broker.url)
 
+    lost = NODES - count_deliverable(queued_max, inflight_max=5) // 2  # two messages per node
     assert "Traceback" not in result.stderr
-    assert ("dropped the messages of at least 10 nodes" in result.stderr) is is_truncated
+    assert (f"dropped the messages of at least {lost} nodes" in result.stderr) is is_truncated
     assert ("max_queued_messages" in result.stderr) is is_truncated
 
 
@@ -234,7 +243,8 @@ async def test_any_loss_in_a_small_fleet_is_reported(broker, capsys, scope, queu
         received = sum(len(cache.objects(kind)) for kind in topics.TOPICS)
 
     published = 5 if scope == ALL_NODES else 3
-    assert received == min(published, queued_max + 1)
+    deliverable = await asyncio.to_thread(count_deliverable, queued_max, inflight_max=1)
+    assert received == min(published, deliverable)
     assert ("dropped" in capsys.readouterr().err) is (received < published)
 
 
