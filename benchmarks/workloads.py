@@ -96,7 +96,8 @@ class DockerLauncher(Launcher):
         until("dockerd listens", socket.exists)
         self._docker = docker = ("docker", f"--host=unix://{socket}")
         subprocess.check_output([*docker, "import", "-", "empty"], input=EMPTY_TAR)
-        paths = {"/bin", "/usr", "/lib", "/lib64", "/etc/ld.so.cache", sys.base_prefix}
+        python = os.path.realpath(sys.base_prefix)  # Workloads run the interpreter's real path.
+        paths = {"/bin", "/usr", "/lib", "/lib64", "/etc/ld.so.cache", python}
         volumes = (f"--volume={path}:{path}:ro" for path in paths if Path(path).exists())
         self._run = (
             *docker,
