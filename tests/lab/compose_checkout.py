@@ -165,15 +165,17 @@ def evicted_names(events: Events) -> list[str]:
     return [event["data"]["pod"]["name"] for event in events("Evicted")]
 
 
-def leak_script(stack: ComposeStack) -> str:
-    """Return a command that takes all but 420Mi at once, then leaks 8Mi/s until 40Mi are left.
+def leak_script(stack: ComposeStack, *, ends: bool = False) -> str:
+    """Return a command that takes all but 420Mi at once, then leaks 8Mi/s until it is stopped.
 
-    It then prints `LEAK_END`. More is left if the kernel has reclaimed cache in the meantime.
+    With `ends`, it prints `LEAK_END` when about 40Mi are left, and keeps its memory. It may then
+    miss the hard threshold, because the last sample can include processes that have since exited.
     """
+    steps = 190 if ends else 400  # The second is more than the engine's cgroup allows.
     available = host_observation(stack)["signals"]["memory.available"]["available"] >> 20
     code = (
         f"import time; held = [b'x' * ({available - 420} << 20)]; "
-        "[(held.append(b'x' * (2 << 20)), time.sleep(0.25)) for _ in range(190)]; "
+        f"[(held.append(b'x' * (2 << 20)), time.sleep(0.25)) for _ in range({steps})]; "
         f"print('{LEAK_END}', flush=True); time.sleep(120)"
     )
     return f'python3 -c "{code}"'

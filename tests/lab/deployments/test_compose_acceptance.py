@@ -226,7 +226,7 @@ def test_unlabelled_leak_is_named_and_costs_at_most_one_eviction(
     defaults = default_settings(stack.engine)
     with reconfigured(stack, **defaults), subscribe(stack, tmp_path) as events:
         wait_until_observed(stack, "service-5")
-        start_workload(stack, "unlabelled", script=leak_script(stack))
+        start_workload(stack, "unlabelled", script=leak_script(stack, ends=True))
         stack.until("memory is well below the hard threshold of 100Mi", fill_memory, seconds=150)
         stack.until(
             "the leak is named",
