@@ -21,7 +21,7 @@ def wait_for_end(host: StockHost, pid: int) -> None:
 
     def has_ended() -> bool:
         sizes.append(machine.size_mib(pid))
-        return sizes[-1] == 0
+        return not machine.is_running(pid)
 
     host.until(f"process {pid} has ended", has_ended)
     assert 0 < max(sizes) < machine.size_mib(host.neighbors["db"])
@@ -31,7 +31,7 @@ def assert_others_are_unharmed(host: StockHost) -> None:
     host.wait_for_observations(1)
     others = host.neighbors | host.services
     ended = [name for name, pid in others.items() if not machine.is_running(pid)]
-    assert ended == [], host.logs()
+    assert ended == [], f"{ended} ended\n{host.logs()}"
     host.until("no score is left raised", lambda: not machine.raised_scores())
 
 

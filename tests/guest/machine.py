@@ -45,7 +45,10 @@ def size_mib(pid: int) -> int:
 
 
 def is_running(pid: int) -> bool:
-    return size_mib(pid) > 0
+    """Return whether a process still has an address space, even if none of it is resident."""
+    with suppress(FileNotFoundError, ProcessLookupError):
+        return "VmSize:" in (PROC / str(pid) / "status").read_text()
+    return False
 
 
 def oom_score_adj(pid: int) -> int | None:
