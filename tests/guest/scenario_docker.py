@@ -3,6 +3,7 @@
 import json
 import socket
 import subprocess
+import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -114,7 +115,7 @@ def test_only_the_low_priority_container_is_evicted(
 
 
 def test_oom_guard_lowers_the_score_of_compose_services(engine: Engine) -> None:
-    """The guard has the restrictions that docker-compose.yml gives it."""
+    """The guard has the restrictions of docker-compose.yml, and the Python of evictd's image."""
     guard = Path(__file__).parents[2] / "deploy/container/oom_guard.py"
     service = (
         *("run", "--detach", "--network=none", "--read-only", "--cap-drop=ALL"),
@@ -129,7 +130,8 @@ def test_oom_guard_lowers_the_score_of_compose_services(engine: Engine) -> None:
 
     engine.docker(
         *(*service, "--pid=host", f"--volume={engine.socket}:/var/run/docker.sock"),
-        *(f"--volume={guard}:/guard.py:ro", IMAGE, "python3", "-I", "-S", "/guard.py", "-900"),
+        *(f"--volume={sys.prefix}:{sys.prefix}:ro", f"--volume={guard}:/guard.py:ro"),
+        *(IMAGE, sys.executable, "-I", "-S", "/guard.py", "-900"),
     )
 
     until(lambda: read_kernel_integer(score) == -900, START_SECONDS)
