@@ -8,7 +8,7 @@ import click
 import msgspec
 
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
-from evictd.cli.get import build_document, report_empty, select
+from evictd.cli.get import build_document, report_empty, select, warn_about_nodes
 from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option
 from evictd.cli.resource_selection import (
@@ -85,6 +85,8 @@ async def describe(bus: BusOptions, selections: Sequence[ResourceSelection], out
             if not items:
                 report_empty(bus, selection)
             results.append((selection, items))
+        warn_about_nodes(bus, cache, results)
+
         if output in STRUCTURED:
             return format_document(build_document(results), output)
         return "\n\n\n".join(
