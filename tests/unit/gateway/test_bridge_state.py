@@ -3,6 +3,7 @@
 import pytest
 from tests.unit.gateway.conftest import BEARER, NODE_URL, RunningGateway
 from tests.unit.views.bus import NODE
+from tests.waiting import until
 
 from evictd.core.network import bridge_topics
 from evictd_schemas import topics
@@ -60,3 +61,15 @@ async def test_unknown_node_names_the_connection_that_is_down(
     _, nodes = await gateway.call("/api/v1/nodes", headers=BEARER)
     (problem,) = nodes["items"][0]["problems"]
     assert (problem["code"], problem["detail"].startswith(cause)) == ("NodeUnknown", True)
+
+
+@pytest.mark.parametrize(("status", "values"), [("ready", []), ("lost", [0] * 5)])
+async def test_no_worker_of_an_unknown_node_counts_as_up(gateway, status, values):
+    gateway.bus.publish(topics.WORKER, {"worker": "all", "status": status}, worker="all")
+    publish(gateway, bridge_topics.STATE, b"0")
+    await until(lambda: gateway.worker.state.cache.is_bridge_down(NODE))
+
+    async with gateway.http.get("/metrics", headers=BEARER) as response:
+        lines = (await response.text()).splitlines()
+    samples = [line for line in lines if line.startswith("evictd_worker_up")]
+    assert [float(sample.split()[1]) for sample in samples] == values

@@ -48,14 +48,15 @@ def read_gauges(state: GatewayState, node: str) -> Iterator[Sample]:
         yield "problem", {"code": code, "subject": subject, "severity": severity}, 1
     if summary.age_seconds is not None:
         yield "observation_age_seconds", {}, summary.age_seconds
-    # A revoked node, or one whose center crashed, leaves the state `connected` behind.
-    is_connected = state.cache.is_bridge_connected(node)
-    if is_connected is False or (is_connected and summary.health is not NodeHealth.UNKNOWN):
-        yield "bridge_connected", {}, is_connected
-    if not summary.demo:
-        yield from _read_workers(state, node)
+
+    # A node that is cut off, or whose broker crashed, leaves its connections marked as up.
+    is_known = summary.health is not NodeHealth.UNKNOWN
+    for name, labels, is_up in _read_connections(state, node, is_demo=summary.demo):
+        if is_known or not is_up:
+            yield name, labels, is_up
+
     pressure = state.cache.get(topics.PRESSURE, node)
-    if pressure is None or summary.health is NodeHealth.UNKNOWN:
+    if pressure is None or not is_known:
         return
     yield "workloads", {"state": "running"}, summary.workloads
     yield "workloads", {"state": "evicting"}, summary.evictions
@@ -74,9 +75,12 @@ def _read_leaks(state: GatewayState, node: str) -> Iterator[Sample]:
         yield "leak_exhaustion_timestamp_seconds", labels, leak.expected_time.timestamp()
 
 
-def _read_workers(state: GatewayState, node: str) -> Iterator[Sample]:
+def _read_connections(state: GatewayState, node: str, *, is_demo: bool) -> Iterator[Sample]:
+    if (is_connected := state.cache.is_bridge_connected(node)) is not None:
+        yield "bridge_connected", {}, is_connected
+
     statuses = [entry.message for entry in state.cache.objects(topics.WORKER, node)]
-    for role in REQUIRED_ROLES:
+    for role in () if is_demo else REQUIRED_ROLES:
         matching = [status for status in statuses if status.worker in (role, topics.ALL)]
         if matching:
             is_up = any(status.status in ONLINE_STATUSES for status in matching)
