@@ -58,4 +58,5 @@ def _may_listen(proc: Path, process: Process, port: int) -> bool:
     try:
         return port in ProcessFiles(proc).list_listening_ports(process.pid)
     except PROCESS_ERRORS:
-        return not process.container
+        has_exited = not (proc / str(process.pid)).exists()
+        return not (process.container or has_exited)

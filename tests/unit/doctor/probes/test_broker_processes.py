@@ -1,5 +1,6 @@
 """Doctor checks evictd's broker, and no other Mosquitto."""
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -64,6 +65,12 @@ def test_only_the_configured_broker_is_found(
 ) -> None:
     found = find_broker_processes(configure(tmp_path, broker), running, None)
     assert [process.pid for process in found] == pids
+
+
+def test_broker_that_has_exited_since_the_listing_is_not_found(tmp_path, running):
+    shutil.rmtree(tmp_path / "31")
+    found = find_broker_processes(configure(tmp_path, "mqtt://127.0.0.1"), running, None)
+    assert [process.pid for process in found] == [30]
 
 
 def test_broker_of_a_stack_is_told_from_other_containers(
