@@ -10,7 +10,7 @@ from evictd.app.host_discovery import host_identity, node_name_for_checks
 from evictd.app.single_container import is_single_container
 from evictd.config import rules_of
 from evictd.core import structs
-from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.protocol.constants import CENTRAL_NODE, ONLINE_STATUSES
 from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.workloads.names import qualified_name
 from evictd.doctor.checks import broker, disks, engine, logs, oom, running_workers
@@ -221,7 +221,8 @@ def run_checks(facts: InstallationFacts) -> Iterator[Finding]:
     yield from broker.check_broker(facts.broker)
     yield from broker.check_broker_user(facts.owned_broker_uids)
     if facts.broker_file is not None:
-        yield from broker.check_mosquitto_config(*facts.broker_file)
+        is_central = facts.node == CENTRAL_NODE
+        yield from broker.check_mosquitto_config(*facts.broker_file, is_central=is_central)
     if facts.bridge is not None:
         yield check_bridge(facts.bridge)
     yield from check_certificates(facts.certificates)

@@ -319,10 +319,13 @@ def parse_mosquitto_config(text: str) -> MosquittoConfig:
     return MosquittoConfig(values=values, listeners=tuple(Listener(**entry) for entry in listeners))
 
 
-def check_mosquitto_config(text: str, path: str) -> Iterator[Finding]:
-    """Check the text of a mosquitto.conf for known mistakes. `path` is only displayed."""
+def check_mosquitto_config(text: str, path: str, *, is_central: bool = False) -> Iterator[Finding]:
+    """Check the text of a mosquitto.conf for known mistakes. `path` is only displayed.
+
+    A fleet's central broker may save often, since nothing republishes the requests that it queues.
+    """
     file = parse_mosquitto_config(text)
-    findings = [*_check_listeners(file), *_check_queues(file), *_check_autosave(file)]
+    findings = [*_check_listeners(file), *_check_queues(file), *_check_autosave(file, is_central)]
     yield from findings or [ok(CONFIG_CHECK, f"{path}: no problems found")]
 
 
@@ -411,7 +414,7 @@ def _check_queues(file: MosquittoConfig) -> Iterator[Finding]:
         )
 
 
-def _check_autosave(file: MosquittoConfig) -> Iterator[Finding]:
+def _check_autosave(file: MosquittoConfig, is_central: bool) -> Iterator[Finding]:
     interval = file.number("autosave_interval")
     if not file.switched("persistence") or interval is None:
         return
@@ -428,7 +431,7 @@ def _check_autosave(file: MosquittoConfig) -> Iterator[Finding]:
                 "its state after a broker restart"
             ),
         )
-    elif 0 < interval < AUTOSAVE_SECONDS_MIN:
+    elif 0 < interval < AUTOSAVE_SECONDS_MIN and not is_central:
         yield note(
             CONFIG_CHECK,
             f"autosave_interval is {interval} s",

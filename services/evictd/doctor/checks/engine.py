@@ -14,6 +14,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from evictd.app.host_discovery import PODMAN_SOCKET
+from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.text.diagnosis import Diagnosis
 from evictd.doctor.checks.engine_choice import ENABLE_PODMAN
 from evictd.doctor.checks.findings import Finding, note, ok, problem
@@ -222,9 +223,15 @@ def check_node_name(home: str, machine: str, every: Sequence[OnlineWorker]) -> I
     """Check that this host has exactly one node name, and that no other host uses it.
 
     `home` is the local node name, `machine` the host's identity and `every` the online workers.
+    A fleet's center is not a node, so its host can also have a node's name.
     """
     other_names = sorted(
-        {worker.node for worker in every if worker.machine == machine and worker.node != home}
+        {
+            worker.node
+            for worker in every
+            if worker.machine == machine and worker.node != home
+            if CENTRAL_NODE not in (home, worker.node)
+        }
     )
     if other_names:
         yield problem(

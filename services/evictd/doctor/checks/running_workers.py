@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from msgspec import Struct
 
 from evictd.core.compiled_config import Mode
-from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.protocol.constants import CENTRAL_NODE, ONLINE_STATUSES
 from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.workloads.names import qualified_name
 from evictd.doctor.checks.findings import Finding, note, ok, problem
@@ -18,6 +18,7 @@ from evictd_schemas import Pod, WorkerStatus
 from evictd_schemas.topics import ALL, Role
 
 START_REMEDY = "run `evictd up` or `docker compose up -d`"
+GATEWAY_REMEDY = "run `evictd run gateway` for the dashboard, API and metrics of the fleet"
 LOGS_REMEDY = "check the log (`docker compose logs`, `docker logs evictd`, `journalctl -u evictd`)"
 SETUP_PROBLEMS = (Code.NO_CANDIDATES, Code.EXPOSED_STORE, Code.NOTIFICATIONS_FAILING)
 """The open problems that fail `doctor`. The others concern workloads, or have their own check."""
@@ -63,11 +64,8 @@ def check_stack(facts: StackFacts) -> Iterator[Finding]:
     Also reports workloads whose disk usage cannot be measured.
     """
     if not facts.running:
-        yield note(
-            "workers",
-            f"no worker is running on {facts.node}",
-            remedy=f"{START_REMEDY}; {LOGS_REMEDY}",
-        )
+        remedy = GATEWAY_REMEDY if facts.node == CENTRAL_NODE else f"{START_REMEDY}; {LOGS_REMEDY}"
+        yield note("workers", f"no worker is running on {facts.node}", remedy=remedy)
         return
     yield from _check_workers(facts)
     yield from _report_problems(facts)
@@ -105,7 +103,7 @@ def _check_workers(facts: StackFacts) -> Iterator[Finding]:
     names = sorted(status.worker for status in facts.running)
     needed = (Role.COLLECTOR, Role.RESPONDER) if facts.is_served_remotely else REQUIRED_ROLES
     missing = [] if ALL in names else [role for role in needed if role not in names]
-    if missing:
+    if missing and facts.node != CENTRAL_NODE:  # A fleet's center has no workloads to protect.
         yield problem(
             "workers",
             f"not running on {facts.node}: {', '.join(missing)}",

@@ -224,3 +224,11 @@ def test_loopback_listener_may_allow_anonymous_clients() -> None:
     assert [item.state for item in broker.check_mosquitto_config(text, "mosquitto.conf")] == [
         Severity.OK
     ]
+
+
+@pytest.mark.parametrize(("is_central", "state"), [(True, Severity.OK), (False, Severity.NOTE)])
+def test_only_a_central_broker_should_save_often(is_central, state):
+    queues = "max_queued_messages 100000\nmax_queued_bytes 67108864\n"
+    text = f"{queues}persistence true\nautosave_interval 30\n"
+    (finding,) = broker.check_mosquitto_config(text, "mosquitto.conf", is_central=is_central)
+    assert finding.state is state

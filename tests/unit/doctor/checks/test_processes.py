@@ -260,6 +260,13 @@ def test_node_name_conflicts_are_reported(workers: list[OnlineWorker], expected:
     assert all(word in text for word, text in zip(expected, problems, strict=True))
 
 
+@pytest.mark.parametrize(("home", "other"), [("fleet-center", "hub"), ("hub", "fleet-center")])
+def test_central_host_can_also_be_a_node(home, other):
+    workers = [OnlineWorker(node=other, worker="all", machine="m1")]
+    (finding,) = engine.check_node_name(home, "m1", workers)
+    assert finding.state is Severity.OK
+
+
 def check_protection(
     *processes: EssentialProcess, swap_total: int = 0, acts: bool = True
 ) -> list[Finding]:

@@ -50,6 +50,16 @@ def test_remotely_served_node_needs_only_collector_and_responder() -> None:
     assert finding.state is Severity.OK
 
 
+def test_center_of_a_fleet_needs_only_a_gateway():
+    gateway = WorkerStatus(worker="gateway", status="ready")
+    (running,) = running_workers.check_stack(StackFacts(node="fleet-center", workers=(gateway,)))
+    assert running.state is Severity.OK
+
+    (absent,) = running_workers.check_stack(StackFacts(node="fleet-center"))
+    assert absent.state is Severity.NOTE
+    assert absent.remedy.startswith("run `evictd run gateway`")
+
+
 def test_unknown_disk_usage_is_reported_with_its_reason() -> None:
     pod = Pod(namespace="shop", name="web", uid="u", disk_usage_error="permission denied")
     _, finding = running_workers.check_stack(
