@@ -164,7 +164,9 @@ def _list_problems(
     down = tuple(item for item in stored if qualified_name(item.pod) not in ready)
     state = NodeState(node=observation.node, time=observation.time, outages=down)
     silence = (
-        "evictd runs, but its broker does not answer" if is_running else "evictd does not answer"
+        "evictd runs, but this command cannot connect to its broker"
+        if is_running
+        else "evictd does not answer"
     )
     return (*find_problems(structs.replace(state, silence=silence)), *find_problems(state))
 
