@@ -28,8 +28,8 @@ WITH_STORE = PROXIED | {"store": define_server(6379, "redis")}
 
 
 @pytest.fixture(scope="module")
-def built(docker_engine: Any) -> ComposeStack:
-    return build_stack(docker_engine)
+def built(recent_engine: Any) -> ComposeStack:
+    return build_stack(recent_engine)
 
 
 def check_proxy_restarts(site: Site) -> None:
