@@ -24,9 +24,8 @@ from evictd.core.text.formatting import abbreviate
 from evictd.operations.name_lookup import find_one, list_incomplete_nodes, require_complete_list
 from evictd.views.disk.inventory import describe_disks
 from evictd.views.health.node_health import explain_unreachable
-from evictd.views.resources.nodes import list_node_names
+from evictd.views.resources.nodes import list_host_names
 from evictd.views.text.formatting import STRUCTURED, Item, Output, format_document, format_items
-from evictd_schemas import topics
 
 UNREADABLE_SHOWN_MAX = 5
 """How many invalid messages are listed individually; the rest are only counted."""
@@ -153,8 +152,7 @@ async def select(bus: BusOptions, cache: Cache, selection: ResourceSelection) ->
 
 def warn_about_nodes(bus: BusOptions, cache: Cache, results: Results) -> None:
     """Warn if `--node` names no node, or if some rows come from a node that is Unknown."""
-    hosts = {*list_node_names(cache), *(one.place.node for one in cache.objects(topics.WORKER))}
-    if bus.node and bus.node not in hosts:
+    if bus.node and bus.node not in list_host_names(cache):
         print_notice(f"warning: the broker has no node {bus.node}; see `evictd get nodes`")
 
     shown = {item.cells[0] for one, items in results if one.kind in LAST_REPORTED for item in items}

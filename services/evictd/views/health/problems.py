@@ -23,7 +23,7 @@ from evictd.views.health.node_health import (
 from evictd.views.health.outages import find_responder
 from evictd.views.predictions.forecasts import describe_forecasts
 from evictd.views.resources.holds import list_active_holds
-from evictd.views.resources.nodes import list_node_names
+from evictd.views.resources.nodes import list_host_names
 from evictd.views.text.formatting import EMPTY_CELL, Item, ResourceTable, format_age
 from evictd_schemas import WorkerStatus, topics
 from evictd_schemas.outages import Outage
@@ -105,8 +105,7 @@ def _explain_silence(cache: Cache, node: str, now: datetime) -> str:
 
 def list_problems(cache: Cache, now: datetime) -> Iterator[Item]:
     """Yield a row for each open problem of each node, and of each host with only a gateway."""
-    hosts = (entry.place.node for entry in cache.objects(topics.WORKER))
-    for node in sorted({*list_node_names(cache), *hosts}):
+    for node in list_host_names(cache):
         for problem in find_problems(read_node_state(cache, node, now)):
             age = format_age(problem.since, now)
             yield Item(

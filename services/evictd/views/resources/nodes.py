@@ -150,6 +150,12 @@ def list_node_names(cache: Cache) -> Sequence[str]:
     )
 
 
+def list_host_names(cache: Cache) -> Sequence[str]:
+    """Return the sorted names of the nodes, and of the hosts that run only a gateway."""
+    with_workers = (entry.place.node for entry in cache.objects(topics.WORKER))
+    return sorted({*list_node_names(cache), *with_workers})
+
+
 def summarize_conditions(pressure: Pressure | None) -> tuple[str, ...]:
     """Return the active pressure conditions, or `Unknown` if none has a known status."""
     if pressure is None or all_conditions_unknown(pressure):
