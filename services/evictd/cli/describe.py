@@ -8,7 +8,8 @@ import click
 import msgspec
 
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
-from evictd.cli.get import build_document, report_empty, select, warn_about_nodes
+from evictd.cli.get import build_document, report_empty, select
+from evictd.cli.node_warnings import warn_about_nodes
 from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option
 from evictd.cli.resource_selection import (

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 import click
 
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
+from evictd.cli.node_warnings import Results, warn_about_nodes
 from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option, print_notice
 from evictd.cli.resource_selection import (
@@ -20,21 +21,13 @@ from evictd.cli.resource_selection import (
 from evictd.cli.watch import watch
 from evictd.client import Cache
 from evictd.core.errors import PeerError
-from evictd.core.text.formatting import abbreviate
 from evictd.operations.name_lookup import find_one, list_incomplete_nodes, require_complete_list
 from evictd.views.disk.inventory import describe_disks
-from evictd.views.health.node_health import explain_unreachable
-from evictd.views.resources.nodes import list_host_names
 from evictd.views.text.formatting import STRUCTURED, Item, Output, format_document, format_items
 
 UNREADABLE_SHOWN_MAX = 5
 """How many invalid messages are listed individually; the rest are only counted."""
-NODES_SHOWN_MAX = 5
-LAST_REPORTED = KINDS.keys() - {"nodes", "problems", "conditions", EVENTS}
-"""The kinds whose rows look the same after their node has become Unknown."""
 NO_EVENTS = " in this host's event log; `evictd watch events` streams new events from any node"
-
-Results = Sequence[tuple[ResourceSelection, Sequence[Item]]]
 
 
 @click.command("get")
@@ -148,20 +141,6 @@ async def select(bus: BusOptions, cache: Cache, selection: ResourceSelection) ->
                 require_complete_list(name, list_incomplete_nodes(cache))
             find_one(selection.singular, name, items, selection.names_of)
     return [item for item in items if selection.includes(item)]
-
-
-def warn_about_nodes(bus: BusOptions, cache: Cache, results: Results) -> None:
-    """Warn if `--node` names no node, or if some rows come from a node that is Unknown."""
-    if bus.node and bus.node not in list_host_names(cache):
-        print_notice(f"warning: the broker has no node {bus.node}; see `evictd get nodes`")
-
-    shown = {item.cells[0] for one, items in results if one.kind in LAST_REPORTED for item in items}
-    unknown = sorted(node for node in shown if explain_unreachable(cache, node, utc_now()))
-    if unknown:
-        print_notice(
-            "warning: this shows the last reported state of nodes that are Unknown: "
-            f"{abbreviate(unknown, NODES_SHOWN_MAX)}; see `evictd get problems`"
-        )
 
 
 def format_unreadable(cache: Cache) -> Iterator[str]:

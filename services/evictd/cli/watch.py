@@ -8,6 +8,7 @@ import anyio
 import click
 
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
+from evictd.cli.node_warnings import warn_about_nodes
 from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option, print_notice
 from evictd.cli.resource_selection import (
@@ -105,6 +106,9 @@ async def watch(
     async with bus.connect() as cache:
         selection = selections[0].resolve(cache)
         kind = selection.kind
+        existing = filter(selection.includes, KINDS[kind].items(cache, utc_now()))
+        warn_about_nodes(bus, cache, [(selection, list(existing))])
+
         with anyio.move_on_after(bus.timeout if bus.timeout is not None else float("inf")):
             if headers and output in (Output.TABLE, Output.WIDE):
                 head = Item(name="", cells=KINDS[kind].columns, wide=KINDS[kind].wide_columns)

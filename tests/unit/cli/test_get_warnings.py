@@ -1,4 +1,4 @@
-"""What `evictd get` and `evictd describe` say about nodes that are absent or Unknown."""
+"""What `evictd get`, `describe` and `watch` say about nodes that are absent or Unknown."""
 
 from contextlib import asynccontextmanager
 
@@ -9,7 +9,7 @@ from evictd.cli.connection import BusOptions
 from evictd.core.network import bridge_topics
 from evictd_schemas import topics
 
-COMMANDS = ("get", "describe")
+COMMANDS = (("get",), ("describe",), ("watch", "--timeout=0.1"))
 
 
 @pytest.fixture
@@ -34,10 +34,10 @@ def disconnect_bridge(bus):
 @pytest.mark.usefixtures("bus")
 @pytest.mark.parametrize("command", COMMANDS)
 def test_misspelled_node_gets_a_warning(run, command):
-    result = run(command, "evictions", "--node", "egde-7")
+    result = run(*command, "evictions", "--node", "egde-7")
     assert result.exit_code == 0
     assert "warning: the broker has no node egde-7" in result.stderr
-    assert "warning" not in run(command, "evictions", "--node", NODE).stderr
+    assert "warning" not in run(*command, "evictions", "--node", NODE).stderr
 
 
 def test_host_with_only_a_gateway_is_not_reported_as_absent(run, bus):
@@ -49,10 +49,10 @@ def test_host_with_only_a_gateway_is_not_reported_as_absent(run, bus):
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize("kind", ["signals", "workers", "workloads"])
 def test_rows_of_an_unknown_node_get_a_warning(run, bus, command, kind):
-    assert run(command, kind).stderr == ""
+    assert run(*command, kind).stderr == ""
 
     disconnect_bridge(bus)
-    result = run(command, kind)
+    result = run(*command, kind)
     assert result.exit_code == 0
     assert NODE in result.stdout
     assert f"last reported state of nodes that are Unknown: {NODE};" in result.stderr
