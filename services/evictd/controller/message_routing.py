@@ -220,7 +220,9 @@ class TargetIndex:
         return None if known is None else known[1]
 
     def add_request(self, topic: str, key: str, request: EvictionRequest) -> None:
+        """Index a request and its target, so that later messages reach it while it is queued."""
         self.drop_request(topic)
+        self._track_target(key, parse_key(key), present=True)
         self._requests[topic] = (key, request)
         self.budget.charge(topic, _request_size(request))
         self._request_counts[key] += 1

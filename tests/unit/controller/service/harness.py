@@ -4,7 +4,8 @@ Tests act as the collector, requesters and responders.
 """
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -121,6 +122,7 @@ class ControllerHarness:
         self.boot_id: str | None = None
         self.start_count = 0
         self.sequence = 0
+        self._settles = True
         self._task: asyncio.Task[None] | None = None
 
     async def begin(self) -> None:
@@ -222,7 +224,15 @@ class ControllerHarness:
         self.router.publish(topic, payload, retain=True)
         if self._task is not None and topics.matches(self.worker.retain_flag_filter, topic):
             self.worker.observe_retain_flag(topic, payload, is_retained=True)
-        await self.settle()
+        if self._settles:
+            await self.settle()
+
+    @contextmanager
+    def in_one_read(self) -> Iterator[None]:
+        """Deliver the messages of the block before the controller reconciles any of them."""
+        self._settles = False
+        yield
+        self._settles = True
 
     def time(self, seconds: float = 0) -> str:
         moment = START + timedelta(seconds=asyncio.get_running_loop().time() + seconds)

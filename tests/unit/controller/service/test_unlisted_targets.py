@@ -72,6 +72,25 @@ async def test_request_may_overtake_the_observation_of_its_target(
     assert harness.states() == {DEFAULT: "Active"}
 
 
+@pytest.mark.parametrize("earlier", ["no observation", "another pod", "a deleted observation"])
+@pytest.mark.parametrize("fields", [{}, {"intervalSeconds": 60}], ids=["by hand", "collector"])
+async def test_observation_reaches_a_request_that_is_still_queued(
+    harness: ControllerHarness, earlier: str, fields: dict[str, Any]
+) -> None:
+    await harness.start()
+    if earlier != "no observation":
+        await harness.observe(web(uid=OTHER), **fields)
+    if earlier == "a deleted observation":
+        await harness.publish("evictd/v1/edge/observation", None)
+
+    with harness.in_one_read():
+        await harness.request()
+        await harness.observe(web(), **fields)
+    await harness.settle()
+
+    assert harness.states() == {DEFAULT: "Active"}
+
+
 @pytest.mark.parametrize(
     "fields", [{"intervalSeconds": 60}, {"bootId": "boot"}, {"podsComplete": False}]
 )
