@@ -4544,17 +4544,11 @@ components:
       - since
     UnreadyRestart:
       title: UnreadyRestart
-      description: 'A workload that evictd restarted at `time`, and that has not become
-        and stayed ready.
+      description: 'A workload that evictd restarted at `time`, and that has neither
+        become ready nor failed.
 
 
-        `pod` is the instance that was stopped. `failure` is `Crashing`, `Exited`
-        or `Unhealthy`, or
-
-        empty while the workload may still be starting. `recovering` means that it
-        is ready after a
-
-        failure, but has not been so for long enough.'
+        `pod` is the instance that was stopped.'
       type: object
       properties:
         pod:
@@ -4562,12 +4556,6 @@ components:
         time:
           type: string
           format: date-time
-        failure:
-          type: string
-          default: ''
-        recovering:
-          type: boolean
-          default: false
       required:
       - pod
       - time
@@ -4579,7 +4567,7 @@ components:
         or probably did if `likely` is set.\n- `Stop`: evictd stopped it, and meant
         to restore it. The `failure` is then `Removed`, and\n  `projectStopped` means
         that the rest of its project was stopped, as by `compose down`.\n\n`recovering`
-        means that it is ready again, but has not been so for long enough. `runtime`
+        means that it runs again, but has not been ready for long enough. `runtime`
         and\n`runtimeName` are as in its pod, or empty if unknown."
       type: object
       properties:

@@ -50,17 +50,13 @@ class GatewayStatus(Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class UnreadyRestart(Struct, frozen=True, kw_only=True, rename="camel"):
-    """A workload that evictd restarted at `time`, and that has not become and stayed ready.
+    """A workload that evictd restarted at `time`, and that has neither become ready nor failed.
 
-    `pod` is the instance that was stopped. `failure` is `Crashing`, `Exited` or `Unhealthy`, or
-    empty while the workload may still be starting. `recovering` means that it is ready after a
-    failure, but has not been so for long enough.
+    `pod` is the instance that was stopped.
     """
 
     pod: PodReference
     time: Timestamp
-    failure: str = ""
-    recovering: bool = False
 
 
 class WorkerFault(Struct, frozen=True, kw_only=True, rename="camel"):

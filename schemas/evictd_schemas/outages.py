@@ -17,7 +17,7 @@ class Outage(Struct, frozen=True, kw_only=True, rename="camel"):
     - `Stop`: evictd stopped it, and meant to restore it. The `failure` is then `Removed`, and
       `project_stopped` means that the rest of its project was stopped, as by `compose down`.
 
-    `recovering` means that it is ready again, but has not been so for long enough. `runtime` and
+    `recovering` means that it runs again, but has not been ready for long enough. `runtime` and
     `runtime_name` are as in its pod, or empty if unknown.
     """
 

@@ -33,7 +33,7 @@ def test_unresponsive_engine_is_reported(tmp_path: Path) -> None:
             observation = deployment.subscriber.latest(f"{deployment.root}/observation")
     assert output.splitlines()[1].startswith("urgent:      protection degraded")
     assert output.splitlines()[2].lstrip().startswith("docker")
-    assert any(text.startswith("all: docker") for text in status["late"])
+    assert status["health"] == "Degraded"
     assert status["source"] == "bus"
     assert "memory.available" in observation["signals"]
     assert observation["podsComplete"] is False

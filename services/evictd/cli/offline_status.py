@@ -26,10 +26,10 @@ from evictd.eviction_requests.conditions import is_condition_true
 from evictd.host.operator_commands import describe_hold
 from evictd.host.selection.explanation import explain_ranking
 from evictd.infra.runtime_directory import runtime_directory
-from evictd.problems import NodeState, Problem, find_problems
+from evictd.problems import NodeState, Problem, assess_health, find_problems
 from evictd.responder.builtin.policy import outages
-from evictd.views.health.outages import read_outage_state, summarize_restarts
-from evictd.views.predictions.eligibility import collect_label_problems, list_ignored_restarts
+from evictd.views.health.outages import read_outage_state
+from evictd.views.predictions.eligibility import list_ignored_settings
 from evictd.views.reports import history
 from evictd.views.reports.eviction_counts import LAST_DAY, classify_eviction, count_evictions
 from evictd.views.reports.stopped_records import read_stopped_records
@@ -121,7 +121,7 @@ def build_offline_status(
         for name, hold in stored.items()
     )
     workers, followed = tuple(list_live_workers()), read_outage_state(directory)
-    failed = (item for item in outages.list_unready_restarts(followed) if item.failure)
+    problems = _list_problems(observation, outages.list_outages(followed), is_running=bool(workers))
     stops = _infer_stopped(ended, manual, observation, now)
     return NodeStatus(
         node=observation.node,
@@ -131,11 +131,10 @@ def build_offline_status(
         known=is_pressure_known(snapshot.update.pressure),
         conditions=tuple(list_notable_conditions(snapshot.update.pressure)),
         leaving=running,
-        problems=_list_problems(
-            observation, outages.list_outages(followed), is_running=bool(workers)
-        ),
+        problems=problems,
+        health=assess_health(problems).health,
+        notes=(*failing, *sample.silent, *list_ignored_settings(observation)),
         down=tuple(_confirm_stops(stops, directory, is_running=bool(workers))),
-        unready_restarts=summarize_restarts(failed),
         last_day=None if problem else count_evictions(ended, observation.node, now - LAST_DAY),
         holds=tuple(map(str, holds)),
         hold_details=holds,
@@ -145,13 +144,10 @@ def build_offline_status(
         ),
         resources=list_resources(snapshot.rules, observation),
         workers=workers,
-        late=(*describe_stalled_workers(), *failing, *sample.silent),
         evicted=tuple(_summarize_evictions(history.filter_ended_since(ended, now - LAST_DAY)))[
             -EVICTIONS_SHOWN_MAX:
         ],
         journal=problem,
-        ignored_restarts=tuple(list_ignored_restarts(observation)),
-        label_problems=collect_label_problems(observation),
     )
 
 
@@ -162,13 +158,15 @@ def _list_problems(
     pods = filter(is_active, observation.pods or ())
     ready = {qualified_name(pod) for pod in pods if pod.ready and not pod.restarting}
     down = tuple(item for item in stored if qualified_name(item.pod) not in ready)
-    state = NodeState(node=observation.node, time=observation.time, outages=down)
     silence = (
         "evictd runs, but this command cannot connect to its broker"
         if is_running
         else "evictd does not answer"
     )
-    return (*find_problems(structs.replace(state, silence=silence)), *find_problems(state))
+    faults = (silence, *describe_stalled_workers())
+    return find_problems(
+        NodeState(node=observation.node, time=observation.time, outages=down, local_faults=faults)
+    )
 
 
 def _confirm_stops(

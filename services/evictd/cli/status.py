@@ -34,22 +34,22 @@ from evictd.core.text.plain_words import name_participant
 from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.restart_level import describe_stop_signal
 from evictd.host.mode import format_mode
-from evictd.infra.concurrency import in_thread
 from evictd.infra.runtime_directory import runtime_directory
+from evictd.problems import NodeState, assess_health, examine_node
 from evictd.views.configuration.running_configuration import (
     describe_file_state,
     describe_inactive_settings,
     describe_missed_workloads,
     describe_unapplied_changes,
-    list_file_errors,
 )
 from evictd.views.disk.inventory import format_excerpt, list_low_disks
-from evictd.views.health.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
+from evictd.views.health.gateway_health import ABSENT, is_gateway_absent
 from evictd.views.health.node_health import (
     BridgeState,
     list_protecting_workers,
     rule_out_clock_skew,
 )
+from evictd.views.health.problems import read_node_state
 from evictd.views.predictions.freed_resources import format_relief
 from evictd.views.reports.eviction_counts import (
     LAST_DAY,
@@ -82,6 +82,8 @@ REQUEST_NOTES: dict[EvictionKind | None, str] = {
     EvictionKind.REQUESTED_STOP: " (stop on request)",
     EvictionKind.REQUESTED_RESTART: " (restart on request)",
 }
+
+DROPPED_MESSAGES = "the broker has not delivered all retained messages"
 
 NODE_TOPICS: tuple[topics.Topic[Any], ...] = (topics.OBSERVATION, topics.PRESSURE, topics.DECISION)
 """A node is unknown unless it has a message on one of these topics."""
@@ -120,16 +122,13 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
     if not status.forecasts:
         yield _format_next_victim(status)
     yield from _format_recent_evictions(status, now)
-    yield from format_workers(status)
+    yield f"workers:     {_summarize_workers(status)}"
     if status.bridge is not None:
         hint = ", as last reported" if status.unreachable else ""
         if status.bridge is BridgeState.DISCONNECTED:
             hint = "; run `evictd doctor` on the node"
         yield f"bridge:      {status.bridge}{hint}"
-    yield from (f"warning:     {text}" for text in _omit_problems(status.warnings, status))
-    yield from (f"warning:     {sanitize_text(text)}" for text in status.ignored_restarts)
-    for name, problems in status.label_problems.items():
-        yield from (f"warning:     {name}: {sanitize_text(text)}" for text in problems)
+    yield from (f"note:        {sanitize_text(text)}" for text in status.notes)
     yield from format_other_nodes(status.others)
 
 
@@ -178,13 +177,6 @@ def _format_problems(status: NodeStatus, now: datetime) -> Iterator[str]:
         yield f"{problem.severity + ':':{LABEL_WIDTH}}{sanitize_text(problem.message)}{age}"
         for text in filter(None, (problem.detail, problem.remedy)) if problem.is_urgent else ():
             yield " " * LABEL_WIDTH + sanitize_text(text)
-    yield from (f"note:        {sanitize_text(text)}" for text in status.notes)
-
-
-def _omit_problems(texts: Iterable[str], status: NodeStatus) -> Iterator[str]:
-    """Leave out what the list at the top has said."""
-    details = tuple(item.detail for item in status.problems if item.is_urgent and item.detail)
-    return (text for text in texts if not text.endswith(details))
 
 
 def _format_stops(status: NodeStatus, now: datetime) -> Iterator[str]:
@@ -228,15 +220,6 @@ def _format_recent_eviction(entry: RecentEviction, now: datetime) -> str:
     text = f"evicted:     {entry.namespace}/{entry.name} on {entry.node}, {age} ago"
     text += REQUEST_NOTES.get(entry.kind, "")
     return f"{text}: {entry.why}" if entry.why else text
-
-
-def format_workers(status: NodeStatus) -> Iterator[str]:
-    """Yield the status lines for running and missing workers, and their problems."""
-    yield f"workers:     {_summarize_workers(status)}"
-    for text in _omit_problems(status.late, status):
-        yield f"warning:     {text}"
-    if status.missing:
-        yield f"missing:     {format_list(status.missing)}"
 
 
 def _summarize_workers(status: NodeStatus) -> str:
@@ -301,7 +284,7 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
     configuration = select_running_config(file, examined, bus.broker)
     node = bus.node or local_node_name(configuration)
     try:
-        status, is_complete = run_async(_fetch_status(bus, configuration, node, examined))
+        cache = run_async(_fetch_messages(bus, configuration, node))
     except PeerError as error:
         if configuration.node == CENTRAL_NODE:
             raise
@@ -310,29 +293,34 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
         offline = read_offline_status(
             configuration, local_node, find_controller_journal(configuration), utc_now()
         )
-        offline = structs.replace(offline, warnings=describe_file_state(examined))
+        offline = structs.replace(offline, notes=(*offline.notes, *describe_file_state(examined)))
         _print(_with_file_holds(offline, configuration), output)
         sys.exit(error.exit_code)
+
+    is_local = bus.node is None or node == node_name_for_checks(configuration)
+    present = _read_present_state(cache, node, examined if is_local else None)
+    status = build_status(cache, rules_on_bus(cache, configuration, node), present, utc_now())
+    exit_code = assess_health(examine_node(present)).exit_code
+    if bus.node:
+        status = structs.replace(status, others=())
+
     if node == CENTRAL_NODE:
         own = _format_problems(status, utc_now()) if status.problems else ()
         print_result(output, status, *_fit((*own, *format_fleet(status.others))))
-        if check and not is_complete:
-            sys.exit(PeerError.exit_code)
-        if check and (status.has_urgent_problem or any(item.urgent for item in status.others)):
-            sys.exit(HostError.exit_code)
-        return
-    # A worker that is ready on the bus may have stalled since.
-    stalled = tuple(describe_stalled_workers()) if bus.node is None else ()
-    status = structs.replace(status, late=(*status.late, *stalled))
+        if any(item.urgent for item in status.others):
+            exit_code = exit_code or HostError.exit_code
+        sys.exit(exit_code if check else 0)
+
+    if is_local:
+        notes = (*status.notes, *_list_local_notes(cache, node, configuration, examined))
+        status = _with_file_holds(structs.replace(status, notes=notes), configuration)
     evictions = try_read_evictions(find_controller_journal(configuration))
     if any(item.status.node == node for item in evictions):
         counts = count_evictions(evictions, node, utc_now() - LAST_DAY)
         status = structs.replace(status, last_day=counts)
+
     _print(status, output)
-    if status.unreachable or (check and (stalled or not status.known or not is_complete)):
-        sys.exit(PeerError.exit_code)
-    if check and status.has_urgent_problem:
-        sys.exit(HostError.exit_code)
+    sys.exit(exit_code if check or status.unreachable else 0)
 
 
 def _with_file_holds(status: NodeStatus, configuration: Configuration) -> NodeStatus:
@@ -343,14 +331,7 @@ def _with_file_holds(status: NodeStatus, configuration: Configuration) -> NodeSt
     return structs.replace(status, holds=tuple(map(str, holds)), hold_details=holds)
 
 
-async def _fetch_status(
-    bus: BusOptions,
-    configuration: Configuration,
-    node: str,
-    examined: AcceptedConfig | RejectedConfig,
-) -> tuple[NodeStatus, bool]:
-    """Return the node's status, and whether the broker delivered all retained messages."""
-
+async def _fetch_messages(bus: BusOptions, configuration: Configuration, node: str) -> Cache:
     def is_sufficient(cache: Cache) -> bool:
         """Without its own workers, the node may be misspelled or served by another node."""
         return cache.get(topics.OBSERVATION, node) is not None and bool(
@@ -365,39 +346,40 @@ async def _fetch_status(
             raise NotFoundError(describe_unknown_node(cache, node))
 
         await rule_out_clock_skew(cache, node, seconds)
-        status = build_status(cache, rules_on_bus(cache, configuration, node), node, utc_now())
-        if bus.node is None or node == await in_thread(lambda: node_name_for_checks(configuration)):
-            unapplied = await in_thread(
-                lambda: tuple(describe_unapplied_changes(cache, node, examined))
-            )
-            gateway = await in_thread(lambda: _diagnose_gateway(cache, node, examined))
-            stopped = [
-                identify_stopped(entry.place.namespaced_name, entry.message)
-                for entry in cache.objects(topics.STOPPED, node)
-            ]
-            observation = cache.get(topics.OBSERVATION, node)
-            missed = describe_missed_workloads(configuration, observation, stopped)
-            inactive = describe_inactive_settings(configuration, observation)
-            responders = tuple(map(str, responder_warnings(cache, configuration, node)))
-            warnings = (*unapplied, *gateway, *responders, *missed, *inactive)
-            status = _with_file_holds(structs.replace(status, warnings=warnings), configuration)
-        else:
-            warnings = (*list_file_errors(cache, node), *_diagnose_gateway(cache, node, None))
-            status = structs.replace(status, warnings=warnings)
-        return structs.replace(
-            status, others=() if bus.node else status.others
-        ), cache.authoritative
+        return cache
 
 
-def _diagnose_gateway(
+def _read_present_state(
     cache: Cache, node: str, examined: AcceptedConfig | RejectedConfig | None
-) -> tuple[str, ...]:
-    """Say what is wrong with the gateway. `examined` is None for another host's node. Blocks."""
-    workers = [entry.message for entry in cache.objects(topics.WORKER, node)]
+) -> NodeState:
+    """Add what only this command can know. `examined` is None for another host's node."""
     local = examined.loaded.configuration if isinstance(examined, AcceptedConfig) else None
-    if problem := explain_gateway_failure(workers, local):
-        return (problem,)
-    return (str(ABSENT),) if local and local.gateway.enabled and is_gateway_absent(workers) else ()
+    present = read_node_state(cache, node, utc_now(), local)
+
+    faults = [] if cache.authoritative else [DROPPED_MESSAGES]
+    if examined is not None:
+        faults += describe_stalled_workers()
+    return structs.replace(present, local_faults=tuple(faults))
+
+
+def _list_local_notes(
+    cache: Cache, node: str, configuration: Configuration, examined: AcceptedConfig | RejectedConfig
+) -> Iterator[str]:
+    """Compare this host's configuration file with what runs on it."""
+    yield from describe_unapplied_changes(cache, node, examined)
+
+    workers = [entry.message for entry in cache.objects(topics.WORKER, node)]
+    if configuration.gateway.enabled and is_gateway_absent(workers):
+        yield str(ABSENT)
+    yield from map(str, responder_warnings(cache, configuration, node))
+
+    observation = cache.get(topics.OBSERVATION, node)
+    stopped = [
+        identify_stopped(entry.place.namespaced_name, entry.message)
+        for entry in cache.objects(topics.STOPPED, node)
+    ]
+    yield from describe_missed_workloads(configuration, observation, stopped)
+    yield from describe_inactive_settings(configuration, observation)
 
 
 def _print(status: NodeStatus, output: str) -> None:

@@ -6,10 +6,8 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, Unit
 from evictd.operations.operator_commands import HOLD_SECONDS_MAX
-from evictd.problems import Problem
+from evictd.problems import Health, Problem
 from evictd.views.disk.incident import DiskIncident
-from evictd.views.health.displayed_health import DisplayedHealth
-from evictd.views.health.node_health import NodeHealth
 from evictd.views.operator_actions.actions import ForecastActions
 from evictd.views.predictions.next_eviction import NextEviction, NextEvictionBasis
 from evictd.views.reports.eviction_counts import EvictionKind
@@ -72,21 +70,17 @@ class LastEviction(Output, frozen=True, kw_only=True):
 
 
 class NodeSummary(Output, frozen=True, kw_only=True):
-    """A node's health, with the reason in `message` if it is Unknown or Degraded.
+    """A node's health, with the reason in `message` if it is Unknown or a problem is urgent.
 
     `conditions` lists the active pressure conditions. `evictions` counts the running ones.
     `mode` is `observe` while no workload is opted in; requests follow `configuredMode` even then.
     `growing` names the workloads that have a forecast or a suspected leak.
-    `stuck` names those that hang at a limit of their own.
-    `drained` is true while a workload that a drain stopped has not been restored.
-    `recovering` is true while the conditions only await the end of their transition period.
-    `dataDiskLow` is true while a data disk without a threshold is low.
     `problems` are the open problems, the urgent ones first, and `displayedHealth` sums them up.
     `outage` names the workloads that are stopped or down, and is empty if none is.
     """
 
     node: str
-    health: NodeHealth
+    health: Health
     message: str
     conditions: tuple[str, ...]
     mode: str | None
@@ -99,11 +93,7 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     evictions: int
     growing: tuple[str, ...] = ()
     last_eviction: LastEviction | None = None
-    drained: bool = False
-    stuck: tuple[str, ...] = ()
-    recovering: bool = False
-    data_disk_low: bool = False
-    displayed_health: DisplayedHealth = DisplayedHealth.UNKNOWN
+    displayed_health: str = Health.UNKNOWN
     outage: str = ""
     problems: tuple[Problem, ...] = ()
 
@@ -168,6 +158,7 @@ class RankingRow(RankedPod, frozen=True, kw_only=True, rename="camel"):
     restart: str = ""
     part_of_evictd: bool = False
     start_time: Timestamp | None = None
+    label_problems: tuple[str, ...] = ()
 
 
 class Ranking(Output, frozen=True, kw_only=True):
@@ -285,7 +276,6 @@ class FinishedEviction(Output, frozen=True, kw_only=True):
     - `is_process`: the target was one process of the `cause`, which kept running.
     - `kind`: what it counts as, or null unless it has succeeded.
     - `restartFailure`: in words, how the workload failed after its restart; else empty.
-    - `isPreview`: it is a dry run that the dashboard of an earlier release made by itself.
     """
 
     uid: str
@@ -310,7 +300,6 @@ class FinishedEviction(Output, frozen=True, kw_only=True):
     is_process: bool = False
     kind: EvictionKind | None = None
     restart_failure: str = ""
-    is_preview: bool = False
 
 
 class History(Output, frozen=True, kw_only=True):

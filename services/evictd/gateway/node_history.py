@@ -15,7 +15,6 @@ from evictd.core.errors import EvictdError
 from evictd.core.events.definition import event_title, find_definition
 from evictd.core.protocol.annotations import read_annotations
 from evictd.core.protocol.constants import RequestConditionType
-from evictd.core.protocol.older_releases import is_dashboard_preview
 from evictd.core.text.plain_words import describe_interruption, growth_seconds, name_participants
 from evictd.core.workloads.processes import find_process_workload
 from evictd.eviction_requests.conditions import is_condition_true
@@ -102,7 +101,6 @@ class NodeHistory:
             growth_seconds=growth_seconds(reason),
             is_process=find_process_workload(eviction) is not None,
             kind=classify_eviction(eviction),
-            is_preview=is_dashboard_preview(reason),
         )
         # Later revisions lose their requesters as the finished requests are cleared.
         if row.uid not in self._evictions or self._evictions[row.uid].outcome != row.outcome:

@@ -187,8 +187,10 @@ def _get_evicted_uids(state: GatewayState, node: str) -> set[str]:
 
 def _build_status(state: GatewayState, view: Cache, node: str) -> NodeStatus:
     rules, now = state.get_rules(node), datetime.now(UTC)
-    status, evicted = build_status(view, rules, node, now), _get_evicted_uids(state, node)
+    status = build_status(view, rules, state.read_node(node), now)
     status = structs.replace(status, last_day=state.nodes[node].count_last_day(now))
+
+    evicted = _get_evicted_uids(state, node)
     if not evicted:
         return status
     order = (
@@ -231,6 +233,7 @@ def _build_ranking(state: GatewayState, view: Cache, node: str, signal: str | No
             restart=describe_restart(pod, snapshot.state.decision),
             part_of_evictd=pod.managed_by in OWN_COMPONENTS,
             start_time=pod.start_time,
+            label_problems=pod.label_problems,
         )
 
     return Ranking(signal=explanation.signal, items=tuple(map(build_row, (*candidates, *exempt))))

@@ -12,20 +12,21 @@ import structlog
 
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.client import Bus, Change
+from evictd.config import is_owned
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.demo.detection import NodeKind
 from evictd.core.observations import active_conditions
 from evictd.core.protocol.older_releases import read_configured_mode
+from evictd.core.text.redaction import redact
 from evictd.core.workloads.names import qualified_name
 from evictd.gateway.cache import DeferredCache
 from evictd.gateway.models import NodeList, NodeSummary, Signal
 from evictd.gateway.node_history import LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX, NodeHistory
 from evictd.gateway.usage_recorder import UsageRecorder
 from evictd.infra.clock import Clock, SystemClock
-from evictd.problems import Code, NodeState, examine_node
-from evictd.views.health.displayed_health import assess_health, display_health
-from evictd.views.health.node_health import SILENCE_SECONDS_MIN, NodeHealth, observation_age_seconds
+from evictd.problems import Health, NodeState, assess_health, examine_node
+from evictd.views.health.node_health import SILENCE_SECONDS_MIN, observation_age_seconds
 from evictd.views.health.outages import describe_outage
 from evictd.views.health.problems import read_node_state
 from evictd.views.resources.demo_nodes import (
@@ -38,7 +39,6 @@ from evictd.views.resources.workloads import find_evicting_uids
 from evictd_schemas import GrowthForecast, Observation, SuspectedLeak, topics
 from evictd_schemas.configuration import Configuration
 
-DISCONNECTED = "the gateway is not connected to the broker"
 NODES_MAX = 10_000
 """Further nodes are not shown."""
 
@@ -116,34 +116,41 @@ class GatewayState:
             for name, reading in observation.signals.items()
         )
 
+    def describe_disconnection(self) -> str:
+        broker = self.configuration.broker
+        address = f" at {redact(broker)}" if broker and not is_owned(broker) else ""
+        return f"the gateway is not connected to the broker{address}"
+
     def read_node(self, node: str) -> NodeState:
         present = read_node_state(self.cache, node, self.clock.now().utc)
-        is_cut_off = present.silence and not self._is_connected()
-        return structs.replace(
-            present,
-            is_demo=present.is_demo and node != self.local_node,
-            silence=DISCONNECTED if is_cut_off else present.silence,
-        )
+        if node == self.local_node:
+            present = structs.replace(present, is_demo=False)
+        if self._is_connected():
+            return present
+
+        # The workers in the gateway's own process still reach it without the broker.
+        fault = self.describe_disconnection()
+        if present.silence:
+            return structs.replace(present, silence=fault)
+        return structs.replace(present, gateway_faults=(fault, *present.gateway_faults))
 
     def summarize(self, node: str) -> NodeSummary:
         cache, now, present = self.cache, self.clock.now().utc, self.read_node(node)
         observation = cache.get(topics.OBSERVATION, node)
         pressure, decision, stopped = present.pressure, present.decision, present.stopped
         problems = examine_node(present)  # A demo node's health shows its simulated state.
-        health, message = assess_health(problems)
+        assessment = assess_health(problems)
         growing: list[GrowthForecast | SuspectedLeak] = [
             *(item.forecast for item in present.forecasts),
             *(decision.leaks if decision else ()),
         ]
-        stuck = () if decision is None else decision.stuck
-        has_pressure = any(problem.code is Code.PRESSURE for problem in problems)
         simulated_stops = self._count_simulated_stops(node)
         return NodeSummary(
             node=node,
-            health=health,
-            message=message,
+            health=assessment.health,
+            message=assessment.reason,
             conditions=active_conditions(pressure)
-            if pressure and health is NodeHealth.PRESSURE
+            if pressure and assessment.health is not Health.UNKNOWN
             else (),
             mode=None if decision is None else decision.mode,
             configured_mode=None if decision is None else read_configured_mode(decision),
@@ -155,12 +162,8 @@ class GatewayState:
             evictions=len(find_evicting_uids(cache, node)),
             growing=tuple(dict.fromkeys(qualified_name(item.pod) for item in growing)),
             last_eviction=self.nodes[node].last_eviction if node in self.nodes else None,
-            stuck=tuple(qualified_name(item.pod) for item in stuck),
-            drained=any(record.drain for record in stopped.values()),
-            recovering=health is NodeHealth.PRESSURE and not has_pressure,
-            data_disk_low=bool(present.low_data_disks),
-            displayed_health=display_health(problems),
-            outage=describe_outage(problems, stopped),
+            displayed_health=assessment.headline,
+            outage=describe_outage(problems),
             problems=() if present.is_demo else problems,
         )
 

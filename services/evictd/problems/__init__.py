@@ -4,14 +4,25 @@ The workers publish what they know as retained messages, which `NodeState` gathe
 problem is one function of that state, so a problem is open for exactly as long as the state shows
 it. Every client computes the same list for itself, and no worker waits for it.
 
-`status`, `doctor`, the dashboard, the metrics and the notifications only present this list.
+`status`, `doctor`, the dashboard, the metrics and the notifications only present this list, and
+what `assess_health` makes of it.
 """
 
 from evictd.problems import coverage, resources, workers, workloads
+from evictd.problems.health import Health, assess_health
 from evictd.problems.model import Code, Problem, Severity
 from evictd.problems.node_state import NodeState
 
-__all__ = ["Code", "NodeState", "Problem", "Severity", "examine_node", "find_problems"]
+__all__ = [
+    "Code",
+    "Health",
+    "NodeState",
+    "Problem",
+    "Severity",
+    "assess_health",
+    "examine_node",
+    "find_problems",
+]
 
 NODE_CHECKS = (
     resources.find_full_disks,
@@ -25,6 +36,7 @@ NODE_CHECKS = (
     workloads.find_drain,
     workloads.find_stopped_workloads,
     workloads.find_starting_workloads,
+    workloads.find_returned_workloads,
     resources.find_filling_disks,
     resources.find_pressure,
     resources.find_low_data_disks,
@@ -49,7 +61,7 @@ def examine_node(state: NodeState) -> tuple[Problem, ...]:
     """Return what `find_problems` would for a real node. A silent node's messages are outdated."""
     checks = (workers.find_silence,) if state.silence else NODE_CHECKS
     problems: dict[tuple[Code, str, str], Problem] = {}
-    for check in (*checks, *GATEWAY_CHECKS):
+    for check in (workers.find_local_faults, *checks, *GATEWAY_CHECKS):
         for problem in check(state):
             problems.setdefault((problem.code, problem.subject, problem.cause), problem)
     return tuple(sorted(problems.values(), key=lambda problem: not problem.is_urgent))

@@ -52,6 +52,7 @@ class Problem(Struct, frozen=True, kw_only=True, rename="camel"):
     - `subject`: the workload, resource or worker that is affected, or else the node.
     - `since`: its start by the node's clock, or null if the node has not recorded that.
     - `message`: one short sentence. `detail` may add to it, and `remedy` says what ends it.
+      Both can be empty.
     - `cause`: tells problems with the same code and subject apart; empty if there is only one.
     """
 

@@ -22,7 +22,7 @@ class ActiveHold(NamedTuple):
 
 
 class NodeState(Struct, frozen=True, kw_only=True):
-    """A node's retained messages. An older release leaves out what it does not know."""
+    """A node's retained messages."""
 
     node: str
     time: datetime
@@ -31,6 +31,8 @@ class NodeState(Struct, frozen=True, kw_only=True):
     is_demo: bool = False
     silence: str = ""
     """Why the messages do not describe the node any more; empty while they do."""
+    local_faults: tuple[str, ...] = ()
+    """Why a command on the host doubts the messages, such as a worker that has stalled since."""
 
     pressure: Pressure | None = None
     decision: Decision | None = None

@@ -1,7 +1,9 @@
 """The problems of evictd itself: its workers, what they depend on, and its notifications."""
 
 from collections.abc import Iterator
+from datetime import datetime
 
+from evictd.core import structs
 from evictd.problems.model import Code, Problem
 from evictd.problems.node_state import NodeState
 from evictd_schemas.topics import Role
@@ -13,14 +15,12 @@ DIAGNOSE = "run `evictd doctor` on the node, and check evictd's log"
 
 
 def find_silence(state: NodeState) -> Iterator[Problem]:
-    yield Problem(
-        code=Code.SILENT,
-        subject=state.node,
-        since=state.pressure.time if state.pressure else None,
-        message="the host may be unprotected",
-        detail=state.silence,
-        remedy=f"start evictd if it is stopped; otherwise {DIAGNOSE}",
-    )
+    yield _describe_silence(state, state.silence, state.pressure.time if state.pressure else None)
+
+
+def find_local_faults(state: NodeState) -> Iterator[Problem]:
+    for fault in state.local_faults:
+        yield structs.replace(_describe_silence(state, fault, None), cause=fault)
 
 
 def find_offline_workers(state: NodeState) -> Iterator[Problem]:
@@ -63,19 +63,16 @@ def find_broken_bridge(state: NodeState) -> Iterator[Problem]:
 
 
 def find_gateway_faults(state: NodeState) -> Iterator[Problem]:
-    """Yield what no other worker reports. The gateway alone reads some of the files."""
-    reported = (state.silence, *(worker.message for worker in state.workers))
     for fault in state.gateway_faults:
-        if not any(fault in text for text in reported):
-            yield Problem(
-                code=Code.GATEWAY_FAULT,
-                subject=Role.GATEWAY.value,
-                since=None,
-                message="monitoring degraded",
-                detail=fault,
-                remedy=DIAGNOSE,
-                cause=fault,
-            )
+        yield Problem(
+            code=Code.GATEWAY_FAULT,
+            subject=Role.GATEWAY.value,
+            since=None,
+            message="monitoring degraded",
+            detail=fault,
+            remedy=DIAGNOSE,
+            cause=fault,
+        )
 
 
 def find_failing_notifications(state: NodeState) -> Iterator[Problem]:
@@ -90,3 +87,14 @@ def find_failing_notifications(state: NodeState) -> Iterator[Problem]:
                 remedy="check the service with `evictd notify test`; "
                 "after correcting the URL, run `evictd reload`",
             )
+
+
+def _describe_silence(state: NodeState, reason: str, since: datetime | None) -> Problem:
+    return Problem(
+        code=Code.SILENT,
+        subject=state.node,
+        since=since,
+        message="the host may be unprotected",
+        detail=reason,
+        remedy=f"start evictd if it is stopped; otherwise {DIAGNOSE}",
+    )

@@ -17,7 +17,7 @@ from evictd.core.text.reclaim_descriptions import INSPECT_ADVICE
 from evictd.core.text.restore_outlook import UNSTARTABLE_RUNTIMES, suggest_restore
 from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.outages import OutageCause
+from evictd.core.workloads.outages import OutageCause, OutageFailure
 from evictd.core.workloads.policy import RestorePolicy, is_auto_restorable
 from evictd.core.workloads.restore_waits import is_left_by_operator
 from evictd.host.restore.orders import STILL_STOPPED_SECONDS
@@ -55,13 +55,21 @@ def find_failed_starts(state: NodeState) -> Iterator[Problem]:
 
 def find_killed_services(state: NodeState) -> Iterator[Problem]:
     for name, outage in _list_outages(state, OutageCause.OOM_KILL):
+        if outage.failure == OutageFailure.EXITED:
+            predicate, detail = "is down", "it has not returned by itself"
+            remedy = f"start it{_suggest_command(outage, 'start')}"
+        else:
+            predicate = FAILURE_PHRASES.get(outage.failure, "is not ready")
+            detail = RECOVERING if outage.recovering else "it has been started again"
+            remedy = f"check its log{_suggest_command(outage, 'logs')}"
+
         yield Problem(
             code=Code.KILLED,
             subject=name,
             since=outage.time,
-            message=f"{name} is down since the kernel {'probably ' * outage.likely}killed it",
-            detail=RECOVERING if outage.recovering else "it has not returned by itself",
-            remedy=f"start it{_suggest_command(outage, 'start')}; {_suggest_forget(name)}",
+            message=f"{name} {predicate} since the kernel {'probably ' * outage.likely}killed it",
+            detail=detail,
+            remedy=f"{remedy}; {_suggest_forget(name)}",
         )
 
 
@@ -167,15 +175,29 @@ def find_stopped_workloads(state: NodeState) -> Iterator[Problem]:
 
 def find_starting_workloads(state: NodeState) -> Iterator[Problem]:
     for restart in state.unready_restarts:
-        if not restart.failure:
-            yield Problem(
-                code=Code.STARTING,
-                subject=qualified_name(restart.pod),
-                severity=Severity.ROUTINE,
-                since=restart.time,
-                message=f"{qualified_name(restart.pod)} is not ready yet after its restart",
-                remedy="wait for it to become ready",
-            )
+        name = qualified_name(restart.pod)
+        yield Problem(
+            code=Code.STARTING,
+            subject=name,
+            severity=Severity.ROUTINE,
+            since=restart.time,
+            message=f"{name} is not ready yet after its restart",
+            remedy="wait for it to become ready",
+        )
+
+
+def find_returned_workloads(state: NodeState) -> Iterator[Problem]:
+    for outage in filter(_has_returned, state.outages):
+        name = qualified_name(outage.pod)
+        yield Problem(
+            code=Code.STARTING,
+            subject=name,
+            severity=Severity.ROUTINE,
+            since=None,
+            message=f"{name} is running again",
+            detail="evictd checks that it stays up",
+            remedy="",
+        )
 
 
 def _describe_stop(state: NodeState, name: str, record: Stopped) -> tuple[Problem, bool]:
@@ -221,8 +243,15 @@ def _make_urgent(stop: Problem, cause: StopCause, predicate: str) -> Problem:
     return structs.replace(stop, severity=Severity.URGENT, cause=cause, message=message)
 
 
+def _has_returned(outage: Outage) -> bool:
+    """A crash loop stays urgent between its crashes, so that it is one problem."""
+    return outage.recovering and outage.failure != OutageFailure.CRASHING
+
+
 def _list_outages(state: NodeState, cause: OutageCause) -> Iterator[tuple[str, Outage]]:
-    return ((qualified_name(item.pod), item) for item in state.outages if item.cause == cause)
+    for outage in state.outages:
+        if outage.cause == cause and not _has_returned(outage):
+            yield qualified_name(outage.pod), outage
 
 
 def _suggest_command(outage: Outage, verb: str) -> str:

@@ -3,7 +3,7 @@
 The field names of these structs are the keys of `evictd status -o json` and must not change.
 """
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 from fnmatch import fnmatchcase
 
@@ -32,22 +32,19 @@ from evictd.eviction_requests.responders import active_responder
 from evictd.host.disk.selection import stops_only_writer
 from evictd.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.host.state import EvictorState
-from evictd.problems import Problem, find_problems
+from evictd.problems import Health, NodeState, Problem, assess_health, examine_node, find_problems
 from evictd.problems.coverage import COVER_SERVICES, describe_unlisted, list_unlisted_services
-from evictd.views.configuration.running_configuration import omit_file_error
 from evictd.views.disk.inventory import DiskExcerpt, list_excerpts
 from evictd.views.health.gateway_health import is_gateway_working
 from evictd.views.health.node_health import (
-    REQUIRED_ROLES,
     BridgeState,
     explain_unreachable,
     get_bridge_state,
     get_current_pressure,
     list_protecting_workers,
 )
-from evictd.views.health.outages import RestartSummary, summarize_restarts
 from evictd.views.health.problems import read_node_state
-from evictd.views.predictions.eligibility import collect_label_problems, list_ignored_restarts
+from evictd.views.predictions.eligibility import list_ignored_settings
 from evictd.views.predictions.forecasts import DescribedForecast
 from evictd.views.predictions.node_snapshot import recover_snapshot
 from evictd.views.predictions.ranking import explain_only_as_cause
@@ -79,8 +76,7 @@ from evictd_schemas import (
     WorkerStatus,
     topics,
 )
-from evictd_schemas.relief import StuckWorkload
-from evictd_schemas.topics import ALL, Role
+from evictd_schemas.topics import Role
 
 LAG_WARNING_SECONDS = 1.0
 """Delays of the event loop, broker or a data source are reported above this duration."""
@@ -173,7 +169,8 @@ class Availability(Struct, frozen=True, kw_only=True):
 class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     """Everything that `evictd status` reports about a node.
 
-    - `problems`: the open problems, the urgent ones first. `notes` affect nothing.
+    - `problems`: the open problems, the urgent ones first. `health` sums them up.
+    - `notes`: what deserves a look, but affects neither the health nor the exit code.
     - `source`: `bus`, or `machine` if the broker is unreachable and the host was sampled.
     - `known`: whether the node's pressure has been evaluated.
     - `unreachable`: why the node counts as silent or disconnected, or empty. If set, the other
@@ -181,15 +178,12 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `leaving`, `down`: running evictions, and workloads stopped by evictd.
     - `simulated_stops`: the pods that a demo node has pretended to stop.
     - `holds`: descriptions of the active operator holds. `hold_details` has their parts.
-    - `workers`, `late`, `missing`: ready workers, worker problems and absent workers.
+    - `workers`: the workers that are ready.
     - `served_by`: the nodes whose workers manage this one, if it has none of its own.
     - `shortfall`, `reliefs`: what evictions must free for `signal`, and what recent ones freed.
     - `resources`: the available memory, swap and disk space.
     - `leaks`: the suspected leaks.
-    - `stuck`: the workloads that hang at a limit of their own.
     - `forecasts`: what the present growth will lead to, soonest first. `next` ignores growth.
-    - `ignored_restarts`: a message for each `restartAbove` that has no effect.
-    - `label_problems`: the rejected labels and annotations of each workload that has any.
     - `runs_gateway`: whether a gateway works, in its own process or beside the other workers.
     - `steered`: the causes whose OOM score is raised.
     - `oom_kills`: the last day's latest kernel kill of each workload.
@@ -198,13 +192,13 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `journal`: why the journal could not be read, or empty.
     - `configured_mode`: the evictor's setting, if known. `mode` is lower without candidates.
     - `only_as_cause`: the workloads that are evicted only if they cause the pressure.
-    - `unready_restarts`: the workloads that evictd has restarted, and that are not ready.
     - `last_day`: the successful evictions of the last 24 hours, or None without a record of them.
     """
 
     node: str
     source: str
     mode: str
+    health: Health = Health.UNKNOWN
     observed: datetime | None = None
     known: bool = True
     conditions: tuple[ConditionSummary, ...] = ()
@@ -217,12 +211,9 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     next: NextVictim | None = None
     workers: tuple[str, ...] = ()
     served_by: tuple[str, ...] = ()
-    late: tuple[str, ...] = ()
-    missing: tuple[str, ...] = ()
     evicted: tuple[RecentEviction, ...] = ()
     journal: str = ""
     others: tuple[OtherNode, ...] = ()
-    warnings: tuple[str, ...] = ()
     signal: str | None = None
     shortfall: Shortfall | None = None
     reliefs: tuple[Relief, ...] = ()
@@ -230,45 +221,41 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     bridge: BridgeState | None = None
     leaks: tuple[SuspectedLeak, ...] = ()
     resources: tuple[Availability, ...] = ()
-    stuck: tuple[StuckWorkload, ...] = ()
     steered: tuple[Cause, ...] = ()
     oom_kills: tuple[OomKill, ...] = ()
     forecasts: tuple[DescribedForecast, ...] = ()
-    ignored_restarts: tuple[str, ...] = ()
     runs_gateway: bool = False
-    label_problems: dict[str, tuple[str, ...]] = {}
     disk: tuple[DiskExcerpt, ...] = ()
     configured_mode: str | None = None
     only_as_cause: tuple[str, ...] = ()
-    unready_restarts: tuple[RestartSummary, ...] = ()
     last_day: EvictionCounts | None = None
     problems: tuple[Problem, ...] = ()
     notes: tuple[str, ...] = ()
 
-    @property
-    def has_urgent_problem(self) -> bool:
-        return any(problem.is_urgent for problem in self.problems)
 
-
-def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeStatus:
-    """Build a node's status from the retained messages on the bus."""
+def build_status(cache: Cache, rules: Rules, present: NodeState, now: datetime) -> NodeStatus:
+    """Build a node's status from its present state and its other retained messages."""
+    node = present.node
     pressure = get_current_pressure(cache, node, now)
     decision = cache.get(topics.DECISION, node)
     observation = cache.get(topics.OBSERVATION, node)
     statuses = list_protecting_workers(cache, node)
-    names = {status.worker for status in statuses}
     running = tuple(_list_running_evictions(cache, node))
     ready = [status.worker for status in statuses if status.status == PresenceStatus.READY]
     own_process = cache.get(topics.WORKER, node, worker=Role.GATEWAY)
     gateway = [own_process.worker] if own_process and is_gateway_working(own_process) else []
     ranking = get_ranking(cache, rules, node, now)
     holds = summarize_holds(cache, node, now)
-    present = read_node_state(cache, node, now)
-    unlisted = list_unlisted_services(present)
+
+    notes = [*list_ignored_settings(observation, decision), *describe_delays(present.workers)]
+    if unlisted := list_unlisted_services(present):
+        notes.insert(0, f"{describe_unlisted(unlisted)}; {COVER_SERVICES}")
+
     return NodeStatus(
         node=node,
         problems=find_problems(present),
-        notes=(f"{describe_unlisted(unlisted)}; {COVER_SERVICES}",) if unlisted else (),
+        health=assess_health(examine_node(present)).health,
+        notes=tuple(notes),
         source="bus",
         mode=decision.mode if decision is not None else rules.mode,
         configured_mode=None if decision is None else read_configured_mode(decision),
@@ -278,7 +265,6 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         leaving=running,
         down=tuple(_list_stopped(cache, node, now)),
         simulated_stops=list_simulated_stops(cache, node),
-        unready_restarts=summarize_restarts(present.unready_restarts),
         drained=_summarize_drain(cache, node),
         holds=tuple(map(str, holds)),
         hold_details=holds,
@@ -289,10 +275,6 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         resources=list_resources(rules, observation),
         workers=tuple(sorted((*ready, *gateway))),
         served_by=() if statuses else tuple(list_serving_nodes(cache, node)),
-        late=tuple(describe_worker_problems([*map(omit_file_error, statuses)])),
-        missing=()
-        if ALL in names or not names
-        else tuple(role.value for role in REQUIRED_ROLES if role not in names),
         others=tuple(list_other_nodes(cache, node, now)),
         unreachable=explain_unreachable(cache, node, now),
         bridge=get_bridge_state(cache, node),
@@ -300,12 +282,9 @@ def build_status(cache: Cache, rules: Rules, node: str, now: datetime) -> NodeSt
         shortfall=None if decision is None else decision.shortfall,
         reliefs=() if decision is None else decision.reliefs,
         leaks=() if decision is None else decision.leaks,
-        stuck=() if decision is None else decision.stuck,
         steered=() if decision is None else decision.steered,
         oom_kills=() if observation is None else observation.oom_kills,
         forecasts=present.forecasts,
-        ignored_restarts=tuple(list_ignored_restarts(observation, decision)),
-        label_problems=collect_label_problems(observation),
         runs_gateway=bool(gateway) or any(map(is_gateway_working, statuses)),
         disk=tuple(list_excerpts(cache.get(topics.DISK, node), pressure, decision)),
     )
@@ -452,20 +431,9 @@ def filter_eligible(order: tuple[RankedPod, ...], *, spared: bool) -> tuple[Rank
     return tuple(row for row in order if row.verdict == Verdict.VICTIM or not spared)
 
 
-def describe_worker_problems(statuses: Collection[WorkerStatus]) -> Iterator[str]:
-    """Yield a message for each worker that is not ready or is delayed, and for each error."""
+def describe_delays(statuses: Iterable[WorkerStatus]) -> Iterator[str]:
+    """Yield a note for each delay that a worker reports."""
     for status in statuses:
-        if status.status != PresenceStatus.READY:
-            process = "evictd" if status.worker == ALL else status.worker
-            yield f"{process} is {status.status}: {status.message}".removesuffix(": ")
-            continue
-        affected = [
-            other.worker
-            for other in statuses
-            if (other.status, other.message) == (status.status, status.message)
-        ]
-        if status.message and status.worker == affected[0]:
-            yield f"{', '.join(affected)}: {status.message}"
         for name, seconds in sorted(status.lag.items()):
             text = _describe_lag(name, seconds)
             if seconds > LAG_WARNING_SECONDS and text:

@@ -324,7 +324,7 @@ def test_host_points_to_the_eviction_of_the_readme(page: Page, evictd: WorkerPro
 
 def test_node_with_a_stuck_workload_is_not_healthy(page: Page, evictd: WorkerProcesses) -> None:
     def add_stuck(detail: Json) -> None:
-        detail["summary"].update(stuck=["shop/api"], displayedHealth="Workload stuck")
+        detail["summary"].update(health="Degraded", displayedHealth="Workload stuck")
         add_problem(detail, "shop/api hangs at its memory limit", severity="urgent")
 
     observe(evictd, make_pod("api", 450))

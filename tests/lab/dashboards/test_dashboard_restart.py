@@ -241,7 +241,7 @@ def test_failed_restarts_are_named_until_they_are_resolved(
         node.until("three have failed", lambda: len(node.subscriber.events("RestartFailed")) > 2)
         expect(health).to_contain_text("Restart failed")
         expect(phone.locator(".outage")).to_contain_text(
-            re.compile(r"and bad/\w+ did not become ready .* bad/slow is not ready yet")
+            re.compile(r"(bad/\w+ [\w ]+ after its restart\. ){3}And 1 more\.")
         )
         look(phone, "restart-failed")
         expect(panel(phone, "History").get_by_text("Restart failed")).to_have_count(3)

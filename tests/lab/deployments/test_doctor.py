@@ -168,7 +168,7 @@ def test_doctor_and_status_report_a_hung_engine_promptly(
         os.kill(process, signal.SIGCONT)
     assert time.monotonic() - began < HUNG_SECONDS_MAX
     assert "is not responding: no response within 5 s" in findings
-    assert "warning:     docker is not responding" in status
+    assert "note:        docker is not responding" in status
     assert "conditions:  " in status
 
 

@@ -10,6 +10,7 @@ from tests.unit.views.bus import MIB, NODE, NOW, FakeBus, ago
 from evictd.app.host_sample import HostSample
 from evictd.cli import offline_status, status
 from evictd.config import rules_of
+from evictd.views.health.problems import read_node_state
 from evictd.views.status import NodeStatus, build_status
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration
@@ -22,8 +23,9 @@ def screen(bus: FakeBus) -> list[str]:
     return [*status.format_status(node_status(bus), NOW)]
 
 
-def node_status(bus: FakeBus) -> NodeStatus:
-    return build_status(bus.cache, rules_of(CONFIGURATION, NODE), NODE, NOW)
+def node_status(bus: FakeBus, configuration: Configuration = CONFIGURATION) -> NodeStatus:
+    rules = rules_of(configuration, NODE)
+    return build_status(bus.cache, rules, read_node_state(bus.cache, NODE, NOW), NOW)
 
 
 def sample(*pods: dict[str, Any], complete: bool = True, **found: Any) -> HostSample:

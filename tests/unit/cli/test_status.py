@@ -27,14 +27,14 @@ from tests.unit.views.bus import (
 )
 
 from evictd.cli import offline_status, status
-from evictd.config import load_text, rules_of
+from evictd.config import load_text
 from evictd.core.errors import HostError, PeerError
 from evictd.infra.clock import SystemClock
 from evictd.infra.journal.store import Store
 from evictd.infra.worker.health import Liveness
 from evictd.responder.builtin.policy.state import StopState
 from evictd.views.configuration.running_configuration import describe_inactive_settings
-from evictd.views.status import NodeStatus, build_status, list_other_nodes
+from evictd.views.status import NodeStatus, list_other_nodes
 from evictd_schemas import Observation, Pod, topics
 from evictd_schemas.configuration import Configuration, Signals
 
@@ -85,8 +85,9 @@ def test_what_is_down_comes_first() -> None:
     bus = FakeBus()
     bus.observe(pod("web"))
     bus.publish_pressure("False")
-    restart = {"pod": pod("web"), "time": "2026-11-30T08:09:30Z", "failure": "Crashing"}
-    worker = {"worker": "all", "status": "ready", "unreadyRestarts": [restart]}
+    times = {"time": ago(30), "since": ago(30)}
+    restart = {"pod": pod("web"), "cause": "Start", "failure": "Crashing", **times}
+    worker = {"worker": "all", "status": "ready", "outages": [restart]}
     bus.publish(topics.WORKER, worker, worker="all")
     bus.publish(topics.STOPPED, {"uid": "1", "time": restart["time"]}, namespace="shop", name="db")
     assert screen(bus)[1:7] == [
@@ -120,21 +121,21 @@ def test_forecast_replaces_the_next_victim_until_its_eviction_begins() -> None:
     assert node_status(bus).forecasts == ()
 
 
-def test_ignored_restart_level_is_a_warning() -> None:
+def test_ignored_restart_level_is_a_note() -> None:
     bus = FakeBus()
     bus.observe(pod("web", restartAbove="100Mi"), pod("api", EVICTION, restartAbove="80%"))
     bus.decide(raisedRestartLevels={WEB: 220 * MIB})
-    web, api = (line for line in screen(bus) if line.startswith("warning:"))
+    web, api = (line for line in screen(bus) if line.startswith("note:"))
     assert "shop/web: restartAbove 100Mi is ignored: it needs more" in web
     assert "may use 220Mi" in web
     assert "shop/api: restartAbove 80% is ignored: it has no memory limit" in api
 
 
-def test_rejected_label_is_a_warning() -> None:
+def test_rejected_label_is_a_note() -> None:
     bus = FakeBus()
     bus.observe(pod("web", labelProblems=["unknown label evictd.\x1b"]), pod("api", EVICTION))
-    assert [line for line in screen(bus) if line.startswith("warning:")] == [
-        "warning:     shop/web: unknown label evictd.\\x1b"
+    assert [line for line in screen(bus) if line.startswith("note:")] == [
+        "note:        shop/web: unknown label evictd.\\x1b"
     ]
 
 
@@ -198,12 +199,15 @@ def test_missing_lost_and_late_workers_are_listed() -> None:
         "message": "journal write failed",
     }
     bus.publish(topics.WORKER, behind, worker="controller")
-    assert screen(bus)[-5:] == [
+    bus.publish_pressure("False")
+    assert [problem.detail for problem in node_status(bus).problems] == [
+        "the responder is not connected to the broker",
+        "the evictor is not connected to the broker",
+        "journal write failed",
+    ]
+    assert screen(bus)[-2:] == [
         "workers:     collector, controller, evaluator",
-        "warning:     controller: journal write failed",
-        "warning:     evaluator: event loop lagged by 4.5 s",
-        "warning:     responder is lost",
-        "missing:     evictor",
+        "note:        evaluator: event loop lagged by 4.5 s",
     ]
 
 
@@ -213,8 +217,7 @@ def test_node_without_workers_shows_the_serving_node() -> None:
     bus.publish(topics.WORKER, serving, node="edge-1", worker="all")
     bus.publish(topics.WORKER, {**serving, "serves": ["far"]}, node="far", worker="all")
     bus.publish(topics.WORKER, {**serving, "status": "lost"}, node="edge-2", worker="all")
-    (line,) = status.format_workers(node_status(bus))
-    assert line == "workers:     managed by evictd on node edge-1"
+    assert "workers:     managed by evictd on node edge-1" in screen(bus)
 
 
 def test_other_nodes_are_listed_up_to_a_limit() -> None:
@@ -240,18 +243,18 @@ def test_offline_status_uses_journal_heartbeats_and_sample(host_root: Path) -> N
     lines = offline_screen(path, sample(pod("cache", stats=used)))
     assert lines[0] == f"{NODE}: mode observe, observed 0s ago"
     assert lines[1] == "urgent:      the host may be unprotected"
-    assert lines[4] == (
+    assert lines[5].lstrip().startswith("evictor has written no heartbeat for 1")
+    assert lines[7] == (
         f"stopped:     shop/web for 20s, low memory.available; will be restored {AUTOMATIC}"
     )
-    assert lines[-6:-1] == [
+    assert lines[-5:] == [
         f"evicting:    shop/web: {DRAIN} is active, deadline in 115s (from the journal)",
-        lines[-5],
+        lines[-4],
         "last 24h:    1 automatic eviction",
         f"evicted:     shop/web on {NODE}, 20s ago: node maintenance",
         "workers:     controller (alive)",
     ]
-    assert lines[-1].startswith("warning:     evictor has written no heartbeat for 1")
-    assert lines[-5].startswith("next:        shop/cache (nothing is stopped in mode observe): ")
+    assert lines[-4].startswith("next:        shop/cache (nothing is stopped in mode observe): ")
 
 
 def test_offline_restore_policy_comes_from_the_responder_journal(
@@ -294,11 +297,11 @@ def test_offline_possibly_running_workload_is_not_listed_as_stopped(host_root: P
         assert "stopped:     none" in offline_screen(path, host_sample)
 
 
-def test_offline_failing_sources_are_listed_as_late(host_root: Path) -> None:
+def test_offline_failing_sources_are_listed(host_root: Path) -> None:
     host_sample = sample(failures={"systemd": "refused"}, silent=("docker does not answer",))
     assert offline_screen(host_root / "none", host_sample)[-2:] == [
-        "warning:     systemd: refused",
-        "warning:     docker does not answer",
+        "note:        systemd: refused",
+        "note:        docker does not answer",
     ]
 
 
@@ -311,10 +314,8 @@ def test_unreadable_journal_does_not_hide_workers(text: bytes, host_root: Path) 
     lines = offline_screen(path)
     reported = next((line for line in lines if line.startswith("journal: ")), "")
     assert bool(text) == (f"{path} cannot be read" in reported)
-    assert lines[-2:] == [
-        "workers:     evictor (alive)",
-        f"warning:     responder: {host_root}/run/responder.alive cannot be read",
-    ]
+    assert lines[-1] == "workers:     evictor (alive)"
+    assert lines[5].lstrip() == f"responder: {host_root}/run/responder.alive cannot be read"
 
 
 @pytest.mark.parametrize("text", ["{", '{"port": []}', '["port"]', '{"port": null}'])
@@ -357,15 +358,15 @@ def test_unencodable_characters_are_escaped(
     assert "/nowhere/\\u2026" in result.stdout
 
 
-def test_unresponsive_source_is_listed_as_late(host_root: Path) -> None:
+def test_unresponsive_source_is_listed(host_root: Path) -> None:
     bus = FakeBus()
     lag = {"collector docker waiting": 12.5, "collector workload storage waiting": 90.0}
     status = {"worker": "all", "status": "ready", "lag": {**lag, "broker": 0.01, "looks": 400}}
     bus.publish(topics.WORKER, status, worker="all")
-    assert node_status(bus).late == ("all: docker had not answered for 12.5 s",)
+    assert node_status(bus).notes == ("all: docker had not answered for 12.5 s",)
     updated = {**status, "epoch": 2, "message": "docker does not answer"}
     bus.publish(topics.WORKER, updated, worker="all")
-    assert node_status(bus).late[0] == "all: docker does not answer"
+    assert node_status(bus).problems[0].detail.endswith("; docker does not answer")
 
 
 def test_old_evictions_are_omitted(host_root: Path) -> None:
@@ -407,8 +408,8 @@ def test_killed_worker_is_not_alive_despite_a_recent_heartbeat(
         assert "workers:     evictor (alive)" in offline_screen(host_root / "none")
     liveness._locks["evictor"].close()  # as the kernel does for a killed process
     lines = offline_screen(host_root / "none")
-    assert lines[-2].startswith("workers:     none running")
-    assert lines[-1] == "warning:     evictor has exited without shutting down"
+    assert lines[-1].startswith("workers:     none running")
+    assert lines[5].lstrip() == "evictor has exited without shutting down"
     assert offline_run("health").exit_code == HostError.exit_code
 
 
@@ -463,7 +464,7 @@ def test_workload_behind_a_protected_proxy_is_evictable_as_the_cause(host_root: 
     bus.publish_pressure("False")
     expected = "next:        only a workload that causes the pressure; see `evictd rank`"
     for reported in (
-        build_status(bus.cache, rules_of(configuration, NODE), NODE, NOW),
+        node_status(bus, configuration),
         offline_status.build_offline_status(configuration, sample(*pods), host_root / "none", NOW),
     ):
         assert reported.only_as_cause == ("shop/web",)
@@ -475,8 +476,8 @@ def test_last_resort_reaches_an_unlisted_workload(setting: str, names: tuple[str
     bus = FakeBus()
     bus.observe({**pod("web"), "labelled": False}, memory_available=(400 * MIB, 4096 * MIB))
     bus.publish_pressure("False")
-    rules = rules_of(load_text(f"lastResort: {setting}", "f").configuration, NODE)
-    assert build_status(bus.cache, rules, NODE, NOW).only_as_cause == names
+    configuration = load_text(f"lastResort: {setting}", "f").configuration
+    assert node_status(bus, configuration).only_as_cause == names
 
 
 def test_settings_that_cannot_act_are_named() -> None:

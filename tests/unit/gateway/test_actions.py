@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 from tests.unit.gateway.conftest import BEARER, NODE_URL, TOKEN, RunningGateway, StartGateway
-from tests.unit.views.bus import FORECAST, MIB, NODE, WEB, ago, pod
+from tests.unit.views.bus import FORECAST, MIB, WEB, ago, pod
 
 from evictd_schemas import topics
 
@@ -141,24 +141,24 @@ async def test_invalid_preview_is_an_error(
     assert (await gateway.call(f"{NODE_URL}/preview?{query}"))[0] == status
 
 
-async def test_node_with_a_workload_down_is_not_shown_as_healthy(gateway: RunningGateway) -> None:
+async def test_summary_names_what_is_down(gateway: RunningGateway) -> None:
     async def summarize() -> tuple[str, str]:
         summary = (await gateway.call(NODE_URL))[1]["summary"]
-        assert (summary["node"], summary["health"]) == (NODE, "Healthy")
         return summary["displayedHealth"], summary["outage"]
 
-    def report(failure: str) -> None:
-        restart = {"pod": pod("web", WEB), "time": ago(5), "failure": failure}
-        gateway.bus.publish(topics.WORKER, WORKER | {"unreadyRestarts": [restart]}, worker="all")
-
     assert await summarize() == ("Healthy", "")
-    report("")
+
+    restart = {"pod": pod("web", WEB), "time": ago(5)}
+    gateway.bus.publish(topics.WORKER, WORKER | {"unreadyRestarts": [restart]}, worker="all")
     starting = "shop/web is not ready yet after its restart."
     assert await summarize() == ("Workload starting", starting)
+
     for name in "abcd":
         stop(gateway, name)
-    stopped = "shop/a, shop/b and 2 more are stopped."
-    assert await summarize() == ("Workload stopped", f"{stopped} {starting}")
-    report("Exited")
-    failed = "shop/web did not become ready after its restart."
-    assert await summarize() == ("Restart failed", f"{failed} {stopped}")
+    stopped = "shop/a is stopped. shop/b is stopped."
+    assert await summarize() == ("Workload stopped", f"{stopped} shop/c is stopped. And 2 more.")
+
+    outage = restart | {"cause": "Start", "failure": "Exited", "since": ago(5)}
+    gateway.bus.publish(topics.WORKER, WORKER | {"outages": [outage]}, worker="all")
+    failed = "shop/web has exited after its restart."
+    assert await summarize() == ("Restart failed", f"{failed} {stopped} And 2 more.")

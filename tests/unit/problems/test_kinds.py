@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from tests.unit.evictor.harnesses.restore import restore_harness
 from tests.unit.problems.examples import EARLIER, HOLD, REFUSAL, STATES, concern, node, stopped
-from tests.unit.views.bus import NODE, NOW, FakeBus, ago
+from tests.unit.views.bus import NODE, NOW, FakeBus
 
 from evictd.core import structs
 from evictd.core.signals.data_disks import name_disk
@@ -82,17 +82,32 @@ def test_silent_node_is_only_unknown():
     assert [problem.code for problem in find_problems(state)] == [Code.SILENT]
 
 
-def test_older_release_keeps_its_failed_restart():
-    bus, pod = FakeBus(), {"namespace": "shop", "name": "api", "uid": "1"}
-    restarts = [{"pod": pod, "time": ago(60), "failure": "Exited"}]
-    bus.publish_pressure("False")
-    bus.publish(
-        topics.WORKER,
-        {"worker": "all", "status": "ready", "unreadyRestarts": restarts},
-        worker="all",
-    )
-    (row,) = list_problems(bus.cache, NOW)
-    assert row.cells[:4] == (NODE, "shop/api", "StartFailed", "urgent")
+def change_outage(name, **fields):
+    (outage,) = STATES[name].outages
+    (problem,) = find_problems(node(outages=(structs.replace(outage, **fields),)))
+    return problem
+
+
+@pytest.mark.parametrize("name", ["kernel kill", "crash after a start"])
+@pytest.mark.parametrize("failure", ["Exited", "Unhealthy"])
+def test_workload_that_runs_again_is_routine_and_has_no_remedy(name, failure):
+    problem = change_outage(name, failure=failure, recovering=True)
+    assert (problem.code, problem.is_urgent, problem.remedy) == (Code.STARTING, False, "")
+    assert problem.message == "shop/api is running again"
+
+
+@pytest.mark.parametrize(
+    ("fields", "predicate"),
+    [
+        ({"failure": "Unhealthy"}, "fails its health check"),
+        ({"failure": "Crashing", "recovering": True}, "keeps crashing"),
+    ],
+)
+def test_killed_workload_that_was_started_is_not_said_to_be_down(fields, predicate):
+    problem = change_outage("kernel kill", **fields)
+    assert problem.is_urgent
+    assert problem.message == f"shop/api {predicate} since the kernel killed it"
+    assert problem.remedy.startswith("check its log")
 
 
 def test_host_with_only_a_gateway_is_not_silent():
@@ -104,8 +119,11 @@ def test_host_with_only_a_gateway_is_not_silent():
 @pytest.mark.parametrize("problem", PROBLEMS, ids=STATES)
 def test_doctor_shows_each_problem_but_fails_only_for_the_setup(problem):
     workers = (WorkerStatus(worker="all", status="ready"),)
-    _, finding = check_stack(StackFacts(node=NODE, workers=workers, problems=(problem,)))
-    is_setup = problem.code in ("NoCandidates", "DataStoreExposed", "NotificationsFailing")
+    *_, finding = check_stack(StackFacts(node=NODE, workers=workers, problems=(problem,)))
+    is_setup = problem.code in (
+        *("NoCandidates", "DataStoreExposed", "NotificationsFailing"),
+        *("NodeUnknown", "WorkerOffline", "GatewayDegraded"),
+    )
     assert problem.message in finding.text
     assert finding.state == ("problem" if is_setup else "note")
 

@@ -86,7 +86,7 @@ class EventData(Struct, frozen=True, kw_only=True, rename="camel"):
 
     @property
     def mirrors_problem(self) -> bool:
-        """Whether an open problem says the same, except on a demo node or an older release."""
+        """Whether an open problem says the same, except on a demo node."""
         return False
 
     @property

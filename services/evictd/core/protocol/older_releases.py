@@ -57,11 +57,6 @@ def is_simulated_stop(entry: ResponderStatus) -> bool:
     return entry.simulated or entry.message == released
 
 
-def is_dashboard_preview(reason: Reason | None) -> bool:
-    """Return whether this is the reason of the dry run that the Evict button used to request."""
-    return reason is not None and reason.message == "Preview from the dashboard."
-
-
 def read_faults(worker: WorkerStatus) -> tuple[WorkerFault, ...]:
     """Return the parts of a worker's message. The field exists since 0.8.0."""
     if worker.faults:

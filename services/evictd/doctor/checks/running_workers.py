@@ -12,29 +12,33 @@ from evictd.doctor.checks.findings import Finding, note, ok, problem
 from evictd.problems import Code, Problem
 from evictd.problems.coverage import COVER_SERVICES, describe_unlisted
 from evictd.problems.workers import DIAGNOSE
-from evictd.views.health.gateway_health import ABSENT, explain_gateway_failure, is_gateway_absent
-from evictd.views.health.node_health import REQUIRED_ROLES
+from evictd.views.health.gateway_health import ABSENT, is_gateway_absent
 from evictd_schemas import Pod, WorkerStatus
 from evictd_schemas.topics import ALL, Role
 
 START_REMEDY = "run `evictd up` or `docker compose up -d`"
 GATEWAY_REMEDY = "run `evictd run gateway` for the dashboard, API and metrics of the fleet"
 LOGS_REMEDY = "check the log (`docker compose logs`, `docker logs evictd`, `journalctl -u evictd`)"
-SETUP_PROBLEMS = (Code.NO_CANDIDATES, Code.EXPOSED_STORE, Code.NOTIFICATIONS_FAILING)
-"""The open problems that fail `doctor`. The others concern workloads, or have their own check."""
+FAILING_CHECKS = {
+    Code.SILENT: "workers",
+    Code.WORKER_OFFLINE: "workers",
+    Code.GATEWAY_FAULT: "gateway",
+    Code.NO_CANDIDATES: "open problems",
+    Code.EXPOSED_STORE: "open problems",
+    Code.NOTIFICATIONS_FAILING: "open problems",
+}
+"""The check that each open problem fails. The others concern workloads, or have their own check."""
 
 
 class StackFacts(Struct, frozen=True, kw_only=True):
     """A node's worker statuses, eviction mode, responders and workloads, for `evictd doctor`.
 
-    A mode is None if it is unknown. `is_served_remotely` means that another node's workers make the
-    eviction decisions for this one. `unread_file` is a configuration file that the operator seems
+    A mode is None if it is unknown. `unread_file` is a configuration file that the operator seems
     to mean but the workers do not read, and `unread_mode` its mode.
     """
 
     node: str
     workers: tuple[WorkerStatus, ...] = ()
-    is_served_remotely: bool = False
     is_gateway_enabled: bool = False
     running_mode: str | None = None
     configured_mode: str | None = None
@@ -100,40 +104,27 @@ def _report_unread_file(facts: StackFacts) -> Finding:
 
 
 def _check_workers(facts: StackFacts) -> Iterator[Finding]:
+    """Say what runs, unless an open problem says that it is not enough."""
     names = sorted(status.worker for status in facts.running)
-    needed = (Role.COLLECTOR, Role.RESPONDER) if facts.is_served_remotely else REQUIRED_ROLES
-    missing = [] if ALL in names else [role for role in needed if role not in names]
-    if missing and facts.node != CENTRAL_NODE:  # A fleet's center has no workloads to protect.
-        yield problem(
-            "workers",
-            f"not running on {facts.node}: {', '.join(missing)}",
-            means="this host is not protected",
-            remedy=f"{START_REMEDY}; {LOGS_REMEDY}",
-        )
-    else:
+    failed = {FAILING_CHECKS.get(item.code) for item in facts.problems}
+    if names == [Role.GATEWAY] and facts.node != CENTRAL_NODE:
+        yield note("workers", f"only the gateway is running on {facts.node}", remedy=START_REMEDY)
+    elif "workers" not in failed:
         listed = ", ".join("all workers in one process" if name == ALL else name for name in names)
         yield ok("workers", f"running on {facts.node}: {listed}")
-    if failure := explain_gateway_failure(facts.workers):
-        yield problem(
-            "gateway",
-            failure,
-            means="the dashboard, metrics or notifications are unavailable; evictions continue",
-            remedy=LOGS_REMEDY,
-        )
-    elif facts.is_gateway_enabled and is_gateway_absent(facts.workers):
+
+    if facts.is_gateway_enabled and is_gateway_absent(facts.workers) and "gateway" not in failed:
         yield note("gateway", ABSENT.problem, remedy=ABSENT.remedy)
 
 
 def _report_problems(facts: StackFacts) -> Iterator[Finding]:
     for item in facts.problems:
-        if item.code in SETUP_PROBLEMS:
-            yield problem("open problems", item.message, means=item.detail, remedy=item.remedy)
-        elif item.code is Code.WORKER_FAULT:
-            yield note("workers", str(item), remedy=LOGS_REMEDY)
+        remedy = item.remedy.replace(DIAGNOSE, LOGS_REMEDY)
+        if check := FAILING_CHECKS.get(item.code):
+            yield problem(check, item.message, means=item.detail, remedy=remedy)
         else:
-            yield note(
-                "open problems", str(item), remedy=item.remedy.replace(DIAGNOSE, LOGS_REMEDY)
-            )
+            check = "workers" if item.code is Code.WORKER_FAULT else "open problems"
+            yield note(check, str(item), remedy=remedy)
     if facts.unlisted:
         yield note("unlisted", describe_unlisted(facts.unlisted), remedy=COVER_SERVICES)
 

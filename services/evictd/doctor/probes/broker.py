@@ -25,7 +25,6 @@ from evictd.problems import find_problems
 from evictd.problems.coverage import list_unlisted_services
 from evictd.views.health.problems import read_node_state
 from evictd.views.resources.responders import responder_warnings
-from evictd.views.status import list_serving_nodes
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
 
@@ -109,7 +108,6 @@ async def read_stack(
                 problems=find_problems(present),
                 unlisted=list_unlisted_services(present),
                 workers=tuple(item.message for item in cache.objects(topics.WORKER, node)),
-                is_served_remotely=any(host != node for host in list_serving_nodes(cache, node)),
                 is_gateway_enabled=configuration.gateway.enabled,
                 running_mode=None if decision is None else read_configured_mode(decision),
                 configured_mode=configured_mode,

@@ -32,8 +32,7 @@ export function evictionMarker(eviction) {
   return { time, kind, label: `${affectedWorkload(eviction)} ${outcome} at ${formatMinute(time)}` };
 }
 
-export function historyPanel(entries, now) {
-  const history = entries.filter((entry) => isEvicted(entry) || !entry.isPreview);
+export function historyPanel(history, now) {
   return panel("History", null,
     history.length > 0 ? foldedTimeline("history", history, evictionEntry, now) : placeholder("No evictions are on record."),
   );

@@ -6,7 +6,6 @@ import { compareNames, formatCount } from "./format.js";
 import { describeHealth, HEALTH_TONES, healthTone } from "./summary.js";
 
 const PAGE_SIZE = 50;
-const HEALTH_ORDER = Object.keys(HEALTH_TONES);
 const COLUMNS = {
   Node: null,
   Health: null,
@@ -25,21 +24,18 @@ export function nodeTableLink(nodes) {
 }
 
 export function nodeTable({ nodes, localNode, nodeFilter, nodePage }, now) {
-  const all = [...nodes.values()];
+  const all = [...nodes.values()].sort(compareNodes);
   const heading = h("header", { class: "row" },
     h("h1", { tabindex: -1 }, "Nodes"),
-    HEALTH_ORDER.map((value) => {
-      const count = all.filter((summary) => summary.displayedHealth === value).length;
-      return count > 0 && badge(`${value}: ${count}`, HEALTH_TONES[value]);
-    }),
+    [...Map.groupBy(all, (summary) => summary.displayedHealth)].map(([headline, group]) =>
+      badge(`${headline}: ${group.length}`, healthTone(group[0])),
+    ),
   );
   if (all.length === 0) {
     return [heading, placeholder("No node has reported yet. Start one with ", h("code", {}, "evictd up"), ".")];
   }
   const query = nodeFilter.trim().toLowerCase();
-  const matching = all
-    .filter((summary) => `${summary.node} ${describeHealth(summary)}`.toLowerCase().includes(query))
-    .sort(compareNodes);
+  const matching = all.filter((summary) => `${summary.node} ${describeHealth(summary)}`.toLowerCase().includes(query));
   const lastPage = Math.ceil(matching.length / PAGE_SIZE) - 1;
   const page = Math.max(0, Math.min(nodePage, lastPage));
   const rows = matching
@@ -58,18 +54,18 @@ export function nodeTable({ nodes, localNode, nodeFilter, nodePage }, now) {
 
 function compareNodes(a, b) {
   return a.demo - b.demo
-    || HEALTH_ORDER.indexOf(a.displayedHealth) - HEALTH_ORDER.indexOf(b.displayedHealth)
+    || HEALTH_TONES.indexOf(healthTone(a)) - HEALTH_TONES.indexOf(healthTone(b))
+    || compareNames(a.displayedHealth, b.displayedHealth)
     || compareNames(a.node, b.node);
 }
 
 function nodeRow(summary, localNode, now) {
   const { node, growing, message, outage, mode, demo, workloads, evictions, stopped, observed } = summary;
-  const urgent = summary.problems.find(({ severity }) => severity === "urgent");
   return {
     key: node,
     cells: [
       h("div", { class: "row" }, nodeLink(node), node === localNode && badge("local"), demo && badge("demo")),
-      [badge(describeHealth(summary), healthTone(summary)), note(message || (!outage && urgent?.message) || ""), outage && note(outage), growing.length > 0 && note(`Growing: ${growing.join(", ")}`)],
+      [badge(describeHealth(summary), healthTone(summary)), note(message || outage), growing.length > 0 && note(`Growing: ${growing.join(", ")}`)],
       mode ?? "–",
       workloads,
       evictions,

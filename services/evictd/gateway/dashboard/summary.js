@@ -12,16 +12,12 @@ const VISIBLE_NOTES = 2;
 const VISIBLE_PROBLEMS = 4;
 const RESOURCES = { MemoryPressure: "Memory", DiskPressure: "Disk", PIDPressure: "PID" };
 
-/** The tone of each value of `displayedHealth`, most urgent first. */
-export const HEALTH_TONES = {
-  Pressure: "critical", "Workload stuck": "critical", "Restart failed": "critical", "Workload down": "critical", "Needs attention": "critical",
-  Unknown: "warning", Degraded: "warning", Drained: "warning", "Workload stopped": "warning",
-  "Data disk low": "warning", "At risk": "warning", "Workload starting": "warning", Recovering: "warning", Healthy: "good",
-};
+/** The tones that `healthTone` returns, most urgent first. */
+export const HEALTH_TONES = ["critical", "warning", "good"];
 
-export function healthTone({ displayedHealth, problems }) {
-  const isUrgent = displayedHealth !== "Unknown" && problems.some(({ severity }) => severity === "urgent");
-  return isUrgent ? "critical" : HEALTH_TONES[displayedHealth];
+export function healthTone({ health, displayedHealth }) {
+  if (health === "Degraded" || displayedHealth === "Pressure") return "critical";
+  return displayedHealth === "Healthy" ? "good" : "warning";
 }
 
 export function describeHealth(summary) {
@@ -65,8 +61,7 @@ function health(node, now) {
     simulated.map(({ message, since }) => note(message, since && [" · began ", age(since, now)])),
     summary.displayedHealth === "Healthy" && note("No memory, disk or PID pressure, and no open problem."),
     unreported.length > 0 && note(`Not reported by this node: ${unreported.map(({ type }) => RESOURCES[type] ?? type).join(" and ")} signals.`),
-    status.notes.map((text) => note(sentence(text))),
-    labelNote(Object.keys(status.labelProblems)),
+    noteList("note", status.notes, (text) => note(sentence(text))),
   ];
 }
 
@@ -74,7 +69,7 @@ function problemNote({ severity, since, message, detail, remedy }, now) {
   return note(
     h("strong", {}, severity === "urgent" && "Urgent: ", sentence(message)),
     detail && sentence(detail),
-    sentence(remedy),
+    remedy && sentence(remedy),
     since && ["It began ", age(since, now), "."],
   );
 }
@@ -87,11 +82,6 @@ function sentence(clause) {
 
 function nameGrower({ pod, exemption }) {
   return exemption === "Unattributed" ? "disk usage" : qualifiedName(pod);
-}
-
-function labelNote(names) {
-  const subject = names.length === 1 ? `${names[0]} has` : `${names.length} workloads have`;
-  return names.length > 0 && note(`${subject} label problems; see Workloads.`);
 }
 
 function nextVictim(node, diskIncident) {

@@ -98,12 +98,12 @@ function memoryTrend({ detail, usage }, { pod, startTime }, item, state, now) {
   ];
 }
 
-function eligibility({ pod, evictable, reason, restart, beforeNext }, { mode, labelProblems }) {
+function eligibility({ evictable, reason, restart, beforeNext, labelProblems }, { mode }) {
   const answer = evictable === "Yes" && mode !== "act" ? "In act mode" : evictable;
   return [
     h("div", { class: "row", title: beforeNext }, badge(answer, evictable === "No" ? "neutral" : "info"), reason && note(reason)),
     restart && note(restart),
-    (labelProblems[qualifiedName(pod)] ?? []).map((text) => note(h("strong", {}, "Warning: "), text)),
+    labelProblems.map((text) => note(h("strong", {}, "Warning: "), text)),
   ];
 }
 

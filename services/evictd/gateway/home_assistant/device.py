@@ -17,7 +17,7 @@ from evictd.core.signals import names
 from evictd.core.signals.names import ConditionType
 from evictd.core.signals.quantities import MEBIBYTE
 from evictd.gateway.models import NodeSummary, Signal
-from evictd.views.health.node_health import NodeHealth
+from evictd.problems import Health
 from evictd_schemas import Event, NodeCondition
 
 Json = dict[str, Any]
@@ -120,7 +120,7 @@ def build_state(
 
 
 def build_unknown_state() -> Json:
-    return {"status": NodeHealth.UNKNOWN}
+    return {"status": Health.UNKNOWN}
 
 
 def build_readings(signals: Iterable[Signal]) -> dict[str, float]:

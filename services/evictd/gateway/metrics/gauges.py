@@ -7,7 +7,8 @@ from evictd.core.signals.names import Unit, find_signal, unit_of
 from evictd.core.text.formatting import threshold_kind
 from evictd.core.workloads.names import qualified_name
 from evictd.gateway.state import GatewayState
-from evictd.views.health.node_health import REQUIRED_ROLES, NodeHealth
+from evictd.problems import Health
+from evictd.views.health.node_health import REQUIRED_ROLES
 from evictd_schemas import Pressure, topics
 
 GAUGES = {
@@ -40,7 +41,7 @@ def read_gauges(state: GatewayState, node: str) -> Iterator[Sample]:
     """Yield a node's gauges. An Unknown node has no readings, since its last ones are outdated."""
     summary = state.summarize(node)
     yield "node_info", {"mode": summary.mode or "", "demo": str(summary.demo).lower()}, 1
-    for health in NodeHealth:
+    for health in Health:
         yield "node_status", {"status": health.value}, health is summary.health
     for code, subject, severity in sorted(
         {(p.code, p.subject, p.severity) for p in summary.problems}
@@ -50,7 +51,7 @@ def read_gauges(state: GatewayState, node: str) -> Iterator[Sample]:
         yield "observation_age_seconds", {}, summary.age_seconds
 
     # A node that is cut off, or whose broker crashed, leaves its connections marked as up.
-    is_known = summary.health is not NodeHealth.UNKNOWN
+    is_known = summary.health is not Health.UNKNOWN
     for name, labels, is_up in _read_connections(state, node, is_demo=summary.demo):
         if is_known or not is_up:
             yield name, labels, is_up

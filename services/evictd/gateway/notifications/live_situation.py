@@ -5,6 +5,7 @@ from datetime import datetime
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.workloads.identity import index_by_name
 from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.outages import OutageCause
 from evictd.core.workloads.pods import is_active
 from evictd.core.workloads.restore_waits import is_left_by_operator
 from evictd.gateway.notifications.alarms import NodeAlarms
@@ -42,9 +43,15 @@ class LiveSituation:
         )
 
     def is_unready(self, node: str, name: str) -> bool:
-        responder = find_responder(self._state.cache, node)
-        restarts = responder.unready_restarts if responder else ()
-        return any(qualified_name(item.pod) == name and not item.recovering for item in restarts)
+        if (responder := find_responder(self._state.cache, node)) is None:
+            return False
+        starting = (item.pod for item in responder.unready_restarts)
+        failed = (
+            item.pod
+            for item in responder.outages
+            if item.cause == OutageCause.START and not item.recovering
+        )
+        return name in map(qualified_name, (*starting, *failed))
 
     def explain_wait(self, node: str, stopped: dict[str, str]) -> str:
         for cached in self._state.cache.objects(topics.STOPPED, node):

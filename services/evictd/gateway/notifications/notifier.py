@@ -77,9 +77,11 @@ class Notifier:
             self._drain_began.set()
             self.deliveries.saved.mark_changed()
             return
-        if (data := read_data(event)).mirrors_problem and self._lists_problems(node):
+
+        data, is_demo = read_data(event), self._state.is_demo(node)
+        if data.mirrors_problem and not is_demo:
             return
-        notice = self._selector.select(node, event, now_seconds, is_demo=self._state.is_demo(node))
+        notice = self._selector.select(node, event, now_seconds, is_demo=is_demo)
         if notice is None:
             return
         if isinstance(data, ProtectionDegraded) and data.permanent:
@@ -110,12 +112,6 @@ class Notifier:
     def _list_drained(self, node: str) -> list[str]:
         entries = self._state.cache.objects(topics.STOPPED, node)
         return [entry.place.namespaced_name for entry in entries if entry.message.drain]
-
-    def _lists_problems(self, node: str) -> bool:
-        """Whether the node publishes the state behind the events that mirror a problem."""
-        decision = self._state.cache.get(topics.DECISION, node)
-        is_current = decision.concerns is not None if decision else node == self._state.local_node
-        return is_current and not self._state.is_demo(node)
 
     def _add(self, notice: Notice) -> None:
         self._problems.overhear(notice)

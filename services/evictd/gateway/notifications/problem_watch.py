@@ -13,7 +13,7 @@ from evictd.gateway.notifications.alarms import AlarmRecord, NodeAlarms
 from evictd.gateway.notifications.live_situation import LiveSituation
 from evictd.gateway.notifications.notices import Notice
 from evictd.gateway.notifications.saved_notices import DELAY_SECONDS, SHUTDOWN_SECONDS
-from evictd.gateway.state import DISCONNECTED, NODES_MAX, GatewayState
+from evictd.gateway.state import NODES_MAX, GatewayState
 from evictd.infra.concurrency import in_thread
 from evictd.infra.state_file import StateFile
 from evictd.problems import NodeState, find_problems
@@ -95,7 +95,8 @@ class ProblemWatch:
         if state.is_ready:
             present = state.read_node(node)
         elif node == state.local_node:
-            present = NodeState(node=node, time=self._situation.now, silence=DISCONNECTED)
+            silence = state.describe_disconnection()
+            present = NodeState(node=node, time=self._situation.now, silence=silence)
         else:
             return
         alarms = self._get_alarms(node)

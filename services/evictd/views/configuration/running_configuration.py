@@ -13,13 +13,11 @@ from evictd.config.validation.container_names import container_name_warnings
 from evictd.config.validation.ineffective import warn_about_absent_disks
 from evictd.config.validation.patterns import coverage_warnings, protection_warnings
 from evictd.config.validation.reclaim import warn_about_disabled_steps
-from evictd.core import structs
-from evictd.core.protocol.constants import ONLINE_STATUSES, FaultCode
-from evictd.core.protocol.older_releases import read_faults
+from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.redaction import redact
 from evictd.infra.reload_requests import describe_file_error
-from evictd_schemas import ConfigurationStatus, Observation, Pod, WorkerStatus, topics
+from evictd_schemas import ConfigurationStatus, Observation, Pod, topics
 from evictd_schemas.configuration import Configuration
 
 
@@ -35,14 +33,6 @@ def _list_configurations(cache: Cache, node: str) -> list[ConfigurationStatus]:
 def list_file_errors(cache: Cache, node: str) -> list[str]:
     """Return the distinct reasons why a node's workers do not use their file."""
     return sorted({*map(describe_file_error, _list_configurations(cache, node))} - {""})
-
-
-def omit_file_error(worker: WorkerStatus) -> WorkerStatus:
-    """Remove from a worker's message what `list_file_errors` reports."""
-    faults = tuple(item for item in read_faults(worker) if item.code != FaultCode.CONFIGURATION)
-    return structs.replace(
-        worker, faults=faults, message="; ".join(item.message for item in faults)
-    )
 
 
 def describe_file_state(examined: AcceptedConfig | RejectedConfig) -> tuple[str, ...]:
@@ -94,14 +84,16 @@ def describe_inactive_settings(
 def describe_unapplied_changes(
     cache: Cache, node: str, examined: AcceptedConfig | RejectedConfig
 ) -> Iterator[str]:
-    """Yield a warning for edits to the local node's file that are not in effect. Blocks."""
+    """Yield a warning for edits to the local node's file that are not in effect. Blocks.
+
+    A file that the workers have rejected is an open problem instead.
+    """
     statuses = _list_configurations(cache, node)
     versions = {
         (select_file(Path(status.file)), status.file_version) for status in statuses if status.file
     }
-    yield from describe_file_state(examined)
-    if isinstance(examined, AcceptedConfig):
-        yield from list_file_errors(cache, node)
+    if isinstance(examined, AcceptedConfig) or not list_file_errors(cache, node):
+        yield from describe_file_state(examined)
     if isinstance(examined, AcceptedConfig) or examined.is_reference:
         for file in sorted({file for file, old in versions if read_version(file) not in ("", old)}):
             yield f"{file} has changed since the workers read it; run `evictd reload`"

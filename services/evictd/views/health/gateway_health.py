@@ -22,12 +22,9 @@ def runs_gateway(worker: WorkerStatus) -> bool:
 
 
 def is_gateway_working(worker: WorkerStatus) -> bool:
-    """Return whether a process runs a gateway that serves requests and reports no error.
-
-    Releases before 0.3 report no state, but their gateway's own process exits if it cannot serve.
-    """
+    """Return whether a process runs a gateway that serves requests and reports no error."""
     state = worker.gateway
-    return runs_gateway(worker) and (state is None or (state.serving and not state.error))
+    return runs_gateway(worker) and state is not None and state.serving and not state.error
 
 
 def explain_gateway_failure(

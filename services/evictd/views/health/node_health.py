@@ -35,15 +35,6 @@ class BridgeState(StrEnum):
     DISCONNECTED = "disconnected"
 
 
-class NodeHealth(StrEnum):
-    """A node's state in one word. Degraded means that a worker or the bridge has a problem."""
-
-    UNKNOWN = "Unknown"
-    PRESSURE = "Pressure"
-    DEGRADED = "Degraded"
-    HEALTHY = "Healthy"
-
-
 def observation_age_seconds(cache: Cache, node: str, now: datetime) -> float | None:
     """Return the age of a node's observation, or None if it has none.
 

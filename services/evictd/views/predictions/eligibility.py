@@ -58,20 +58,11 @@ def describe_restart(pod: Pod, decision: Decision | None) -> str:
     return f"restartAbove: {pod.restart_above}" if has_restart_level(pod) else ""
 
 
-def list_ignored_restarts(
+def list_ignored_settings(
     observation: Observation | None, decision: Decision | None = None
 ) -> Iterator[str]:
-    """Yield a message for each running workload whose `restartAbove` has no effect."""
-    for pod in (observation and observation.pods) or ():
-        if pod.restart_above and is_active(pod) and _explain_ignored_restart(pod, decision):
+    """Yield a note for each rejected label, and each `restartAbove` that has no effect."""
+    for pod in filter(is_active, (observation and observation.pods) or ()):
+        if pod.restart_above and _explain_ignored_restart(pod, decision):
             yield f"{qualified_name(pod)}: {describe_restart(pod, decision)}"
-
-
-def collect_label_problems(observation: Observation | None) -> dict[str, tuple[str, ...]]:
-    """Return the problems with the running workloads' labels, by `namespace/name`."""
-    pods = (observation and observation.pods) or ()
-    return {
-        qualified_name(pod): pod.label_problems
-        for pod in pods
-        if pod.label_problems and is_active(pod)
-    }
+        yield from (f"{qualified_name(pod)}: {text}" for text in pod.label_problems)

@@ -2,14 +2,8 @@
 
 import pytest
 
-from evictd.core.protocol.older_releases import (
-    is_dashboard_preview,
-    is_simulated_stop,
-    read_faults,
-    read_refusal,
-)
+from evictd.core.protocol.older_releases import is_simulated_stop, read_faults, read_refusal
 from evictd.core.text.plain_words import describe_reason
-from evictd.views.configuration.running_configuration import omit_file_error
 from evictd_schemas import (
     ConfigurationStatus,
     Reason,
@@ -17,7 +11,6 @@ from evictd_schemas import (
     RetryableFailure,
     WorkerStatus,
 )
-from evictd_schemas.events import WorkerFault
 
 MOUNT = (
     "cannot reach the engine: /run/docker.sock in evictd's container is not a socket; set "
@@ -63,11 +56,6 @@ def test_simulated_stop_is_recognized():
     assert not is_simulated_stop(ResponderStatus(message="stopped shop/web"))
 
 
-def test_dashboard_preview_is_recognized():
-    assert is_dashboard_preview(Reason(message="Preview from the dashboard."))
-    assert not is_dashboard_preview(None)
-
-
 def test_released_worker_message_is_split_into_faults():
     worker = WorkerStatus(
         worker="all",
@@ -76,10 +64,3 @@ def test_released_worker_message_is_split_into_faults():
         configuration=ConfigurationStatus(file="evictd.yaml", error="line 1: bad\nline 2: bad"),
     )
     assert [fault.code for fault in read_faults(worker)] == ["Configuration", "EngineMount"]
-    assert omit_file_error(worker).message == MOUNT
-
-
-def test_reworded_file_error_is_still_omitted():
-    faults = (WorkerFault(code="Configuration", message="reworded"), WorkerFault(message="slow"))
-    worker = WorkerStatus(worker="all", status="ready", message="reworded; slow", faults=faults)
-    assert omit_file_error(worker).message == "slow"

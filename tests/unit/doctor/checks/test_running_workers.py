@@ -6,7 +6,9 @@ from contextlib import chdir
 from datetime import UTC, datetime
 from pathlib import Path
 
+import msgspec
 import pytest
+from tests.unit.views.bus import NODE, NOW, FakeBus
 
 from evictd.doctor.checks import broker, disks, oom, running_workers
 from evictd.doctor.checks.findings import Severity, note
@@ -16,7 +18,8 @@ from evictd.doctor.probes.broker_connection import BrokerProbe
 from evictd.doctor.probes.config import probe_unread_file
 from evictd.infra.files import quarantine_path
 from evictd.problems import NodeState, find_problems
-from evictd_schemas import ConfigurationStatus, Pod, WorkerStatus
+from evictd.views.health.problems import read_node_state
+from evictd_schemas import ConfigurationStatus, Pod, WorkerStatus, topics
 from evictd_schemas.sources import FileSystemSources, Sources
 
 READY = WorkerStatus(worker="all", status="ready")
@@ -35,19 +38,16 @@ LOST = WorkerStatus(worker="responder", status="lost")
 def test_every_role_needs_a_running_worker(
     workers: tuple[WorkerStatus, ...], state: Severity
 ) -> None:
-    assert [
-        item.state for item in running_workers.check_stack(StackFacts(node="vm", workers=workers))
-    ] == [state]
+    bus = FakeBus()
+    bus.publish_pressure("False")
+    for worker in workers:
+        bus.publish(topics.WORKER, msgspec.to_builtins(worker), worker=worker.worker)
+    problems = find_problems(read_node_state(bus.cache, NODE, NOW))
 
-
-def test_remotely_served_node_needs_only_collector_and_responder() -> None:
-    workers = tuple(
-        WorkerStatus(worker=name, status="ready") for name in ("collector", "responder")
+    findings = running_workers.check_stack(
+        StackFacts(node=NODE, workers=workers, problems=problems)
     )
-    (finding,) = running_workers.check_stack(
-        StackFacts(node="vm", workers=workers, is_served_remotely=True)
-    )
-    assert finding.state is Severity.OK
+    assert [item.state for item in findings] == [state]
 
 
 def test_center_of_a_fleet_needs_only_a_gateway():

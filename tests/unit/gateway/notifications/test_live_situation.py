@@ -9,6 +9,7 @@ from tests.unit.gateway.notifications.events import API, reference
 from evictd.gateway.notifications.live_situation import LiveSituation
 from evictd_schemas import Observation, Pod
 from evictd_schemas.events import UnreadyRestart
+from evictd_schemas.outages import Outage
 
 
 @pytest.mark.parametrize(
@@ -32,9 +33,14 @@ def test_only_a_new_instance_counts_as_running_again(fields, is_running):
 
 @pytest.mark.parametrize("is_recovering", [False, True])
 def test_readiness_comes_from_the_responder(is_recovering):
-    restart = UnreadyRestart(pod=reference(API), time=datetime.now(UTC), recovering=is_recovering)
+    times = dict.fromkeys(("time", "since"), datetime.now(UTC))
+    outage = Outage(
+        pod=reference(API), cause="Start", failure="Exited", recovering=is_recovering, **times
+    )
+    restart = UnreadyRestart(pod=reference("shop/web"), time=times["time"])
     state = Mock()
-    status = Mock(worker="responder", epoch=1, unready_restarts=(restart,))
+    status = Mock(worker="responder", epoch=1, unready_restarts=(restart,), outages=(outage,))
     state.cache.objects.return_value = [Mock(message=status)]
     assert LiveSituation(state).is_unready("edge", API) is not is_recovering
+    assert LiveSituation(state).is_unready("edge", "shop/web")
     assert not LiveSituation(state).is_unready("edge", "shop/db")

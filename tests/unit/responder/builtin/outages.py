@@ -35,4 +35,6 @@ def list_events(node: FakeNode) -> list[RestartFailed]:
 
 
 def list_failures(responder: DefaultResponder) -> list[str]:
-    return [item.failure for item in responder.list_unready_restarts()]
+    """Return how each start has failed, or an empty string while it is in progress."""
+    failures = [item.failure for item in responder.list_outages() if item.cause == "Start"]
+    return failures + ["" for _ in responder.list_unready_restarts()]

@@ -67,7 +67,7 @@ async def test_unhealthy_workload_is_reported_once_and_listed_until_it_is_ready(
         (event,) = list_events(node)
         assert (event.pod, event.failure, event.requested) == (web, RestartFailure.UNHEALTHY, True)
         await sample(node)
-        assert [item.recovering for item in responder.list_unready_restarts()] == [True]
+        assert [item.recovering for item in responder.list_outages()] == [True]
         await sample(node, 2)
         assert (list_failures(responder), len(list_events(node))) == ([], 1)
 

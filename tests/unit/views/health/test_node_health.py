@@ -7,8 +7,7 @@ from tests.unit.views.bus import NODE, NOW, FakeBus, ago
 
 from evictd.client import Cache
 from evictd.config import rules_of
-from evictd.problems import find_problems
-from evictd.views.health.displayed_health import assess_health
+from evictd.problems import assess_health, find_problems
 from evictd.views.health.problems import read_node_state
 from evictd.views.resources.nodes import list_conditions, list_node_names, list_nodes
 from evictd.views.status import build_status
@@ -29,7 +28,7 @@ def build_bus(interval_seconds: float | None = 10, **workers: str) -> FakeBus:
 
 
 def assess(bus: FakeBus, now: datetime) -> str:
-    return assess_health(find_problems(read_node_state(bus.cache, NODE, now)))[0]
+    return assess_health(find_problems(read_node_state(bus.cache, NODE, now))).health
 
 
 @pytest.mark.parametrize(
@@ -39,7 +38,10 @@ def assess(bus: FakeBus, now: datetime) -> str:
         ({"all": "disconnected", "gateway": "ready"}, "Unknown"),
         ({"collector": "ready", "evaluator": "lost"}, "Unknown"),
         ({"collector": "ready", "responder": "lost"}, "Degraded"),
-        ({"all": "ready", "collector": "disconnected", "gateway": "lost"}, "Healthy"),
+        ({"collector": "ready"}, "Degraded"),
+        ({"collector": "ready", "responder": "ready"}, "Healthy"),
+        ({"all": "ready", "collector": "disconnected", "gateway": "disconnected"}, "Healthy"),
+        ({"all": "ready", "gateway": "lost"}, "Degraded"),
     ],
 )
 def test_worker_statuses(workers: dict[str, str], health: str) -> None:
@@ -53,7 +55,9 @@ def test_worker_statuses(workers: dict[str, str], health: str) -> None:
 def test_old_retained_observation(interval: float | None, age: float, is_silent: bool) -> None:
     router, now = build_bus(interval, all="ready").router, NOW + timedelta(seconds=age)
     router.attach(cache := Cache(router))
-    status = build_status(cache, rules_of(Configuration(), NODE), NODE, now)
+    status = build_status(
+        cache, rules_of(Configuration(), NODE), read_node_state(cache, NODE, now), now
+    )
     assert (bool(status.unreachable), status.known) == (is_silent, not is_silent)
     rows = (*list_nodes(cache, now), *list_conditions(cache, now))
     assert {"Unknown" in row.cells for row in rows} == {is_silent}

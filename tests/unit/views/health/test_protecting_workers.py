@@ -3,8 +3,7 @@
 import pytest
 from tests.unit.views.bus import NODE, FakeBus
 
-from evictd.views.health.node_health import REQUIRED_ROLES, list_protecting_workers
-from evictd.views.status import describe_worker_problems
+from evictd.views.health.node_health import REQUIRED_ROLES, find_offline_roles
 from evictd_schemas import topics
 
 SEPARATE = [role.value for role in REQUIRED_ROLES]
@@ -17,7 +16,7 @@ SEPARATE = [role.value for role in REQUIRED_ROLES]
         (SEPARATE, ["all"], []),
         (["all"], SEPARATE, []),
         (SEPARATE[:1], SEPARATE[1:], SEPARATE[:1]),
-        (["all"], ["gateway"], ["evictd"]),
+        (["all"], ["gateway"], SEPARATE),
     ],
 )
 def test_offline_worker_is_reported_unless_replaced(offline, online, reported, ended):
@@ -27,5 +26,4 @@ def test_offline_worker_is_reported_unless_replaced(offline, online, reported, e
         **dict.fromkeys(online, "ready"),
     }.items():
         bus.publish(topics.WORKER, {"worker": worker, "status": status}, worker=worker)
-    problems = describe_worker_problems(list_protecting_workers(bus.cache, NODE))
-    assert list(problems) == [f"{worker} is {ended}" for worker in reported]
+    assert find_offline_roles(bus.cache, NODE) == reported

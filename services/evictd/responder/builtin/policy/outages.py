@@ -229,16 +229,11 @@ def list_outages(state: OutageState) -> tuple[Outage, ...]:
 
 
 def list_unready_restarts(state: OutageState) -> tuple[UnreadyRestart, ...]:
-    """Return the starts that have failed, or may still be in progress."""
+    """Return the starts that may still be in progress. A failed one is an outage."""
     return tuple(
-        UnreadyRestart(
-            pod=item.watch.pod,
-            time=item.watch.time,
-            failure=item.watch.failure or "",
-            recovering=item.is_recovering,
-        )
+        UnreadyRestart(pod=item.watch.pod, time=item.watch.time)
         for item in state.followed.values()
-        if item.watch.cause is OutageCause.START and (item.watch.failure or item.is_starting)
+        if item.watch.cause is OutageCause.START and item.is_starting and not item.watch.failure
     )
 
 

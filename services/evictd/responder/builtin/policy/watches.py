@@ -125,7 +125,10 @@ def advance_running(
         return _with_failure(progress, OutageFailure.CRASHING, now) if has_settled else progress
     if pod.ready:
         return _advance_ready(progress, pod, now)
-    progress = Progress(watch=progress.watch, is_starting=not progress.watch.was_stable)
+
+    watch = progress.watch
+    has_returned = watch.failure is OutageFailure.EXITED and not pod.unhealthy
+    progress = Progress(watch=watch, is_starting=not watch.was_stable, is_recovering=has_returned)
     return _with_failure(progress, OutageFailure.UNHEALTHY, now) if pod.unhealthy else progress
 
 
