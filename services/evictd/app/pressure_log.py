@@ -24,7 +24,7 @@ from evictd.core.compiled_config import Mode
 from evictd.core.events.cleanups import CleanupEvent, ReclaimFinished
 from evictd.core.events.definition import EventData, ReportRole, SignalEvent, find_definition
 from evictd.core.events.envelope import read_data
-from evictd.core.events.evictions import EvictionRequested, EvictionResult
+from evictd.core.events.evictions import Evicted, EvictionRequested, EvictionResult
 from evictd.core.events.kernel import SystemOOM
 from evictd.core.events.pressure import ThresholdEvent, WouldEvict
 from evictd.core.events.warnings import DiskFilling
@@ -82,6 +82,7 @@ class Activity(Struct, frozen=True, kw_only=True, rename="camel", tag=True):
     killed: int = 0
     at_own_limit: bool = False
     offenders: tuple[Offender, ...] = ()
+    restarting: bool = False
 
     @property
     def definition(self) -> type[EventData]:
@@ -265,6 +266,8 @@ def _build_activity(node: str, event: Event) -> Activity | None:
             return structs.replace(activity, reason=WouldEvict.reason)
         case EvictionResult(dry_run=True) if event.subject:
             return None  # The outcome of a dry-run eviction adds nothing to its request.
+        case Evicted():
+            return structs.replace(activity, restarting=data.restarting)
         case ThresholdEvent():
             return structs.replace(activity, hard=data.hard)
         case CleanupEvent():

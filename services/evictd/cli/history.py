@@ -69,12 +69,9 @@ def history_command(
         and _has_target(eviction, workload)
         and (not evicted or history.format_outcome(eviction) == "Evicted")
     ]
-    failures = history.read_restart_failures(journal, evictions)
+    failures = history.read_restarts(journal, evictions)
     for line in format_items(
-        [
-            build_history_item(item, failures.get(item.metadata.uid, ""))
-            for item in matches[-limit:]
-        ],
+        [build_history_item(item, failures.get(item.metadata.uid)) for item in matches[-limit:]],
         HISTORY_COLUMNS,
         HISTORY_WIDE_COLUMNS,
         output,

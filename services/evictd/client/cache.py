@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 
 from evictd.core.network import bridge_topics
+from evictd.core.observations import merge_observation
 from evictd.core.protocol.constants import PresenceStatus
 from evictd.core.validation.decoding import Decoded, decode
 from evictd.core.validation.topic_advice import explain_output_topic
@@ -22,7 +23,7 @@ from evictd.infra.bus import Bus, Delivery, RetainedSnapshot, Router
 from evictd.infra.bus.address import Address, parse_address
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.bus.retained_loss_detection import Revision, read_revision
-from evictd_schemas import Eviction, Registration, topics
+from evictd_schemas import Eviction, Observation, Registration, topics
 from evictd_schemas.topics import ParsedTopic, Topic
 
 ALL_NODES = "+"
@@ -77,7 +78,8 @@ class Unreadable:
 class Cache:
     """A cache of the retained messages of one node, or of all nodes (`+`).
 
-    Messages are available as they arrive; `complete` waits for the initial snapshot.
+    Messages are available as they arrive; `complete` waits for the initial snapshot. An observation
+    without a list of pods keeps the last one.
     """
 
     def __init__(self, bus: Bus, node: str = ALL_NODES) -> None:
@@ -165,9 +167,8 @@ class Cache:
         self.unreadable.pop(delivery.topic, None)
         if not delivery.payload:
             self._revisions.pop(delivery.topic, None)
-            if self._nodes.get(parsed_topic.node, {}).pop(delivery.topic, None) is not None:
-                if not self._nodes[parsed_topic.node]:
-                    del self._nodes[parsed_topic.node]
+            if delivery.topic in self._nodes.get(parsed_topic.node, {}):
+                self._discard(parsed_topic.node, delivery.topic)
                 self._notify(delivery, parsed_topic, None)
         else:
             self._store(parsed_topic, delivery)
@@ -182,6 +183,11 @@ class Cache:
         view = Cache(self._bus, node)
         view._nodes, view._bridges = {node: dict(self._nodes.get(node, {}))}, self._bridges
         return view
+
+    def _discard(self, node: str, topic: str) -> None:
+        del self._nodes[node][topic]
+        if not self._nodes[node]:
+            del self._nodes[node]
 
     def _send(self, topic: str, payload: bytes, *, retain: bool) -> None:
         self._bus.publish(topic, payload, retain=retain)
@@ -224,7 +230,11 @@ class Cache:
             parsed_topic, delivery, decoded.message
         ):
             return
+
         message = decoded.message
+        if isinstance(message, Observation) and message.pods is None:
+            message = merge_observation(self.get(topics.OBSERVATION, parsed_topic.node), message)
+
         entry = CacheEntry(
             topic=delivery.topic,
             place=parsed_topic,

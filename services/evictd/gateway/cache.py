@@ -13,6 +13,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from datetime import datetime
 from typing import Any
 
 import msgspec
@@ -20,10 +21,12 @@ import structlog
 
 from evictd.client import Bus, Cache, CacheEntry, Change, Delivery, RetainedSnapshot
 from evictd.core import structs
+from evictd.core.bounded import store_recent
 from evictd.core.network import bridge_topics
 from evictd.core.validation.decoding import Decoded
 from evictd.infra.worker.decode_cache import SHARED_DECODER
-from evictd_schemas import topics
+from evictd.views.resources.evictions import end_time
+from evictd_schemas import DiskInventory, Eviction, Observation, topics
 from evictd_schemas.topics import ParsedTopic
 
 QUIET_SECONDS = 0.065
@@ -49,6 +52,9 @@ class DeferredCache(Cache):
         self._local: dict[type, tuple[bytes, Decoded]] = {}
         """By type, the latest large message that this process has encoded and not yet applied."""
         self.workload_counts: dict[str, int] = {}
+        self._listings: dict[str, bytes] = {}
+        """By node, the payload of the latest observation that listed pods."""
+        self._former_evictions: dict[tuple[str, datetime | None], None] = {}
 
     @property
     def filters(self) -> Sequence[str]:
@@ -81,11 +87,22 @@ class DeferredCache(Cache):
         """Return a copy of one node's messages, by default with its workloads decoded."""
         view = super().select(node)
         entries = view._nodes[node]  # noqa: SLF001 - an instance of the base class
-        for kind in (topics.OBSERVATION, topics.DISK) if with_workloads else ():
-            if (entry := entries.get(kind.at(node))) is not None:
-                complete = msgspec.json.decode(entry.payload, type=kind.message)
-                entries[entry.topic] = replace(entry, message=complete)
+        if not with_workloads:
+            return view
+
+        if (entry := entries.get(topics.OBSERVATION.at(node))) and node in self._listings:
+            pods = msgspec.json.decode(self._listings[node], type=Observation).pods
+            entries[entry.topic] = replace(entry, message=structs.replace(entry.message, pods=pods))
+        if entry := entries.get(topics.DISK.at(node)):
+            inventory = msgspec.json.decode(entry.payload, type=DiskInventory)
+            entries[entry.topic] = replace(entry, message=inventory)
         return view
+
+    def forget_evictions(self, node: str) -> None:
+        """Hide a removed node's finished Evictions from any new node with its name."""
+        for entry in self.objects(topics.EVICTION, node):
+            store_recent(self._former_evictions, _identify(entry.message), None, PENDING_MAX)
+            self._discard(node, entry.topic)
 
     async def run(self) -> None:
         while True:
@@ -129,6 +146,11 @@ class DeferredCache(Cache):
         return super()._decode(parsed_topic, delivery)
 
     def _dispatch(self, change: Change) -> None:
+        eviction = change.found if change.place.kind is topics.EVICTION else None
+        if eviction and _identify(eviction.message) in self._former_evictions:
+            self._discard(change.place.node, change.topic)
+            return
+
         if change.place.kind is topics.OBSERVATION:
             self._drop_workloads(change)
         elif change.place.kind is topics.DISK and change.found is not None:
@@ -141,10 +163,17 @@ class DeferredCache(Cache):
     def _drop_workloads(self, change: Change) -> None:
         node, found = change.place.node, change.found
         if found is None:
-            del self.workload_counts[node]
-            return
-        self.workload_counts[node] = len(found.message.pods or ())
-        self._abridge(found, structs.replace(found.message, pods=None))
+            self.workload_counts.pop(node, None)
+            self._listings.pop(node, None)
+        elif found.message.pods is not None:
+            self.workload_counts[node] = len(found.message.pods)
+            self._listings[node] = found.payload
+            self._abridge(found, structs.replace(found.message, pods=None))
 
     def _abridge(self, entry: CacheEntry[Any], summary: object) -> None:
         self._nodes[entry.place.node][entry.topic] = replace(entry, message=summary)
+
+
+def _identify(eviction: Eviction) -> tuple[str, datetime | None]:
+    """A canceled Eviction keeps its UID if it is requested again."""
+    return eviction.metadata.uid, end_time(eviction.status)

@@ -173,7 +173,7 @@ def _list_evictions(cache: Cache) -> PublishedExample:
     return PublishedExample(
         node=TRY_IT_NODE,
         command=shlex.join(["mosquitto_sub", "-t", topic, "-F", "%t", "-W", "1"]),
-        result=f"Evictions on the broker: {', '.join(names) or 'none'}",
+        result=f"Evictions of this scenario: {', '.join(names) or 'none'}",
     )
 
 

@@ -8,7 +8,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, Unit
 from evictd.operations.operator_commands import HOLD_SECONDS_MAX
 from evictd.problems import Health, Problem
 from evictd.views.disk.incident import DiskIncident
-from evictd.views.operator_actions.actions import ForecastActions
+from evictd.views.operator_actions.actions import Action, ForecastActions
 from evictd.views.predictions.next_eviction import NextEviction, NextEvictionBasis
 from evictd.views.reports.eviction_counts import EvictionKind
 from evictd.views.resources.usage_trend import UsageTrend
@@ -140,6 +140,17 @@ class SignalList(Output, frozen=True, kw_only=True):
     items: tuple[SignalDescription, ...]
 
 
+class WorkloadHold(Output, frozen=True, kw_only=True):
+    """A hold that covers a workload. `target` is null if it covers the whole node.
+
+    `isOwn` means that it was set through this API, which can therefore end it.
+    """
+
+    target: str | None
+    until: Timestamp | None
+    is_own: bool
+
+
 class RankingRow(RankedPod, frozen=True, kw_only=True, rename="camel"):
     """A ranked workload. `position` starts at 1, and is null for an exempt workload.
 
@@ -147,6 +158,7 @@ class RankingRow(RankedPod, frozen=True, kw_only=True, rename="camel"):
     the ranked resource; for PIDs, only once it is reached.
     `evictable` is `Yes`, `No` or `Only as the cause`, with any `reason`.
     `restart` describes its `restartAbove`. `startTime` is when this instance started, if known.
+    `actions` has those of `Restart` and `Evict` that the node would accept.
     """
 
     status: str
@@ -159,6 +171,8 @@ class RankingRow(RankedPod, frozen=True, kw_only=True, rename="camel"):
     part_of_evictd: bool = False
     start_time: Timestamp | None = None
     label_problems: tuple[str, ...] = ()
+    holds: tuple[WorkloadHold, ...] = ()
+    actions: tuple[Action, ...] = ()
 
 
 class Ranking(Output, frozen=True, kw_only=True):

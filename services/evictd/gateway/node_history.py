@@ -13,6 +13,7 @@ from evictd.core import structs
 from evictd.core.bounded import drop_oldest
 from evictd.core.errors import EvictdError
 from evictd.core.events.definition import event_title, find_definition
+from evictd.core.events.envelope import read_data
 from evictd.core.protocol.annotations import read_annotations
 from evictd.core.protocol.constants import RequestConditionType
 from evictd.core.text.plain_words import describe_interruption, growth_seconds, name_participants
@@ -33,13 +34,13 @@ from evictd.views.reports.eviction_counts import (
     count_kinds,
     describe_counts,
 )
-from evictd.views.reports.restart_failures import (
-    FailureReport,
+from evictd.views.reports.restart_outcomes import (
     PastStop,
-    attribute_failures,
-    read_failure,
+    StartReport,
+    attribute_starts,
+    read_start,
 )
-from evictd.views.resources.evictions import describe_outcome, end_time
+from evictd.views.resources.evictions import RESTARTED, describe_outcome, end_time
 from evictd_schemas import Event, Eviction, Relief, topics
 
 LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX = 500, 50
@@ -64,7 +65,7 @@ class NodeHistory:
         self._evictions: dict[str, FinishedEviction] = {}
         self._events: dict[str, bytes] = {}
         self._reliefs: dict[str, Relief] = {}
-        self._failures: dict[str, FailureReport] = {}
+        self._starts: dict[str, StartReport] = {}
         self.signals = SignalHistory()
         self.last_eviction: LastEviction | None = None
         self.evicted_uids: set[str] = set()
@@ -130,8 +131,8 @@ class NodeHistory:
         """Record an event, and return False if it repeats a recent one."""
         if event.id in self._events:
             return False
-        if failure := read_failure(event):
-            self._store(self._failures, event.id, failure)
+        if report := read_start(event):
+            self._store(self._starts, event.id, report)
         encoded = msgspec.json.encode(build_node_event(self._node, topic, event))
         if len(encoded) <= EVENT_BYTES_MAX:
             self._store(self._events, event.id, encoded)
@@ -142,11 +143,12 @@ class NodeHistory:
         stops = [
             PastStop(row.uid, row.workload, row.time, row.restarted) for row in rows if row.kind
         ]
-        failures = attribute_failures(stops, self._failures.values())
+        failures = attribute_starts(stops, self._starts.values())
         return tuple(
             structs.replace(
                 row,
                 relief=self._reliefs.get(row.workload_uid or ""),
+                result=RESTARTED if row.uid in failures else row.result,
                 restart_failure=failures.get(row.uid, ""),
             )
             if row.outcome == "Evicted"
@@ -182,7 +184,7 @@ def build_node_event(node: str, topic: str, event: Event) -> NodeEvent:
         node=node,
         topic=topic,
         event=event,
-        title=event_title(reason),
+        title=event_title(reason, read_data(event)),
         shows_pressure=definition.shows_pressure,
         ends_stop=definition.ends_stop,
     )

@@ -17,6 +17,7 @@ from evictd.operations.name_lookup import (
 from evictd.operations.operator_commands import resolve_hold_target
 from evictd.views.operator_actions.action_previews import Preview, Previewer
 from evictd.views.operator_actions.actions import Action
+from evictd.views.predictions.node_snapshot import with_published_candidates
 from evictd_schemas import Pod
 
 
@@ -24,10 +25,11 @@ async def get_preview(call: Call) -> Preview:
     """Say what an action would lead to, or why it would be refused. Nothing is sent to the node."""
     node, action, workload = call.node, Action(call.query.action), call.query.workload
     view = call.state.cache.select(node)
-    previewer = Previewer(view, call.state.get_rules(node), datetime.now(UTC))
-    if action is Action.END_HOLDS:
-        return previewer.preview_end_of_holds()
+    rules = with_published_candidates(view, call.state.get_rules(node))
+    previewer = Previewer(view, rules, datetime.now(UTC))
     with field_errors("workload"):
+        if action is Action.END_HOLDS:
+            return previewer.preview_end_of_holds(workload and resolve_name(view, workload))
         if action is Action.HOLD:
             return previewer.preview_hold(resolve_hold_target(view, workload, node)[1])
         if workload is None:

@@ -6,6 +6,7 @@ from itertools import pairwise
 
 from evictd.client import Cache
 from evictd.core import structs
+from evictd.core.protocol.holds import is_covered
 from evictd.core.signals.names import PID_AVAILABLE, SIGNALS, ConditionType, resource_of
 from evictd.core.text.plain_words import INTERRUPTIONS, describe_reason, name_participants
 from evictd.core.workloads.names import qualified_name
@@ -26,10 +27,12 @@ from evictd.gateway.models import (
     SignalDescription,
     SignalList,
     SignalSeries,
+    WorkloadHold,
 )
 from evictd.gateway.routing import NODE_PATH, Access, ApiError, Call, Route, field_errors
 from evictd.gateway.state import GatewayState
 from evictd.host.selection.explanation import explain_ranking
+from evictd.infra.broker.acl import GATEWAY
 from evictd.infra.clock import SystemClock
 from evictd.views.disk.incident import (
     NodeDisks,
@@ -37,7 +40,7 @@ from evictd.views.disk.incident import (
     find_disk_incident,
     is_disk_signal,
 )
-from evictd.views.operator_actions.actions import list_forecast_actions
+from evictd.views.operator_actions.actions import list_accepted_requests, list_forecast_actions
 from evictd.views.predictions.eligibility import describe_eligibility, describe_restart
 from evictd.views.predictions.next_eviction import Eligibility, find_next_eviction
 from evictd.views.predictions.node_snapshot import (
@@ -54,6 +57,7 @@ from evictd.views.predictions.ranking import (
 )
 from evictd.views.reports.history import list_requesters
 from evictd.views.resources.demo_nodes import get_current_observation
+from evictd.views.resources.holds import list_all_holds, list_holds
 from evictd.views.status import NodeStatus, build_status, find_next_victim
 from evictd.views.status import get_ranking as get_published_ranking
 from evictd_schemas import DiskInventory, Pod, RankedPod, topics
@@ -219,6 +223,13 @@ def _build_ranking(state: GatewayState, view: Cache, node: str, signal: str | No
     pods = {entry.pod.uid: entry.pod for entry in explanation.entries}
     exempt = (row for row in explanation.ranking if row.pod.uid not in positions)
 
+    now = snapshot.now.utc
+    own = [hold.message for hold in list_holds(view, node, now) if hold.sender == GATEWAY]
+    holds = {
+        WorkloadHold(target=hold.target, until=hold.until, is_own=hold in own): hold
+        for hold in list_all_holds(view, node, now)
+    }
+
     def build_row(row: RankedPod) -> RankingRow:
         pod = pods[row.pod.uid]
         evictable, reason = describe_eligibility(rules, pod, row, explanation.signal)
@@ -234,6 +245,8 @@ def _build_ranking(state: GatewayState, view: Cache, node: str, signal: str | No
             part_of_evictd=pod.managed_by in OWN_COMPONENTS,
             start_time=pod.start_time,
             label_problems=pod.label_problems,
+            holds=tuple(shown for shown, hold in holds.items() if is_covered(hold, pod)),
+            actions=tuple(list_accepted_requests(view, node, pod, now)),
         )
 
     return Ranking(signal=explanation.signal, items=tuple(map(build_row, (*candidates, *exempt))))

@@ -198,7 +198,7 @@ class GatewayState:
     def _handle_change(self, change: Change) -> None:
         self.revision += 1
         node, kind, found = change.place.node, change.place.kind, change.found
-        if found is None or node not in self.nodes:
+        if found is None or kind is topics.EVICTION or node not in self.nodes:
             self._update_membership(node)
         # After a restart, workers repeat their last events before this node counts as present.
         history = self.local_history if node == self.local_node else self.nodes.get(node)
@@ -219,7 +219,8 @@ class GatewayState:
 
     def _update_membership(self, node: str) -> None:
         if not list_node_names(self.cache.select(node, with_workloads=False)):
-            self.nodes.pop(node, None)
+            if self.nodes.pop(node, None) is not None:
+                self.cache.forget_evictions(node)
             self.usage.forget(node)
         elif node == self.local_node:
             self.nodes[node] = self.local_history

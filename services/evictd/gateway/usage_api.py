@@ -30,6 +30,8 @@ from evictd.views.reports.history import find_journal
 from evictd.views.resources.usage_trend import find_usage_trend
 from evictd_schemas import topics
 
+PERIOD_SECONDS_MIN = 3600
+"""A longer period begins with the oldest record."""
 STEPS_MAX = 240
 VALUES_MAX = 24_000
 """Bounds a response. With more than 100 workloads, each has fewer and longer steps."""
@@ -133,10 +135,15 @@ async def _build_usage(call: Call, saved: UsageHistory) -> Usage:
         with field_errors("workload"):
             names &= {_resolve_workload(call.state.cache.select(node), query.workload, names)}
     steps = min(STEPS_MAX, VALUES_MAX // max(1, min(len(names), WORKLOADS_MAX)))
-    grid = build_grid(time.time(), query.seconds, steps)
     saved_start, recent_start = (
         min(list_end_times(item), default=math.inf) for item in (saved, recent)
     )
+    since = min(saved_start, recent_start)
+
+    # The steps of a period much longer than the records would hide all growth.
+    now = time.time()
+    seconds = min(query.seconds, math.ceil(max(PERIOD_SECONDS_MIN, now - since)))
+    grid = build_grid(now, seconds, steps)
     histories = (SteppedHistory(saved, grid, until=recent_start), SteppedHistory(recent, grid))
 
     found: list[tuple[int, WorkloadUsage]] = []
@@ -166,7 +173,6 @@ async def _build_usage(call: Call, saved: UsageHistory) -> Usage:
             )
             found.append((peak, item))
     found.sort(key=lambda entry: -entry[0])
-    since = min(saved_start, recent_start)
     return Usage(
         start=grid.start,
         step_seconds=grid.step,

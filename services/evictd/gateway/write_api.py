@@ -53,9 +53,11 @@ async def create_request(call: Call) -> AcceptedRequest:
     with field_errors("workload"):
         observed_node, target = resolve_target(cache.select(node), options)
     if observed_node is None:
-        raise ApiError(
-            HTTPStatus.NOT_FOUND, f"{options.pod!r} has no instance with this UID", "uid"
+        message = (
+            f"that instance of {options.pod} has already ended, so nothing was stopped; "
+            "if its successor should stop too, ask again"
         )
+        raise ApiError(HTTPStatus.NOT_FOUND, message, "uid")
     with field_errors("expirationTime"):
         check_expiration_support(cache, node, options)
     if options.restart and (obstacle := explain_restart_obstacle(cache, node, datetime.now(UTC))):

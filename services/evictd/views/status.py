@@ -15,6 +15,7 @@ from evictd.core.demo.detection import NodeKind
 from evictd.core.observations import all_conditions_unknown
 from evictd.core.protocol.constants import ConditionStatus, PresenceStatus
 from evictd.core.protocol.drains import describe_drain, format_restore_command
+from evictd.core.protocol.holds import is_covered
 from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.signals.data_disks import signals_of
 from evictd.core.signals.names import (
@@ -24,6 +25,7 @@ from evictd.core.signals.names import (
     SWAP_AVAILABLE,
 )
 from evictd.core.time import Now
+from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.names import qualified_name
 from evictd.eviction_manager.eligibility import Verdict
 from evictd.eviction_manager.evaluation.reading_plausibility import effective_readings
@@ -334,18 +336,23 @@ def _list_running_evictions(cache: Cache, node: str) -> Iterator[RunningEviction
 
 def _list_stopped(cache: Cache, node: str, now: datetime) -> Iterator[StoppedWorkload]:
     restore_states = workloads.get_restore_states(cache, node)
+    holds = list_all_holds(cache, node, now)
     for cached in cache.objects(topics.STOPPED, node):
         stopped, names = cached.message, cached.place.names
         namespace, name = names["namespace"], names["name"]
+        full_name = cached.place.namespaced_name
+        returns = workloads.describe_restore(stopped, restore_states.get(full_name), now)
+        is_held = any(is_covered(hold, identify_stopped(full_name, stopped)) for hold in holds)
+        if is_held and workloads.is_restored_manually(stopped):
+            returns += ", and only after its hold has ended"
+
         yield StoppedWorkload(
             namespace=namespace,
             name=name,
             since=stopped.time,
             signal=stopped.signal,
             next_try_time=stopped.next_try_time,
-            returns=workloads.describe_restore(
-                stopped, restore_states.get(f"{namespace}/{name}"), now
-            ),
+            returns=returns,
         )
 
 

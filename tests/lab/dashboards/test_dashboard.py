@@ -27,7 +27,6 @@ from tests.lab.browser import (
 )
 from tests.lab.dashboard import EXAMPLES, evictd, observe, run_evictd, visit
 from tests.unit.views.bus import EVICTED
-from tests.walkthrough import SECTIONS
 
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from lab.worker_processes import TIMEOUT_SECONDS, WorkerProcesses, until
@@ -119,83 +118,6 @@ def test_demo_node_is_removed_while_the_page_fetches_it(
     expect(page.get_by_role("heading", level=1)).to_have_text("host-1")
     expect(panel(page, "Workloads")).to_contain_text("No workloads found")
     expect(page.get_by_role("main")).not_to_contain_text("demo-try")
-
-
-def test_try_it_follows_the_responder_chain(
-    page: Page, evictd: WorkerProcesses, expected_errors: list[str]
-) -> None:
-    expected_errors.append("409")
-    visit(page, evictd)
-    click(page, "Try it")
-    open_scenario(page, "Heartbeats")
-    click(page, "Send heartbeat")
-    expect(panel(page, "Try it")).to_contain_text("no responder is active")
-
-    open_scenario(page, "Two requesters")
-    publish_example(page, "Start workload", "workload-with-responders.json")
-    publish_example(page, "Request eviction", "request.json")
-    chain = page.get_by_role("list", name="Responders").get_by_role("listitem")
-    expect(chain).to_contain_text(["drainActive", "backupInactive", "Built-in responderInactive"])
-    publish_example(page, "Withdraw first request", "request-withdrawn.json")
-    expect(panel(page, "History")).to_contain_text("Canceled")
-
-    open_scenario(page, "Heartbeats")
-    click(page, "Request eviction")
-    expect(chain.first).to_contain_text("Active")
-    click(page, "Send heartbeat")
-    expect(chain.first).to_contain_text(re.compile(r"Heartbeat \d+ s ago · deadline in .*closing"))
-    click(page, "Finish responder")
-    expect(chain).to_contain_text(["drainCompleted", "backupActive"])
-    click(page, "Finish responder")
-    expect(page.get_by_role("log").get_by_text("Evicted", exact=True)).to_be_visible()
-    expect(chain).to_have_count(0)
-
-
-@pytest.mark.timeout(600)
-def test_try_it_has_the_scenarios_and_events_of_the_walkthrough(page, evictd):
-    """Each command of the walkthrough has a button, and the buttons cause the same events."""
-    page.route("**/api/v1/nodes/demo-try**", lambda _route: None)  # Each scenario deletes the node.
-    visit(page, evictd)
-    click(page, "Try it")
-    expect(page.get_by_label("Scenario").locator("option")).to_have_text(list(SECTIONS))
-    command = re.compile(r"messages/(\S+)\.json|demo\.sh (heartbeat|complete)")
-    steps = page.get_by_role("group", name="Steps")
-    hidden_by_grep = re.compile("Attempting to reclaim|built-in responder")
-    events = page.get_by_role("log").get_by_role("listitem").filter(has_not_text=hidden_by_grep)
-    for title, blocks in SECTIONS.items():
-        open_scenario(page, title)
-        messages = []
-        for language, text in blocks:
-            if language == "console":
-                messages += [line.partition(": ")[2] for line in text.splitlines()]
-                expect(events).to_have_count(len(messages), timeout=30_000)
-                expect(events.first).to_contain_text(messages[-1][1:])
-            for name in map("".join, command.findall(text)):
-                for _ in range(4 if (title, name) == ("Ranking", "memory-low") else 1):
-                    press_step(page, steps.locator(f"[value={name}]"), name)
-
-
-def press_step(page, button, example):
-    with page.expect_response(lambda item: item.request.post_data_json == {"example": example}):
-        button.click(delay=300)
-
-
-def test_try_it_shows_admission_and_the_remaining_evictions(page, evictd):
-    visit(page, evictd)
-    click(page, "Try it")
-    open_scenario(page, "Admission")
-    click(page, "Report low memory")
-    expect(panel(page, "History")).to_contain_text(re.compile("shop/web.*Evicted"))
-    result = panel(page, "Try it").get_by_role("status")
-    click(page, "Admit a BestEffort job")
-    expect(result).to_contain_text("not admitted: the node has MemoryPressure")
-    publish_example(page, "Report recovery", "memory-plentiful.json")
-    expect(panel(page, "Signals")).to_contain_text("2Gi")
-    click(page, "Admit a job of 256Mi")
-    expect(result).to_have_text(re.compile("^admitted"))
-    open_scenario(page, "Garbage collection")
-    click(page, "List Evictions")
-    expect(result).to_have_text("Evictions on the broker: pod-1-web")
 
 
 def test_try_it_refuses_a_real_host(

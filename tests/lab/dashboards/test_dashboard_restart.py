@@ -15,6 +15,7 @@ from tests.lab.browser import (
     PHONE,
     TOKEN,
     browser,
+    check_layout,
     click,
     expected_errors,
     forbid_blocking_calls,
@@ -177,18 +178,38 @@ def test_dialogs_say_what_follows(
         expect(dialog).to_be_hidden()
         assert 'press "End holds"' in run_cli(node, "hold", "--end")
 
+        workloads = panel(phone, "Workloads")
+        expect(workloads).to_contain_text(re.compile(r"held until (\w+ \d+, )?\d\d:\d\d"))
+        expect(workloads.get_by_role("button", name="Hold blog/web", exact=True)).to_be_focused()
+        expect(phone.get_by_role("main")).not_to_contain_text(re.compile(r"\d\dZ"))
+        check_layout(phone, "held")
+        phone.set_viewport_size({"width": PHONE, "height": 844})
+        click(phone, "Evict blog/web")
+        expect(dialog.locator("strong")).to_contain_text("A hold delays the stop for another")
+        look(phone, "evict-held")
+        click(phone, "Cancel")
+
+        click(phone, "End hold on blog/web")
+        expect(dialog).to_contain_text("The hold on blog/web ends now.")
+        click(phone, "End now")
+        expect(workloads).not_to_contain_text("held until")
+        expect(workloads.get_by_role("row").locator(":focus")).to_have_count(1)
+
         click(phone, "Evict blog/web")
         click(phone, "Evict now")
         expect(health).to_contain_text("Workload stopped")
         look(phone, "stopped")
         expect(phone.locator(".outage", has_text="blog/web is stopped.")).to_be_in_viewport(ratio=1)
+        click(phone, "Hold this node")
+        click(phone, "Hold for 1 h")
+        expect(panel(phone, "Stopped workloads")).to_contain_text("only after its hold has ended")
         click(phone, "Restore blog/web")
         expect(dialog).to_contain_text("A hold keeps it stopped")
         look(phone, "restore-held")
         click(phone, "Close")
 
         click(phone, "End holds")
-        expect(dialog).to_contain_text("The hold on blog/web ends now.")
+        expect(dialog).to_contain_text("The hold on the whole node ends now.")
         look(phone, "end-holds-dialog")
         click(phone, "End now")
         expect(phone.get_by_role("button", name="End holds")).to_be_hidden()

@@ -150,7 +150,7 @@ def test_restart_loses_no_request_and_ends_at_a_broken_replica(replicas):
         before = shop.list_starts()
         assert "warning" not in shop.run("request", "shop/web", "--restart", "--strict")
         assert set(shop.list_starts()).isdisjoint(before)
-    assert shop.run("history").count("Stopped for a restart") == 6
+    assert shop.run("history").count("Restarted") == 6
 
     before = shop.list_starts()
     (shop.shared / "broken").touch()
@@ -181,7 +181,7 @@ def test_kill_during_a_restart_leaves_no_replica_stopped(replicas, victim):
     shop.until("the replica has started again", lambda: shop.list_starts()[0] != before[0])
     shop.wait_until_observed(*REPLICAS)
     assert all(shop.state(name)["Running"] for name in REPLICAS)
-    assert "Stopped for a restart" in shop.run("history")
+    assert "Restarted" in shop.run("history")
     assert set(shop.read("requests")) == {"ok"}
 
 

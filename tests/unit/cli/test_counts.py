@@ -18,7 +18,7 @@ from evictd.app import event_log
 from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import emit
 from evictd.core.events.restarts import RestartFailed, RestartFailure
-from evictd.core.events.restores import StillStopped
+from evictd.core.events.restores import Restored, StillStopped
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.gateway.node_history import load_local_history
 from evictd_schemas import Eviction
@@ -37,6 +37,21 @@ def finish(minutes_ago: int, conditions: Any = EVICTED, **status: Any) -> Evicti
         "status": {"node": NODE, "conditions": [item | ended for item in conditions], **status},
     }
     return msgspec.convert(message, Eviction)
+
+
+def log_event(journal: Path, data: EventData, minutes_ago: int) -> None:
+    time = NOW - timedelta(minutes=minutes_ago)
+    effect = emit(
+        data,
+        node=NODE,
+        worker=Role.RESPONDER,
+        time=time,
+        about="1",
+        transition="",
+        subject="shop/web",
+    )
+    entry = event_log.LoggedEvent(topic=effect.topic, event=effect.event)
+    journal.with_name(event_log.CURRENT).write_bytes(msgspec.json.encode(entry) + b"\n")
 
 
 def test_requests_are_counted_apart_from_automatic_evictions(
@@ -65,20 +80,24 @@ def test_history_marks_only_the_restart_that_failed(
     offline_run: Run, host_root: Path, data: EventData, text: str
 ) -> None:
     journal = journal_with(host_root, *(finish(age, **RESTART) for age in (30, 20, 10)))
-    time = NOW - timedelta(minutes=19)
-    effect = emit(
-        data,
-        node=NODE,
-        worker=Role.RESPONDER,
-        time=time,
-        about="1",
-        transition="",
-        subject="shop/web",
-    )
-    entry = event_log.LoggedEvent(topic=effect.topic, event=effect.event)
-    journal.with_name(event_log.CURRENT).write_bytes(msgspec.json.encode(entry) + b"\n")
+    log_event(journal, data, 19)
 
     rows = offline_run("history").stdout.splitlines()[1:]
     assert [f"Restart failed: {text}" in row for row in rows] == [False, True, False]
     shown = load_local_history(NODE, journal.parent).list_evictions(10)
     assert [row.restart_failure for row in shown] == ["", text, ""]
+
+
+@pytest.mark.parametrize(
+    ("fields", "result"),
+    [({}, "Restarted"), ({"seconds": 600}, "Evicted"), ({"ordered": False}, "Evicted")],
+)
+def test_victim_that_evictd_restored_at_once_was_restarted(offline_run, host_root, fields, result):
+    journal = journal_with(host_root, finish(20, reason={"signal": "memory.available"}))
+    restored = {"signal": "memory.available", "ordered": True, "seconds": 2} | fields
+    log_event(journal, Restored(**restored), 19)
+
+    assert result in offline_run("history").stdout.splitlines()[1].split()
+    assert [row.result for row in load_local_history(NODE, journal.parent).list_evictions(1)] == [
+        result
+    ]

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 from tests.unit.gateway.conftest import BEARER, NODE_URL, TOKEN, RunningGateway, StartGateway
-from tests.unit.views.bus import FORECAST, MIB, WEB, ago, pod
+from tests.unit.views.bus import FORECAST, MIB, NODE, WEB, ago, pod
 
 from evictd_schemas import topics
 
@@ -127,8 +127,55 @@ async def test_holds_say_what_stays_stopped(gateway: RunningGateway) -> None:
     assert 'press "End holds"' in await preview(gateway, "Restore", "shop/db")
     assert await preview(gateway, "EndHolds", "") == (
         "The hold on the whole node ends now. It starts shop/db again once there is room. "
-        "The hold on shop/cache that was set elsewhere stays in force."
+        "Another hold on shop/cache stays in force."
     )
+
+
+@pytest.mark.parametrize(
+    ("fields", "text"),
+    [
+        ({}, "A hard threshold still stops shop/web."),
+        ({"action": "restart"}, "A hard threshold still restarts shop/web."),
+        ({"protected": True}, "No threshold stops shop/web in any case."),
+        ({"protected": True, "restartsAsCause": True}, "does not stop or restart shop/web, even"),
+    ],
+)
+async def test_hold_says_what_becomes_of_hard_pressure(gateway, fields, text):
+    prepare(gateway, **fields)
+    assert text in await preview(gateway, "Hold")
+
+
+@pytest.mark.parametrize(("key", "is_own"), [("gateway", True), ("cli", False)])
+async def test_held_workload_keeps_its_actions_and_warns_first(gateway, key, is_own):
+    prepare(gateway)
+    stop(gateway, "db")
+    hold(gateway, key, "shop/*")
+
+    _, detail = await gateway.call(NODE_URL)
+    (row,) = detail["ranking"]["items"]
+    assert row["actions"] == ["Restart", "Evict"]
+    assert row["holds"] == [{"target": "shop/*", "until": FAR_FUTURE, "isOwn": is_own}]
+    assert detail["status"]["down"][0]["returns"].endswith("only after its hold has ended")
+    for action in ("Evict", "Restart"):
+        assert (await preview(gateway, action)).startswith("A hold delays the stop for another")
+
+
+async def test_second_hold_says_that_it_replaces_the_first(gateway):
+    prepare(gateway)
+    assert "replaces" not in await preview(gateway, "Hold")
+    hold(gateway, "gateway", "shop/web")
+    assert (await preview(gateway, "Hold")).startswith("This replaces the present hold, which")
+    assert (await preview(gateway, "EndHolds")).startswith("The hold on shop/web ends now.")
+
+
+async def test_sample_without_pods_keeps_the_last_list(gateway):
+    signals = {"memory.available": {"available": 7 * MIB, "capacity": 4096 * MIB}}
+    gateway.bus.publish(topics.OBSERVATION, {"node": NODE, "time": ago(0), "signals": signals})
+
+    _, detail = await gateway.call(NODE_URL)
+    assert (detail["summary"]["workloads"], len(detail["ranking"]["items"])) == (1, 1)
+    assert detail["signals"][0]["available"] == 7 * MIB
+    assert len(gateway.bus.cache.get(topics.OBSERVATION, NODE).pods) == 1
 
 
 @pytest.mark.parametrize(

@@ -83,6 +83,13 @@ async def test_without_a_saved_history_only_observations_are_served(
     assert [set(filter(None, item["values"])) for item in usage["items"]] == [{300 * MIB}]
 
 
+async def test_long_period_on_a_young_host_has_the_steps_of_an_hour(gateway):
+    gateway.bus.observe(measured("web", 300))
+    _, hour = await gateway.call(f"{NODE_URL}/usage")
+    _, week = await gateway.call(f"{NODE_URL}/usage?seconds={7 * DAY}")
+    assert week["stepSeconds"] == hour["stepSeconds"]
+
+
 async def test_workers_of_a_former_stack_are_part_of_evictd(gateway: RunningGateway) -> None:
     stack = [measured(name, 40) | {"namespace": "old"} for name in ("bus", "evictor", "gateway")]
     gateway.bus.observe(*stack, measured("gateway", 300))

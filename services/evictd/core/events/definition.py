@@ -135,6 +135,11 @@ def find_definition(reason: str) -> type[EventData]:
     return DEFINITIONS.get(reason, UnknownEvent)
 
 
-def event_title(reason: str) -> str:
-    """Return the title of an event. A reason from another program or release keeps its name."""
+def event_title(reason: str, occurrence: object = None) -> str:
+    """Return the title of an event. A reason from another program or release keeps its name.
+
+    An `occurrence` that is `restarting` its workload is named for that.
+    """
+    if getattr(occurrence, "restarting", False):
+        return "Restarting"
     return DEFINITIONS[reason].title if reason in DEFINITIONS else reason

@@ -40,3 +40,12 @@ class RestartFailed(EventData, frozen=True, kw_only=True):
     requested: bool = False
     """A request asked for the restart. Otherwise `action: restart` or `restartAbove` did."""
     seconds: float = 0
+
+
+class RunningAgain(EventData, frozen=True, kw_only=True):
+    """A restart has finished, or a workload that was down after a kill or a start has returned."""
+
+    title = "Running again"
+
+    pod: PodReference | None = None
+    """The instance that had ended."""

@@ -88,7 +88,12 @@ async function send(path, options) {
     ...(options.method && { "X-CSRF-Token": getCsrfToken() ?? "" }),
     "X-Dashboard-Origin": location.origin,
   };
-  const response = await fetch(`api/v1/${path}`, { ...options, headers, cache: "no-store" });
+  const response = await fetch(`api/v1/${path}`, { ...options, headers, cache: "no-store" }).catch((cause) => {
+    const advice = options.method
+      ? "The action may have taken effect, so check the page before you repeat it."
+      : "Try again once the page is live.";
+    throw new Error(`The gateway did not answer. ${advice}`, { cause });
+  });
   if (response.ok) return response;
   const { message = `HTTP ${response.status}`, field, code } = await response.json().catch(() => ({}));
   throw Object.assign(new Error(message), { status: response.status, field, code });

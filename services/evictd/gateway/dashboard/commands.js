@@ -44,12 +44,16 @@ export function readOnlyNote() {
   );
 }
 
-export function workloadButtons(name, { summary, status, ranking }) {
-  const isProtected = ranking.items.some((row) => row.status === "Protected" && qualifiedName(row.pod) === name);
+/** Build the buttons of a row of the ranking. */
+export function workloadButtons({ pod, actions, holds }, { status }) {
+  const name = qualifiedName(pod);
   const isLeaving = status.leaving.some((entry) => !entry.dryRun && qualifiedName(entry) === name);
+  const ownHold = holds.find(({ isOwn, target }) => isOwn && target !== null);
   return h("div", { class: "row commands" },
-    summary.configuredMode === "act" && !isLeaving && !isProtected && [actionButton("Restart", name), actionButton("Evict", name)],
+    !isLeaving && actions.map((action) => actionButton(action, name)),
     actionButton("Hold", name),
+    ownHold && canWrite(state.nodes.get(selectedNode()) ?? {}) &&
+      button("End hold", "askToEndHolds", ownHold.target, { class: "small", "aria-label": `End hold on ${name}` }),
   );
 }
 
@@ -131,13 +135,15 @@ export function hold(value) {
   runCommand(`Hold ${body.workload ?? selectedNode()}`, async (path) => describePending(await request(`${path}/holds`, body)));
 }
 
-export function askToEndHolds() {
-  confirmAction("End holds?", "EndHolds", null, () => button("End now", "endHolds", "", { class: "primary" }));
+/** End the hold on `target`, or all holds if it is empty. */
+export function askToEndHolds(target) {
+  const title = target ? `End the hold on ${target}?` : "End holds?";
+  confirmAction(title, "EndHolds", target, () => button("End now", "endHolds", target, { class: "primary" }));
 }
 
-export function endHolds() {
+export function endHolds(workload) {
   runCommand("End holds", async (path) => {
-    await remove(`${path}/holds`);
+    await remove(`${path}/holds?${new URLSearchParams(workload && { workload })}`);
   });
 }
 

@@ -1,7 +1,9 @@
 // Elements that several panels use. A tone is "good", "warning", "critical", "info" or "neutral".
 
 import { h } from "./dom.js";
-import { formatCount, formatDuration } from "./format.js";
+import { formatCount, formatDuration, formatLocalTime } from "./format.js";
+
+const UTC_EXPIRY = /(?<=until )\d{4}-\d\d-\d\dT[\d:]{8}Z/g;
 
 /** Build a titled region. `aside` is placed opposite the title. */
 export function panel(title, aside, ...content) {
@@ -19,9 +21,10 @@ export function note(...content) {
   return h("p", { class: "note" }, content.map((part) => (typeof part === "string" ? withCode(part) : part)));
 }
 
-/** Mark up one of evictd's messages, which put settings and commands in backticks. */
+/** Mark up one of evictd's messages, which put settings and commands in backticks, and give expiries in UTC. */
 export function withCode(message) {
-  return message.split(/`([^`]+)`/).map((text, index) => (index % 2 ? h("code", {}, text) : text));
+  const localize = (text) => text.replace(UTC_EXPIRY, (time) => formatLocalTime(Date.parse(time), Date.now()));
+  return message.split(/`([^`]+)`/).map((text, index) => (index % 2 ? h("code", {}, text) : localize(text)));
 }
 
 export function placeholder(...content) {

@@ -78,3 +78,17 @@ function mergeNode(existing, wanted) {
   mergeChildren(existing, wanted);
   return existing;
 }
+
+/** The element outside the dialog that last had the focus, and its ancestors. */
+let focusPath = [];
+
+document.addEventListener("focusin", (event) => {
+  if (!event.target.closest("dialog")) focusPath = event.composedPath().filter((node) => node instanceof Element);
+});
+
+/** If an update has removed the focused element, focus the nearest button that is left. */
+export function recoverFocus() {
+  if (document.activeElement !== document.body || focusPath[0]?.isConnected) return;
+  const ancestor = focusPath.find((element) => element.isConnected && element.querySelector("button"));
+  ancestor?.querySelector("button").focus({ preventScroll: true });
+}

@@ -22,7 +22,7 @@ function entryList(noun, items, buildEntry) {
   return cappedList(noun, items, VISIBLE_ENTRIES, (part) => h("ul", { class: "entries" }, part.map(buildEntry)));
 }
 
-function isRunning({ status: { conditions = [] } = {} }) {
+export function isRunning({ status: { conditions = [] } = {} }) {
   return !conditions.some(({ type, status }) => status === "True" && FINAL_CONDITIONS.includes(type));
 }
 
@@ -49,7 +49,7 @@ function runningEviction({ metadata = {}, spec, status = {} }, { evictionReasons
 }
 
 /** Join an Eviction's chain with each responder's progress. */
-function listResponders({ targetResponders = [], responders = [] }) {
+export function listResponders({ targetResponders = [], responders = [] }) {
   return targetResponders.map((target) => ({ ...target, ...responders.find(({ name }) => name === target.name) }));
 }
 

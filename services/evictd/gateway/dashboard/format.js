@@ -57,6 +57,11 @@ export function formatDay(time, now) {
   return ["Today", "Yesterday"][daysAgo] ?? day.format(time);
 }
 
+/** Format a time to the minute, with its date unless it is today. */
+export function formatLocalTime(time, now) {
+  return formatDay(time, now) === "Today" ? formatMinute(time) : `${formatDate(time)}, ${formatMinute(time)}`;
+}
+
 export function formatCount(count, noun, plural = `${noun}s`) {
   return `${decimal.format(count)} ${count === 1 ? noun : plural}`;
 }

@@ -14,13 +14,12 @@ export const affectedWorkload = ({ workload, isProcess, cause }) => (isProcess &
 export function describeOutcome(eviction) {
   if (!isEvicted(eviction) || eviction.isProcess) return eviction.result;
   if (eviction.oomKilled) return "OOM-killed";
-  if (eviction.restartFailure) return "Restart failed";
-  return eviction.restarted ? "Restarted" : "Evicted";
+  return eviction.restartFailure ? "Restart failed" : eviction.result;
 }
 
 export function outcomeBadges(eviction) {
   return [
-    badge(describeOutcome(eviction), isFailed(eviction) || eviction.restartFailure ? "critical" : eviction.restarted ? "info" : "neutral"),
+    badge(describeOutcome(eviction), isFailed(eviction) || eviction.restartFailure ? "critical" : eviction.result === "Restarted" ? "info" : "neutral"),
     eviction.warnings.map((text) => badge(text, "critical")),
   ];
 }

@@ -3,7 +3,7 @@
 import { nodePath, request } from "./api.js";
 import { chart } from "./chart.js";
 import { actionButton } from "./commands.js";
-import { badge, note, timeElement } from "./components.js";
+import { badge, note, timeElement, withCode } from "./components.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { responderChain } from "./evictions.js";
@@ -116,7 +116,7 @@ function describeRestore(eviction, { history = [], events = [], detail }, now) {
   const stopped = !later && detail?.status.down.find((entry) => qualifiedName(entry) === eviction.workload);
   if (!stopped) return h("p", {}, "No restore is on record.");
   return h("div", { class: "row" },
-    h("p", {}, `Still stopped. It will be restored ${stopped.returns}.`),
+    h("p", {}, withCode(`Still stopped. It will be restored ${stopped.returns}.`)),
     detail.summary.configuredMode === "act" && actionButton("Restore", eviction.workload, "small end"),
   );
 }

@@ -6,7 +6,7 @@ import {
 import { trackCursor } from "./chart.js";
 import { connectionAlert, connectionBadge, isStale, refusalExplanation } from "./connection.js";
 import { closeDialog, renderDialog } from "./dialog.js";
-import { h, update } from "./dom.js";
+import { h, recoverFocus, update } from "./dom.js";
 import { openIncident } from "./incident.js";
 import { nodePage } from "./node-page.js";
 import { nodeTable, nodeTableLink } from "./node-table.js";
@@ -15,7 +15,7 @@ import {
   connect, currentTime, disconnect, notifications, reload, selectedNode, setState, state,
 } from "./store.js";
 import {
-  copyCommand, hideTryIt, offerTryIt, publishExample, selectScenario, showTryIt, startScenario, tryIt, tryItPanel,
+  copyCommand, hideTryIt, offerTryIt, removeDemoNode, runStep, selectScenario, showTryIt, tryIt, tryItPanel,
 } from "./try-it.js";
 
 const byId = (id) => document.getElementById(id);
@@ -38,9 +38,9 @@ const actions = {
   sendRequest,
   signOut,
   withdraw,
-  publishExample,
+  removeDemoNode,
+  runStep,
   selectScenario,
-  startScenario,
   showTryIt,
   hideTryIt,
   filterNodes: (nodeFilter) => setState({ nodeFilter, nodePage: 0 }),
@@ -80,6 +80,7 @@ function render() {
   byId("try-it").hidden = !(hasAccess && tryIt.isOpen);
   update(byId("try-it"), tryIt.isOpen && tryItPanel(now));
   renderDialog(now);
+  recoverFocus();
 }
 
 function mainContent(name, now) {

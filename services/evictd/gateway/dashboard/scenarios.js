@@ -1,8 +1,11 @@
 // The scenarios of docs/walkthrough.md. Each step has a label and an example of gateway/demo.py.
+//
+// A step runs once, unless it `repeats`. It waits for the previous step, or for its `responder` to be active.
 
 const REQUEST = ["Request eviction", "request"];
-const HEARTBEAT = ["Send heartbeat", "heartbeat"];
-const COMPLETE = ["Finish responder", "complete"];
+const HEARTBEAT = ["Send heartbeat", "heartbeat", { responder: "example.com/drain", repeats: true }];
+const FINISH_FIRST = ["Finish first responder", "complete", { responder: "example.com/drain" }];
+const FINISH_SECOND = ["Finish second responder", "complete", { responder: "example.com/backup" }];
 
 const NODE_PRESSURE = {
   "Hard threshold": {
@@ -27,7 +30,7 @@ const NODE_PRESSURE = {
   },
   Ranking: {
     description: "Pods above their request go first, by priority and then by excess. Each pass evicts one, so repeat the second step.",
-    steps: [["Report five pods", "ranking"], ["Report low memory again", "memory-low"]],
+    steps: [["Report five pods", "ranking"], ["Report low memory again", "memory-low", { repeats: true }]],
   },
   "Reclaim that is enough": {
     description: "5Gi are free, and deleting unused images and containers frees 20Gi. No pod is evicted.",
@@ -70,19 +73,19 @@ const EVICTION_REQUESTS = {
   },
   "Hand-over on completion": {
     description: "Finish each of the pod's two responders. The built-in one comes last.",
-    steps: [["Start workload", "workload-with-responders"], REQUEST, COMPLETE],
+    steps: [["Start workload", "workload-with-responders"], REQUEST, FINISH_FIRST, FINISH_SECOND],
   },
   Heartbeats: {
     description: "The first responder stays active as long as its heartbeats are less than 8 s apart.",
-    steps: [["Start workload", "workload-with-deadline"], REQUEST, HEARTBEAT, COMPLETE],
+    steps: [["Start workload", "workload-with-deadline"], REQUEST, HEARTBEAT, FINISH_FIRST, FINISH_SECOND],
   },
   "Hand-over on a missed heartbeat": {
     description: "Send one heartbeat, and wait. After 8 s, the second responder takes over.",
-    steps: [["Start workload", "workload-with-deadline"], REQUEST, HEARTBEAT, COMPLETE],
+    steps: [["Start workload", "workload-with-deadline"], REQUEST, HEARTBEAT, FINISH_SECOND],
   },
   "Garbage collection": {
     description: "An Eviction is deleted a minute after its last request. List the Evictions before and after that.",
-    steps: [["Start workload", "workload"], REQUEST, ["Delete request", "delete-request"], ["List Evictions", "list-evictions"]],
+    steps: [["Start workload", "workload"], REQUEST, ["Delete request", "delete-request"], ["List Evictions", "list-evictions", { repeats: true }]],
   },
 };
 

@@ -62,6 +62,16 @@ export function setState(changes) {
   notifications.dispatchEvent(new Event("change"));
 }
 
+/** Resolve to true once a change of the state makes `isMet()` true, or to false after the timeout. */
+export function waitFor(isMet, timeoutMs) {
+  return new Promise((resolve) => {
+    const check = () => isMet() && resolve(true);
+    notifications.addEventListener("change", check, { signal: AbortSignal.timeout(timeoutMs) });
+    setTimeout(() => resolve(false), timeoutMs);
+    check();
+  });
+}
+
 /** Return the gateway's time, so that a wrong clock in the browser does not distort ages. */
 export function currentTime() {
   return Date.now() + clockOffset;
@@ -118,6 +128,7 @@ function receiveNodes({ time, localNode, connected, items, removed = [] }, isSna
   clockOffset = updated - Date.now();
   if (isSnapshot) state.nodes.clear();
   for (const name of removed) state.nodes.delete(name);
+  if (removed.includes(state.node?.name)) state.node = null;
   for (const summary of items) state.nodes.set(summary.node, onGatewayClock(summary));
   setState({ connection: "live", brokerConnected: connected, updated, localNode });
 

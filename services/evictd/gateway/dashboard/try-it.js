@@ -1,19 +1,24 @@
 // The "Try it" panel: publish example messages to a demo node and follow the events they cause.
 
 import { request } from "./api.js";
-import { button, note, panel } from "./components.js";
+import { button, note, panel, withCode } from "./components.js";
 import { h } from "./dom.js";
+import { isRunning, listResponders, responderChain } from "./evictions.js";
 import { eventEntry, timeline } from "./history.js";
 import { GROUPS, SCENARIOS } from "./scenarios.js";
-import { currentTime, notifications, setState, state } from "./store.js";
+import { notifications, setState, state, waitFor } from "./store.js";
 
 /** The only node to which the gateway publishes examples. */
 const NODE = "demo-try";
 const EVENTS_MAX = 100;
-const RESPONSE_TIMEOUT_MS = 5000;
+const RESPONSE_TIMEOUT_MS = 15_000;
+const NO_ANSWER = 'No worker has answered. Check that evictd is running with `serve: ["demo-*"]`.';
 
 export const tryIt = {
-  isOpen: false, wasOffered: false, scenario: Object.keys(SCENARIOS)[0], command: "", result: "", isCopied: false, error: "", publishTime: null, events: [],
+  isOpen: false, wasOffered: false, scenario: Object.keys(SCENARIOS)[0], command: "", result: "", isCopied: false, error: "", events: [],
+  isBusy: false,
+  /** The indexes of the scenario's steps that have run. */
+  done: new Set(),
 };
 
 function change(changes) {
@@ -22,7 +27,7 @@ function change(changes) {
 }
 
 notifications.addEventListener("event", ({ detail }) => {
-  if (detail.node === NODE) change({ events: [detail, ...tryIt.events].slice(0, EVENTS_MAX) });
+  if (detail.node === NODE && tryIt.done.size > 0) change({ events: [detail, ...tryIt.events].slice(0, EVENTS_MAX) });
 });
 
 export function showTryIt() {
@@ -42,26 +47,58 @@ export function offerTryIt(detail) {
 }
 
 export function selectScenario(scenario) {
-  change({ scenario, command: "", result: "", error: "" });
+  change({ scenario, command: "", result: "", error: "", events: [], done: new Set() });
 }
 
-/** Publish a scenario's first example to a new node, so that no earlier scenario affects it. */
-export function startScenario(example) {
-  change({ events: [] });
-  return publishExample(example, state.nodes.has(NODE));
-}
+/** Run one step at a time. The first removes the node, so that no earlier scenario affects it. */
+export async function runStep(value) {
+  const index = Number(value);
+  if (!canRun(index)) return;
+  const { scenario, done } = tryIt;
+  const [, example] = SCENARIOS[scenario].steps[index];
 
-export async function publishExample(example, resets = false) {
-  const isRemoval = example === "remove";
-  if (isRemoval) location.hash = "";
+  change({ isBusy: true, error: "" });
   try {
-    if (resets) await request("demo", { example: "remove" });
+    if (index === 0 && state.nodes.has(NODE)) {
+      await request("demo", { example: "remove" });
+      await waitForWorkers(() => !state.nodes.has(NODE));
+    }
+
+    done.add(index);
     const { command, result } = await request("demo", { example });
-    change({ command, result, isCopied: false, error: "", publishTime: isRemoval ? null : currentTime() });
-    if (!isRemoval) location.hash = `node=${NODE}`;
+    change({ command, result, isCopied: false });
+    await waitForWorkers(() => state.nodes.get(NODE)?.mode);
+    location.hash = `node=${NODE}`;
   } catch (error) {
+    done.delete(index);
     change({ error: error.message });
   }
+  change({ isBusy: false });
+}
+
+export async function removeDemoNode() {
+  selectScenario(tryIt.scenario);
+  location.hash = "";
+  await request("demo", { example: "remove" }).catch((error) => change({ error: error.message }));
+}
+
+async function waitForWorkers(hasAnswered) {
+  if (!(await waitFor(hasAnswered, RESPONSE_TIMEOUT_MS))) throw new Error(NO_ANSWER);
+}
+
+function canRun(index) {
+  const { scenario, done, isBusy } = tryIt;
+  const [, , { responder, repeats } = {}] = SCENARIOS[scenario].steps[index];
+  if (isBusy || (done.has(index) && !repeats)) return false;
+  if (responder) return listChain().some((entry) => entry.name === responder && entry.state === "Active");
+  return index === 0 || (done.has(index - 1) && state.nodes.has(NODE));
+}
+
+/** Return the responders of this scenario's running eviction, if it has one. */
+function listChain() {
+  const isShown = tryIt.done.size > 0 && state.node?.name === NODE;
+  const eviction = isShown && state.node.detail?.evictions.find(isRunning);
+  return eviction ? listResponders(eviction.status) : [];
 }
 
 export async function copyCommand() {
@@ -76,29 +113,29 @@ export async function copyCommand() {
 }
 
 export function tryItPanel(now) {
-  const { command, result, error, publishTime, events } = tryIt;
-  const isUnanswered = publishTime !== null && now - publishTime > RESPONSE_TIMEOUT_MS && !state.nodes.has(NODE);
+  const { command, result, error, events, done } = tryIt;
+  const chain = listChain().filter((responder) => responder.state === "Active");
   const controls = h("div", { class: "row" },
-    state.nodes.has(NODE) && button("Remove demo node", "publishExample", "remove"),
+    state.nodes.has(NODE) && button("Remove demo node", "removeDemoNode", ""),
     button("Hide", "hideTryIt", ""),
   );
   return panel("Try it", controls,
     h("div", { class: "stack" },
-      h("p", {}, `Choose a scenario to see evictd at work. Its buttons publish MQTT messages for the demo node ${NODE}, so nothing real is stopped.`),
+      h("p", { class: done.size > 0 && "wide-only" },
+        `Choose a scenario to see evictd at work. Its buttons publish MQTT messages for the demo node ${NODE}, so nothing real is stopped.`,
+      ),
       scenarioPicker(),
       scenarioSteps(SCENARIOS[tryIt.scenario]),
       result !== "" && h("p", { class: "notice info", role: "status" }, result),
-      error !== "" && h("p", { class: "notice critical", role: "alert" }, error),
-      isUnanswered && h("p", { class: "notice warning", role: "alert" },
-        "No worker has answered. Check that evictd is running with ", h("code", {}, 'serve: ["demo-*"]'), ".",
-      ),
-      command !== "" && commandBox(),
+      error !== "" && h("p", { class: "notice critical", role: "alert" }, withCode(error)),
+      chain.length > 0 && h("div", { class: "narrow-only", "data-key": "chain" }, responderChain(chain, now)),
       h("div", { class: "stack", "data-key": "events" },
         h("h3", {}, "Events, newest first"),
         h("div", { role: "log", "aria-label": "Demo events", tabindex: 0 },
           events.length > 0 ? timeline(events.map(eventEntry)) : note("None yet."),
         ),
       ),
+      command !== "" && commandBox(),
     ),
   );
 }
@@ -111,11 +148,14 @@ function scenarioPicker() {
 }
 
 function scenarioSteps({ description, steps }) {
-  const step = ([label, example], index) =>
-    button(steps.length > 1 ? `${index + 1}. ${label}` : label, index === 0 ? "startScenario" : "publishExample", example, { class: "primary" });
+  const step = ([label], index) =>
+    button(steps.length > 1 ? `${index + 1}. ${label}` : label, "runStep", index, { class: "primary", "aria-disabled": String(!canRun(index)) });
   return h("div", { class: "stack" },
     note(description),
-    h("div", { class: "row", role: "group", "aria-label": "Steps" }, steps.map(step)),
+    h("div", { class: "row", role: "group", "aria-label": "Steps" },
+      steps.map(step),
+      tryIt.done.size > 0 && button("Start over", "selectScenario", tryIt.scenario),
+    ),
   );
 }
 

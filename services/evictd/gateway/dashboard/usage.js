@@ -14,28 +14,40 @@ const LINES_MAX = 6;
 /** Smaller growth is noise, so such workloads are ordered by size. */
 const GROWTH_BYTES_MIN = 8 << 20;
 
+/** The workload that has each color. */
+const colorOwners = Array(LINES_MAX).fill(null);
+
+/** Give each new workload the color of one that is no longer shown, so that the others keep theirs. */
+function assignColors(names) {
+  for (const name of names.filter((other) => !colorOwners.includes(other))) {
+    colorOwners[colorOwners.findIndex((owner) => !names.includes(owner))] = name;
+  }
+}
+
 export function usagePanel({ name, usage, history, detail }, state, now) {
   const ranges = rangeButtons("Usage period", RANGES, "setUsageRange", state.usageSeconds);
   if (usage.items.length === 0) {
     return panel(TITLE, ranges, placeholder("None was recorded in this period."));
   }
   const selected = usage.items.find(({ workload }) => workload === state.chartedWorkload);
-  const lines = (selected ? [selected] : pickNotable(usage.items)).map((item, index) => (
-    { item, points: listPoints(usage, item), className: `line-${index}` }
+  const notable = pickNotable(usage.items);
+  assignColors(notable.map(({ workload }) => workload));
+  const lines = (selected ? [selected] : notable).map((item) => (
+    { item, points: listPoints(usage, item), className: `line-${Math.max(0, colorOwners.indexOf(item.workload))}` }
   ));
   const evictions = history.filter((entry) => lines.some(({ item }) => item.workload === affectedWorkload(entry)));
   const options = chartOptions(usage, lines.flatMap(({ points }) => points), evictions, state, now);
   const inspected = state.cursor !== null && lines.map(({ points }) => findAtCursor(points, options)).find(Boolean);
   const columns = { Workload: null, Growth: "number", [inspected ? formatPointTime(inspected, options) : "Latest"]: "number" };
   const total = usage.items.filter((item) => !item.partOfEvictd).length + usage.omitted;
-  const isRunning = selected && detail.ranking.items.some(({ pod }) => qualifiedName(pod) === selected.workload);
+  const running = selected && detail.ranking.items.find(({ pod }) => qualifiedName(pod) === selected.workload);
   return panel(TITLE, ranges,
     h("div", { class: selected ? "usage" : "usage several" },
       h("figure", { class: "chart" }, plot("Usage of each listed workload", [...lines].reverse(), options)),
       h("div", {},
         table(columns, lines.map((line) => legendRow(line, options))),
         selected && h("div", { class: "row" },
-          isRunning && workloadButtons(selected.workload, detail),
+          running && workloadButtons(running, detail),
           button("Show all", "chartWorkload", "", { class: "small commands end" }),
         ),
       ),

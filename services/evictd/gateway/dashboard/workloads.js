@@ -6,7 +6,7 @@ import { formatRate } from "./disk-usage.js";
 import { findFileSystem, listAliases, measureItems, sumByWorkload } from "./disks.js";
 import { h } from "./dom.js";
 import { findForecast } from "./forecasts.js";
-import { compareNames, formatAmount, formatBytes, qualifiedName } from "./format.js";
+import { compareNames, formatAmount, formatBytes, formatLocalTime, qualifiedName } from "./format.js";
 import { isDiskSignal, isStallSignal, listMainSignals, signalTitle } from "./signal-table.js";
 import { describeTrend, leakBadge, sparkline } from "./usage.js";
 
@@ -52,7 +52,7 @@ export function workloadsPanel(node, canWrite, state, now) {
       const item = usageByName.get(name);
       const forecast = findForecast(detail, name);
       const cells = [
-        h("div", { class: "row" }, h("strong", {}, name), leakBadge(item) || (forecast && growthBadge(forecast))),
+        h("div", { class: "row" }, h("strong", {}, name), leakBadge(item) || (forecast && growthBadge(forecast)), holdBadge(row, now)),
         isStallSignal(signal) ? formatBytes(row.usage) : formatAmount(signal, row.usage),
         row.limit === null ? h("span", { class: "note" }, noLimit) : formatAmount(signal, row.limit),
         h("div", { class: "row" },
@@ -61,7 +61,7 @@ export function workloadsPanel(node, canWrite, state, now) {
         row.priority,
         eligibility(row, detail.status),
       ];
-      return { key: row.pod.uid, cells: hasButtons ? [...cells, workloadButtons(name, detail)] : cells };
+      return { key: name, cells: hasButtons ? [...cells, workloadButtons(row, detail)] : cells };
     })),
   );
   return panel(TITLE, items.length > 0 && signalButtons(node, signal),
@@ -75,6 +75,11 @@ export function workloadsPanel(node, canWrite, state, now) {
     applications.length > 0 && !canWrite && readOnlyNote(),
     own.length > 0 && disclosure("own-containers", `evictd's own containers (${own.length})`, () => rows(own, false)),
   );
+}
+
+function holdBadge({ holds }, now) {
+  const end = Math.max(...holds.map(({ until }) => (until ? Date.parse(until) : Infinity)));
+  return holds.length > 0 && badge(end === Infinity ? "held" : `held until ${formatLocalTime(end, now)}`, "info");
 }
 
 function growthBadge({ forecast }) {

@@ -15,11 +15,12 @@ import msgspec
 
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, Tick
+from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import emit
-from evictd.core.events.restarts import FAILURE_PHRASES, RestartFailed, RestartFailure
+from evictd.core.events.restarts import FAILURE_PHRASES, RestartFailed, RestartFailure, RunningAgain
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import ExitStatus
-from evictd.core.workloads.pods import is_active
+from evictd.core.workloads.pods import is_active, pod_reference
 from evictd.core.workloads.restore_waits import WaitCode
 from evictd.infra.state_file import StateFile
 from evictd.infra.worker.context import WorkerContext
@@ -30,7 +31,7 @@ from evictd.responder.builtin.policy.outages import OutageState
 from evictd.responder.builtin.policy.state import Phase, ResponderInput, StartEnded, StopState
 from evictd.responder.builtin.policy.watches import Sample, Watch
 from evictd.responder.builtin.runtime_executor import RuntimeExecutor
-from evictd_schemas import Observation, Pod, Stopped, topics
+from evictd_schemas import Observation, Pod, PodReference, Stopped, topics
 from evictd_schemas.topics import Role
 
 FILE_SECONDS = 5.0
@@ -74,6 +75,9 @@ class OutageMonitor:
                 self._update(outages.drop_workload(self.state, pod))
         elif isinstance(update, StartEnded) and update.uid == pod.uid:
             self.record_start(pod, update.outcome, requested=is_restart_requested(before))
+            if update.outcome.runs:
+                message = f"{qualified_name(pod)} was restarted"
+                self._emit(RunningAgain(message=message, pod=pod_reference(pod)), pod, "restart")
 
     def record_start(self, pod: Pod, outcome: StartOutcome, *, requested: bool = False) -> None:
         """Follow the successor of the stopped instance `pod`, if the start has succeeded."""
@@ -119,6 +123,9 @@ class OutageMonitor:
         self._update(outages.advance(before, sample, self._list_records(), statuses))
         for watch in outages.list_failed_starts(before, self.state):
             self._report(watch, RestartFailure(watch.failure or ""))
+        for watch in outages.list_returns(before, self.state):
+            message = f"{qualified_name(watch.pod)} is running again"
+            self._emit(RunningAgain(message=message, pod=watch.pod), watch.pod, watch.latest_uid)
 
     def _list_records(self) -> dict[str, Stopped]:
         """Return the `Stopped` records, except those of releases that another one has replaced."""
@@ -150,13 +157,16 @@ class OutageMonitor:
             requested=watch.requested,
             seconds=round(max(0.0, (time - watch.time).total_seconds()), 1),
         )
+        self._emit(data, watch.pod, data.reason)
+
+    def _emit(self, data: EventData, pod: Pod | PodReference, transition: str) -> None:
         effect = emit(
             data,
             node=self._context.node,
             worker=Role.RESPONDER,
-            time=time,
-            about=watch.pod.uid,
-            transition=data.reason,
-            subject=name,
+            time=self._context.clock.now().utc,
+            about=pod.uid,
+            transition=transition,
+            subject=qualified_name(pod),
         )
         self._publisher.emit(effect.topic, effect.event)

@@ -6,11 +6,13 @@ from datetime import datetime
 
 from msgspec import Struct
 
+from evictd.app.hold_file import matches_target
 from evictd.client import Cache
 from evictd.core.compiled_config import Rules
-from evictd.core.protocol.holds import CommandVerb, find_hold, format_hold_expiry
+from evictd.core.protocol.holds import CommandVerb, find_hold, is_covered
 from evictd.core.text.formatting import format_period
 from evictd.core.text.restore_outlook import UNSTARTABLE_RUNTIMES
+from evictd.core.workloads.classification import classify
 from evictd.core.workloads.identity import identify_stopped, service_key
 from evictd.core.workloads.kinds import Kind
 from evictd.core.workloads.names import qualified_name
@@ -19,9 +21,13 @@ from evictd.core.workloads.policy import EvictionAction, RestorePolicy, is_auto_
 from evictd.infra.broker.acl import GATEWAY
 from evictd.views.health.outages import join_names
 from evictd.views.operator_actions.actions import explain_passive_mode, explain_refusal
-from evictd.views.operator_actions.restore_holds import END_FILE_HOLD, explain_restore_holds
+from evictd.views.operator_actions.restore_holds import (
+    describe_remaining_time,
+    explain_restore_holds,
+)
 from evictd.views.predictions.eviction_plan import build_plan, list_node_workloads
-from evictd.views.resources.holds import list_file_holds, list_holds
+from evictd.views.resources.holds import list_active_holds, list_file_holds, list_holds
+from evictd.views.resources.workloads import is_restored_manually
 from evictd_schemas import OperatorCommand, Pod, Stopped, topics
 
 STAYS_STOPPED = "It stays stopped until you restore it."
@@ -58,33 +64,34 @@ class Previewer:
         if self.rules.simulated:
             outcome = f"This is a demo node, so evictd only simulates the stop of {name}."
         details = (*self._describe_delays(pod), *self._describe_stop(pod, restart=restart))
-        return Preview(consequences=(outcome, *details), uid=pod.uid)
+        holds = (
+            f"A hold delays the stop {describe_remaining_time(hold, self.now)}; {release}."
+            for hold, release in list_active_holds(self.cache, self.rules.node, self.now)
+            if find_hold([hold], pod, hard=False, utc=self.now)
+        )
+        return Preview(consequences=(*holds, outcome, *details), uid=pod.uid)
 
     def preview_hold(self, target: str | None) -> Preview:
         """Preview a hold on a workload or service, or with None on the whole node."""
-        hold, subject = (
-            OperatorCommand(verb=CommandVerb.HOLD, target=target),
-            target or "a workload",
-        )
-        held = [name for name, _ in self._list_automatic_restores() if self._is_held(name, [hold])]
+        hold = OperatorCommand(verb=CommandVerb.HOLD, target=target)
+        running = list_node_workloads(self.cache, self.rules.node).pods
+        covered = [pod for pod in running if is_covered(hold, pod)]
         consequences = [
-            f"A hard threshold still stops {subject}. It then stays stopped until the hold ends.",
+            *dict.fromkeys(self._describe_hard_pressure(pod, target) for pod in covered),
             (
                 f"During the hold, evictd does not stop {target or 'any workload'} for a soft "
-                "threshold or restartAbove, and does not restore it, even if you ask."
+                "threshold, restartAbove or a soft request, and does not restore it, "
+                "even if you ask."
             ),
         ]
-        running = list_node_workloads(self.cache, self.rules.node).pods
-        covered = [pod for pod in running if find_hold([hold], pod, hard=False, utc=self.now)]
-        if target and covered and all(pod.protected for pod in covered):
-            consequences[0] = f"{target} is protected, so no threshold stops it in any case."
-        elif target and covered and all(pod.action == EvictionAction.RESTART for pod in covered):
-            consequences[0] = (
-                f"A hard threshold still restarts {subject}. If evictd has to stop it instead, "
-                "it stays stopped until the hold ends."
-            )
+
+        held = [name for name, _ in self._list_automatic_restores() if self._is_held(name, [hold])]
         if held:
             consequences.append(f"The hold delays the restore of {join_names(held)}.")
+        for earlier in list_holds(self.cache, self.rules.node, self.now):
+            if earlier.sender == GATEWAY and earlier.message.target == target:
+                rest = describe_remaining_time(earlier.message, self.now)
+                consequences.insert(0, f"This replaces the present hold, which lasts {rest}.")
         if mode := explain_passive_mode(self.cache, self.rules.node):
             consequences.insert(0, f"{mode} The following applies in act mode.")
         return Preview(consequences=tuple(consequences))
@@ -104,12 +111,16 @@ class Previewer:
             consequences.append(f"Its last start failed: {record.start_error}")
         return Preview(consequences=tuple(consequences))
 
-    def preview_end_of_holds(self) -> Preview:
-        """Preview the end of all holds that were set through the gateway."""
-        holds = list(list_holds(self.cache, self.rules.node, self.now))
-        if not (own := [hold.message for hold in holds if hold.sender == GATEWAY]):
+    def preview_end_of_holds(self, target: str | None) -> Preview:
+        """Preview the end of the gateway's hold on a target, or with None of all its holds."""
+        own: list[OperatorCommand] = []
+        others: list[OperatorCommand] = []
+        for hold in list_holds(self.cache, self.rules.node, self.now):
+            is_selected = target is None or matches_target(hold.message, target)
+            (own if hold.sender == GATEWAY and is_selected else others).append(hold.message)
+        if not own:
             return Preview(refusal="No hold was set on the dashboard or through the API.")
-        others = [hold.message for hold in holds if hold.sender != GATEWAY]
+
         others += list_file_holds(self.cache, self.rules.node, self.now)
         targets = join_names(sorted({hold.target or "the whole node" for hold in own}))
         consequences = [f"The hold on {targets} ends now."]
@@ -123,15 +134,29 @@ class Previewer:
             consequences.append(f"It starts {join_names(released)} again once there is room.")
         if others:
             remaining = join_names(sorted({hold.target or "the whole node" for hold in others}))
-            consequences.append(f"The hold on {remaining} that was set elsewhere stays in force.")
+            consequences.append(f"Another hold on {remaining} stays in force.")
         return Preview(consequences=tuple(consequences))
 
+    def _describe_hard_pressure(self, pod: Pod, target: str | None) -> str:
+        """Say what a hard threshold does to a held workload. `target` is that of the hold."""
+        classification = classify(self.rules, pod)
+        if classification.is_only_cause:
+            subject = target or "a workload that is evicted only as the cause"
+            return f"evictd does not stop or restart {subject}, even if it causes a hard shortage."
+        if not classification.is_candidate:
+            return f"No threshold stops {target or 'an exempt workload'} in any case."
+        if pod.action == EvictionAction.RESTART:
+            return (
+                f"A hard threshold still restarts {target or 'a workload with `action: restart`'}. "
+                "If evictd has to stop it instead, it stays stopped until the hold ends."
+            )
+        return (
+            f"A hard threshold still stops {target or 'a candidate'}. "
+            "It then stays stopped until the hold ends."
+        )
+
     def _describe_delays(self, pod: Pod) -> Iterator[str]:
-        node = self.rules.node
-        in_file = list_file_holds(self.cache, node, self.now)
-        if hold := find_hold(in_file, pod, hard=False, utc=self.now):
-            yield f"A hold delays the stop {format_hold_expiry(hold)}; {END_FILE_HOLD}."
-        plan = build_plan(self.cache, node, pod, self.rules.budgets)
+        plan = build_plan(self.cache, self.rules.node, pod, self.rules.budgets)
         if refusal := next((refusal for _, refusal in plan.budgets if refusal), None):
             yield f"The stop waits until a disruption budget allows it: {refusal}."
         if responders := [item.name for item in plan.chain.responders if not item.builtin]:
@@ -167,7 +192,7 @@ class Previewer:
 
     def _list_automatic_restores(self) -> Iterator[tuple[str, Stopped]]:
         for name, record in self._list_stopped():
-            if is_auto_restorable(record.signal) and record.restore == RestorePolicy.AUTO:
+            if not is_restored_manually(record):
                 yield name, record
 
 

@@ -85,6 +85,13 @@ def explain_refusal(cache: Cache, node: str, pod: Pod, now: datetime, *, restart
     )
 
 
+def list_accepted_requests(cache: Cache, node: str, pod: Pod, now: datetime) -> Iterator[Action]:
+    """Yield those of a restart and an eviction that the node would accept for a workload."""
+    for action in (Action.RESTART, Action.EVICT):
+        if not explain_refusal(cache, node, pod, now, restart=action is Action.RESTART):
+            yield action
+
+
 def list_forecast_actions(cache: Cache, node: str, now: datetime) -> Iterator[ForecastActions]:
     """Yield the actions for each forecast about a workload.
 

@@ -7,10 +7,8 @@ from evictd.client import Cache
 from evictd.core.protocol.holds import find_hold
 from evictd.core.text.formatting import format_period
 from evictd.core.workloads.identity import identify_stopped
-from evictd.views.resources.holds import explain_how_to_end, list_file_holds, list_holds
-from evictd_schemas import topics
-
-END_FILE_HOLD = "to end it, run `evictd hold --end` on the node"
+from evictd.views.resources.holds import list_active_holds
+from evictd_schemas import OperatorCommand, topics
 
 
 def explain_restore_holds(
@@ -22,15 +20,13 @@ def explain_restore_holds(
         for entry in cache.objects(topics.STOPPED, node)
         if name in (None, entry.place.namespaced_name)
     ]
-    holds = [
-        (hold.message, explain_how_to_end(hold, node)) for hold in list_holds(cache, node, now)
-    ]
-    known = {(hold.target, hold.until) for hold, _ in holds}  # `evictd hold` also writes the file.
-    in_file = list_file_holds(cache, node, now)
-    holds += ((hold, END_FILE_HOLD) for hold in in_file if (hold.target, hold.until) not in known)
-    for hold, remedy in holds:
+    for hold, release in list_active_holds(cache, node, now):
         if any(find_hold([hold], pod, hard=False, utc=now) for pod in stopped):
             subject = "it" if name else hold.target or "every workload"
-            left = hold.until and format_period((hold.until - now).total_seconds())
-            period = f"for another {left}" if left else "until it is released"
-            yield f"A hold keeps {subject} stopped {period}; {remedy}."
+            yield f"A hold keeps {subject} stopped {describe_remaining_time(hold, now)}; {release}."
+
+
+def describe_remaining_time(hold: OperatorCommand, now: datetime) -> str:
+    if hold.until is None:
+        return "until it is released"
+    return f"for another {format_period((hold.until - now).total_seconds())}"

@@ -33,13 +33,19 @@ from evictd.infra.journal.store import read_events as read_journal_events
 from evictd.infra.journal.store import read_history, read_states
 from evictd.responder.builtin.policy.state import StopState
 from evictd.views.reports.eviction_counts import classify_eviction
-from evictd.views.reports.restart_failures import (
-    FailureReport,
+from evictd.views.reports.restart_outcomes import (
     PastStop,
-    attribute_failures,
-    read_failure,
+    StartReport,
+    attribute_starts,
+    read_start,
 )
-from evictd.views.resources.evictions import describe_outcome, end_time, format_state, format_target
+from evictd.views.resources.evictions import (
+    RESTARTED,
+    describe_outcome,
+    end_time,
+    format_state,
+    format_target,
+)
 from evictd.views.text.formatting import EMPTY_CELL, Item, format_duration, format_timestamp
 from evictd_schemas import Event, Eviction, Pod, topics
 from evictd_schemas.configuration import Configuration
@@ -60,7 +66,7 @@ def build_event_item(topic: str, parsed_topic: ParsedTopic[Event], event: Event)
             format_timestamp(event.time),
             parsed_topic.node,
             parsed_topic.names["worker"],
-            event_title(parsed_topic.names["reason"]),
+            event_title(parsed_topic.names["reason"], read_data(event)),
             read_data(event).message or EMPTY_CELL,
         ),
         wide=(parsed_topic.names["reason"], event.subject or EMPTY_CELL, event.id),
@@ -138,13 +144,13 @@ def try_read_evictions(journal: Path) -> list[Eviction]:
     return []
 
 
-def read_restart_failures(journal: Path, evictions: Sequence[Eviction]) -> dict[str, str]:
-    """Say by Eviction UID how a restart has failed, as far as the event log reaches back."""
+def read_restarts(journal: Path, evictions: Sequence[Eviction]) -> dict[str, str]:
+    """Return what `attribute_starts` does, as far as the event log reaches back."""
     failures: dict[str, str] = {}
     with suppress(HostError):
-        reports: dict[str, list[FailureReport]] = defaultdict(list)
+        reports: dict[str, list[StartReport]] = defaultdict(list)
         for entry in read_events(journal.parent):
-            if (place := topics.parse(entry.topic)) and (report := read_failure(entry.event)):
+            if (place := topics.parse(entry.topic)) and (report := read_start(entry.event)):
                 reports[place.node].append(report)
         for node, found in reports.items():
             stops = [
@@ -155,7 +161,7 @@ def read_restart_failures(journal: Path, evictions: Sequence[Eviction]) -> dict[
                 if item.status.node == node and classify_eviction(item)
                 if (time := end_time(item.status))
             ]
-            failures |= attribute_failures(stops, found)
+            failures |= attribute_starts(stops, found)
     return failures
 
 
@@ -233,24 +239,25 @@ def filter_ended_since(evictions: list[Eviction], since: datetime) -> list[Evict
     ]
 
 
-def build_history_item(eviction: Eviction, restart_failure: str = "") -> Item:
-    """Build the `evictd history` row for a finished Eviction, with any failure of its restart."""
+def build_history_item(eviction: Eviction, restart_failure: str | None = None) -> Item:
+    """Build the `evictd history` row for a finished Eviction.
+
+    `restart_failure` is empty after a successful restart, and None without a report of one.
+    """
     status, metadata = eviction.status, eviction.metadata
     ended, seconds = end_time(status), duration_seconds(eviction)
     is_simulated = any(map(is_simulated_stop, status.responders))
+    outcome = describe_outcome(eviction) if restart_failure is None else RESTARTED
+    if restart_failure:
+        outcome = f"Restart failed: {restart_failure}"
+
     return Item(
         name=f"{metadata.namespace}/{metadata.name}",
         cells=(
             EMPTY_CELL if ended is None else format_timestamp(ended),
             status.node or EMPTY_CELL,
             qualified_target(eviction),
-            (
-                f"Restart failed: {restart_failure}"
-                if restart_failure
-                else describe_outcome(eviction)
-            )
-            + summarize_warnings(status)
-            + (" (simulated)" if is_simulated else ""),
+            outcome + summarize_warnings(status) + (" (simulated)" if is_simulated else ""),
             name_participants(list_requesters(eviction)) or EMPTY_CELL,
             name_participant(last_started_responder(eviction) or EMPTY_CELL),
             EMPTY_CELL if seconds is None else format_duration(seconds),

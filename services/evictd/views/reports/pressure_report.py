@@ -246,5 +246,6 @@ def _format_events(events: Iterable[Activity]) -> Iterator[str]:
         if repeats:
             message += f" ({len(repeats) + 1} times until {format_timestamp(repeats[-1].time)})"
         time = format_timestamp(first.time)
-        rows.append((time, event_title(first.reason), format_list(first.workloads), message))
+        title = event_title(first.reason, first)
+        rows.append((time, title, format_list(first.workloads), message))
     return format_table(COLUMNS, rows, indent=2)

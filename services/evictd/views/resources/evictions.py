@@ -37,6 +37,8 @@ from evictd_schemas import (
 
 NO_STATUS = "no status yet"
 
+RESTARTED = "Restarted"
+
 
 def build_message_document(cached: CacheEntry[Any], **extra: Any) -> dict[str, Any]:
     """Convert a bus message to a dictionary, adding its node, topic and `extra` fields."""
@@ -90,10 +92,10 @@ def describe_state(conditions: Iterable[Condition], *, dry_run: bool = False) ->
 
 
 def describe_outcome(eviction: Eviction) -> str:
-    """Like `describe_state`, but name a requested restart and the end of one process."""
+    """Like `describe_state`, but name a restart and the end of one process."""
     state = describe_state(eviction.status.conditions, dry_run=eviction.status.dry_run)
-    if state == "Evicted" and eviction.status.restart and is_restarting(eviction.status):
-        return "Stopped for a restart"
+    if state == "Evicted" and is_restarting(eviction.status):
+        return RESTARTED
     return "Process ended" if state == "Evicted" and find_process_workload(eviction) else state
 
 

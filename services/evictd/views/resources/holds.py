@@ -117,10 +117,14 @@ def list_all_holds(cache: Cache, node: str, now: datetime) -> list[OperatorComma
 
 def list_active_holds(cache: Cache, node: str, now: datetime) -> Iterator[ActiveHold]:
     """Yield every hold on a node, with the way to end it."""
+    known = set()
     for hold in list_holds(cache, node, now):
+        known.add((hold.message.target, hold.message.until))
         yield ActiveHold(hold.message, explain_how_to_end(hold, node))
+
     for command in list_file_holds(cache, node, now):
-        yield ActiveHold(command, _suggest_end_command(command))
+        if (command.target, command.until) not in known:  # `evictd hold` also writes the file.
+            yield ActiveHold(command, f"{_suggest_end_command(command)} on the node")
 
 
 def _suggest_end_command(hold: OperatorCommand) -> str:

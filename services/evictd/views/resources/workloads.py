@@ -52,6 +52,10 @@ def get_restore_states(cache: Cache, node: str) -> dict[str, PendingRestore]:
     return {} if decision is None else {qualified_name(row.pod): row for row in decision.absent}
 
 
+def is_restored_manually(stopped: Stopped) -> bool:
+    return not is_auto_restorable(stopped.signal) or stopped.restore != RestorePolicy.AUTO
+
+
 def describe_restore(stopped: Stopped, state: PendingRestore | None, now: datetime) -> str:
     """Describe when a stopped workload will be restored.
 
@@ -61,7 +65,7 @@ def describe_restore(stopped: Stopped, state: PendingRestore | None, now: dateti
     if state is not None and state.pod.uid != stopped.uid:
         state = None
     wait = f" ({stopped.wait.message})" if stopped.wait else ""
-    if not is_auto_restorable(stopped.signal) or stopped.restore != RestorePolicy.AUTO:
+    if is_restored_manually(stopped):
         failure = f" (its start failed: {stopped.start_error})" if stopped.start_error else ""
         return RESTORE_MANUAL + (failure or wait)
     if wait:

@@ -1,6 +1,7 @@
 """The built-in responder lists the workloads that should run, but are down."""
 
 import asyncio
+import json
 from pathlib import Path
 from unittest.mock import AsyncMock
 
@@ -529,3 +530,29 @@ async def test_problem_is_no_more_certain_than_its_kill(node, likely, verb):
         state = NodeState(node=NODE, time=START, outages=responder.list_outages())
     (problem,) = find_killed_services(state)
     assert problem.message == f"shop/db is down since the kernel {verb} it"
+
+
+def list_returns(node):
+    events = (item.payload for item in node.received if item.topic.endswith("/RunningAgain"))
+    return [json.loads(payload)["data"]["message"] for payload in events]
+
+
+async def test_end_of_a_restart_is_an_event(node):
+    async with node.run_responder():
+        await restart(node, node.runtime.begin(WEB))
+        await sample(node, 5)
+    assert list_returns(node) == ["shop/web was restarted"]
+
+
+@pytest.mark.parametrize("ready", [True, False])
+async def test_return_of_a_killed_service_is_one_event(node, ready):
+    async with node.run_responder() as responder:
+        kills = await kill(node, DB)
+        await sample(node, 2, kills=kills)
+        assert list_returns(node) == []
+
+        node.runtime.begin(DB)
+        await sample(node, 2, kills=kills, ready=ready)
+        assert [item.recovering for item in responder.list_outages()] == [True]
+        await sample(node, 5, kills=kills)
+    assert list_returns(node) == ["shop/db is running again"]

@@ -15,7 +15,7 @@ from evictd.core.time import Now
 from evictd.core.workloads.classification import Lifetime, find_lifetime
 from evictd.core.workloads.identity import NO_PROJECT, identify_stopped, service_key
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.outages import ExitStatus, OutageCause
+from evictd.core.workloads.outages import ExitStatus, OutageCause, OutageFailure
 from evictd.core.workloads.pods import pod_reference
 from evictd.core.workloads.policy import RestorePolicy
 from evictd.core.workloads.restore_waits import WaitCode
@@ -207,6 +207,13 @@ def list_failed_starts(before: OutageState, after: OutageState) -> list[Watch]:
     failed = {item.watch.pod for item in before.followed.values() if item.watch.failure}
     starts = (p.watch for p in after.followed.values() if p.watch.cause is OutageCause.START)
     return [w for w in starts if w.failure and w.pod not in failed and not w.has_recovered]
+
+
+def list_returns(before: OutageState, after: OutageState) -> list[Watch]:
+    """Return the workloads that were down, and that have just been found running."""
+    down = {item.pod for item in list_outages(before) if not item.recovering}
+    running = (item.watch for item in after.followed.values() if item.is_recovering)
+    return [w for w in running if w.pod in down and w.failure is not OutageFailure.CRASHING]
 
 
 def list_outages(state: OutageState) -> tuple[Outage, ...]:

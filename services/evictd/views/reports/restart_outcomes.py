@@ -1,4 +1,4 @@
-"""Find the restarts in a node's history that failed. An Eviction records only the stop."""
+"""Find how the restarts in a node's history have ended. An Eviction records only the stop."""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime
@@ -6,10 +6,12 @@ from typing import NamedTuple
 
 from evictd.core.events.envelope import read_data
 from evictd.core.events.restarts import RestartFailed, RestartFailure
-from evictd.core.events.restores import StillStopped
+from evictd.core.events.restores import Restored, StillStopped
 from evictd_schemas import Event
 
-OUTCOMES: dict[RestartFailure | None, str] = {
+RESTART_SECONDS_MAX = 60.0
+"""A victim that evictd restores within this time counts as restarted."""
+FAILURES: dict[RestartFailure | None, str] = {
     RestartFailure.CRASHING: "it kept crashing",
     RestartFailure.EXITED: "it exited",
     RestartFailure.UNHEALTHY: "it was unhealthy",
@@ -25,35 +27,35 @@ class PastStop(NamedTuple):
     is_restart: bool
 
 
-class FailureReport(NamedTuple):
-    """An event which shows that a start has failed.
+class StartReport(NamedTuple):
+    """An event which shows how a start has ended. `failure` is empty if it has succeeded.
 
     Unless it `follows_start`, it does so only if the workload's last stop was for a restart.
     """
 
     workload: str
     time: datetime
-    text: str
+    failure: str
     follows_start: bool
 
 
-def read_failure(event: Event) -> FailureReport | None:
+def read_start(event: Event) -> StartReport | None:
     """Return what an event says about a restart, or None if it says nothing."""
     match data := read_data(event):
         case RestartFailed(failure=failure):
-            text = OUTCOMES.get(failure, "it did not become ready")
+            text = FAILURES.get(failure, "it did not become ready")
         case StillStopped():
             text = "it did not start"
+        case Restored(ordered=True, signal=str()) if data.seconds <= RESTART_SECONDS_MAX:
+            text = ""
         case _:
             return None
-    follows_start = isinstance(data, RestartFailed)
-    return FailureReport(event.subject, event.time, text, follows_start) if event.subject else None
+    follows_start = not isinstance(data, StillStopped)
+    return StartReport(event.subject, event.time, text, follows_start) if event.subject else None
 
 
-def attribute_failures(
-    stops: Sequence[PastStop], reports: Iterable[FailureReport]
-) -> dict[str, str]:
-    """Say by Eviction UID how each failed restart has failed."""
+def attribute_starts(stops: Sequence[PastStop], reports: Iterable[StartReport]) -> dict[str, str]:
+    """Return the restarts that have a report by Eviction UID, each with its first failure."""
     failures: dict[str, str] = {}
     for report in reports:
         earlier = (item for item in stops if item.workload == report.workload)
@@ -63,5 +65,5 @@ def attribute_failures(
             default=None,
         )
         if latest is not None and (latest.is_restart or report.follows_start):
-            failures.setdefault(latest.uid, report.text)
+            failures[latest.uid] = failures.get(latest.uid) or report.failure
     return failures
