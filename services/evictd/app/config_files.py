@@ -33,6 +33,9 @@ from evictd.infra.files import write_atomically
 KEEP_LAST_VALID = "EVICTD_KEEP_LAST_VALID_CONFIG"
 LAST_VALID_SUFFIX = ".last-valid-configuration.json"
 """Follows the worker's name, because several processes may share a state directory."""
+CONFIG_PATH_FILE = "configuration-file"
+"""Lists the file of the last start and its alternative, for commands without the variables."""
+CONFIG_PATH_MODE = 0o644
 LOCAL_MARKER_SUFFIX = ".is-local"
 """Marks a copy of the local file, which the Compose init services keep if that file vanishes."""
 COPY_MODE = 0o444
@@ -75,9 +78,53 @@ def _get_path(variable: str) -> Path | None:
 def list_alternatives(file: Path) -> tuple[Path, ...]:
     """Return the files of which the first that exists is used in place of `file`."""
     local, default = _get_path("EVICTD_LOCAL_CONFIG"), _get_path("EVICTD_CONFIG")
-    if local is not None and default is not None and file.absolute() in (local, default):
-        return local, default
-    return (file,)
+    alternatives = (local, default) if local and default else _read_config_paths()
+    return alternatives if len(alternatives) > 1 and file.absolute() in alternatives else (file,)
+
+
+def save_config_path(directory: Path, file: Path | None) -> None:
+    """Record the file of this start, or that it has none. A failure is only logged."""
+    record = directory / CONFIG_PATH_FILE
+    files = () if file is None else list_alternatives(file)
+    try:
+        if files or storage.locate(record).exists():
+            lines = (os.fsencode(path.absolute()) + b"\n" for path in files)
+            storage.save(record, b"".join(lines), CONFIG_PATH_MODE)
+    except OSError as error:
+        log.warning(
+            "failed to save the configuration file's path; commands may need --config",
+            problem=storage.describe_failure(record, error),
+        )
+
+
+def _read_config_paths() -> tuple[Path, ...]:
+    with suppress(EvictdError, OSError):
+        record = storage.locate(locate_state_directory() / CONFIG_PATH_FILE)
+        return tuple(Path(os.fsdecode(line)) for line in record.read_bytes().splitlines())
+    return ()
+
+
+def find_last_used_file() -> Path | None:
+    """Return the file that this host's evictd uses, or would read at its next reload.
+
+    A file that has become unreadable counts only if its last valid content can stand in for it.
+    """
+    if not (paths := _read_config_paths()):
+        return None
+    file = select_file(paths[-1])
+    is_readable = os.path.isfile(file) and os.access(file, os.R_OK)  # noqa: PTH113 - never raises
+    return file if is_readable or find_saved(file) else None
+
+
+def return_to_default(file: Path) -> bool:
+    """Drop the saved settings of a deleted local file. Return whether there were any."""
+    absent, saved = find_absent_local_file(file), find_saved(file)
+    if saved is None or Path(saved.file) != absent:
+        return False
+    with suppress(OSError):  # The workers replace them at a reload.
+        for path in storage.locate_all(locate_state_directory(), f"*{LAST_VALID_SUFFIX}"):
+            path.unlink()
+    return True
 
 
 def is_default(file: Path) -> bool:

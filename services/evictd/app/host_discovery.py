@@ -15,7 +15,6 @@ from urllib.parse import urlsplit
 import structlog
 
 from evictd.core.errors import InputError
-from evictd.infra import storage
 from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes import engine_mount
 from evictd.runtimes.cgroup import mounts
@@ -34,8 +33,6 @@ ROOTLESS_SOCKETS = ("docker.sock", "podman/podman.sock")
 USER_RUNTIME_ROOT = Path("/run/user")
 """Contains each user's runtime directory. Root can also use the engine sockets there."""
 
-CONFIG_PATH_FILE = "configuration-file"
-CONFIG_PATH_MODE = 0o644
 CONTAINER_ID = re.compile(r"[0-9a-f]{12}([0-9a-f]{52})?")
 """Matches a container's default host name, which changes whenever it is recreated."""
 SHARED_IDENTITY = Path("/run/node/machine-id")
@@ -85,31 +82,6 @@ def _alternative_sockets(environment: Mapping[str, str]) -> Iterator[str]:
         yield from (f"{runtime_directory}/{name}" for name in ROOTLESS_SOCKETS)
     for directory in sorted(USER_RUNTIME_ROOT.glob("*")):
         yield from (f"{directory}/{name}" for name in ROOTLESS_SOCKETS)
-
-
-def save_config_path(directory: Path, file: Path | None) -> None:
-    """Save the configuration file's path, or clear it if `file` is None. A failure is logged."""
-    record = directory / CONFIG_PATH_FILE
-    try:
-        if file is not None:
-            storage.save(record, os.fsencode(file.absolute()) + b"\n", CONFIG_PATH_MODE)
-        elif storage.locate(record).exists():
-            storage.save(record, b"", CONFIG_PATH_MODE)
-    except OSError as error:
-        log.warning(
-            "failed to save the configuration file's path; commands may need --config",
-            problem=storage.describe_failure(record, error),
-        )
-
-
-def last_config_path(directory: Path) -> Path | None:
-    """Return the configuration file of the last run; None if unknown, missing or unreadable."""
-    try:
-        record = storage.locate(directory / CONFIG_PATH_FILE)
-        file = Path(record.read_text(errors="replace").rstrip("\n"))
-        return file if file.is_file() and os.access(file, os.R_OK) else None
-    except OSError:
-        return None
 
 
 def local_node_name(configuration: Configuration) -> str:

@@ -13,7 +13,7 @@ from evictd.app.credentials import broker_address, connect_client
 from evictd.app.host_discovery import node_name_for_checks
 from evictd.app.host_sample import sample_host
 from evictd.app.node_settings_lookup import rules_on_bus
-from evictd.cli.config_loading import find_active_file, load_running_config
+from evictd.cli.config_loading import load_running_config
 from evictd.cli.connection import INTERRUPTED, BusOptions, bus_options, run_async, utc_now
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.parameter_types import Size
@@ -63,7 +63,7 @@ def admit_command(bus: BusOptions, memory: int | None, wait: bool, output: str) 
 
     If evictd is not running or its data is stale, the command measures this host itself.
     """
-    configuration = load_running_config(find_active_file(bus.file), bus.broker)
+    configuration = load_running_config(bus.file, bus.broker)
     local_node = node_name_for_checks(configuration)
     node = bus.node or local_node
     if node == CENTRAL_NODE:

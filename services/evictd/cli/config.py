@@ -2,7 +2,6 @@
 
 import textwrap
 from collections.abc import Iterator
-from functools import partial
 from pathlib import Path
 from uuid import uuid4
 
@@ -15,7 +14,7 @@ from evictd.app.host_sample import HostSample, sample_host
 from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
 from evictd.app.startup_requirements import find_startup_problems
 from evictd.cli.config_loading import find_active_file, load_config, print_warnings
-from evictd.cli.options import config_option
+from evictd.cli.options import active_config_option, config_option
 from evictd.cli.output import output_option, print_notice
 from evictd.cli.rank import print_opt_in_block
 from evictd.cli.ranking_input import build_snapshot
@@ -42,7 +41,6 @@ from evictd_schemas.configuration import Configuration
 from evictd_schemas.export import documents, json_schema
 from evictd_schemas.topics import segment_problem
 
-_config_option = partial(config_option, default="the file that evictd last started with")
 THRESHOLD_COLUMNS = ("THRESHOLD", "KIND", "VALUE", "CAPACITY", "AVAILABLE", "STATE")
 EXPRESSION_WIDTH = 100
 SHARED_FILE_MODE = 0o644
@@ -84,7 +82,7 @@ def config_command() -> None:
 
 
 @config_command.command("check")
-@_config_option
+@active_config_option
 @click.argument("argument", metavar="[FILE]", required=False, type=click.Path(path_type=Path))
 @click.option("--kubelet", is_flag=True, help="Read FILE as a kubelet configuration or flags.")
 @click.option("--node", help="Check the settings for this node without sampling the local host.")
@@ -99,7 +97,7 @@ def check(
     kubelet: bool,
     formulas: bool,
 ) -> None:
-    """Validate FILE, by default the file that evictd last started with on this host.
+    """Validate FILE, by default the file that evictd uses on this host.
 
     Reports every error with its line, column and a suggested fix, warns about valid but suspicious
     settings, and shows what act mode may stop or delete, and each threshold's absolute value on
@@ -157,13 +155,15 @@ def _check_startup(config: Loaded) -> None:
 
 
 @config_command.command("show")
-@_config_option
+@active_config_option
 @click.option("--node", help="Show the settings for this node. Default: the local node.")
 @click.option("--origin", is_flag=True, help="Show where each value was set.")
 @output_option(Output.TABLE, *STRUCTURED)
 def show(file: Path | None, node: str | None, output: str, *, origin: bool) -> None:
     """Print the effective configuration, including defaults."""
-    config = load_config(find_active_file(file))
+    source = find_active_file(file)
+    config = load_config(source)
+    print_notice(f"settings of {source or 'the defaults and the environment'}")
     kind = _classify_node(config.configuration, node)
     settings = [*list_settings(config, node or local_node_name(config.configuration), kind)]
     if output in STRUCTURED:

@@ -7,7 +7,7 @@ import click
 
 from evictd.app import config_files
 from evictd.app.config_examination import AcceptedConfig, RejectedConfig, examine_config
-from evictd.app.last_used_file import find_last_used_file
+from evictd.app.config_files import find_last_used_file
 from evictd.app.reloader import StartupConfig
 from evictd.config import ConfigProblem, ConfigurationError, Loaded, load
 from evictd.config.loader import load_valid_sections
@@ -78,6 +78,7 @@ def load_startup_config(
 
 def load_running_config(file: Path | None, broker: str | None) -> Configuration:
     """Load `file` for a command that operates the workers, which must work despite a typo."""
+    file = find_active_file(file)
     return select_running_config(file, examine_config(file, {"broker": broker}), broker)
 
 
@@ -112,7 +113,7 @@ def load_active_config(file: Path | None, broker: str | None) -> Configuration:
 
 
 def find_active_file(file: Path | None) -> Path | None:
-    """Return `file`, or by default the file that evictd last started with on this host."""
+    """Return `file`, or by default the file that evictd uses on this host."""
     return file or find_last_used_file()
 
 

@@ -20,7 +20,7 @@ import click
 
 from evictd.app.credentials import broker_address, connect_client
 from evictd.cli.config_loading import load_running_config
-from evictd.cli.options import config_option
+from evictd.cli.options import active_config_option
 from evictd.cli.output import print_notice
 from evictd.cli.parameter_types import Command, Duration
 from evictd.client import Address, Cache, CacheEntry
@@ -158,7 +158,7 @@ def bus_options(
         click.option("--timeout", type=Duration(unlimited=True), help=f"Time to wait {timeout}."),
         click.option("--node", help=f"Only this node. Default: {node}."),
         click.option("--broker", help="Broker URL. Default: the configured or local broker."),
-        config_option,
+        active_config_option,
     )
 
     def decorate(command: Command) -> Command:

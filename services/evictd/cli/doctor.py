@@ -18,7 +18,7 @@ from pathlib import Path
 
 import click
 
-from evictd.cli.options import config_option
+from evictd.cli.options import active_config_option
 from evictd.cli.output import output_option, print_notice
 from evictd.doctor.checks.findings import Finding, Severity
 from evictd.doctor.run import gather_facts, run_checks
@@ -68,7 +68,7 @@ CHECK_LABELS = {
 
 
 @click.command("doctor")
-@config_option
+@active_config_option
 @click.option("--broker", help="Broker URL. Default: the configured or local broker.")
 @click.option(
     "--broker-file",

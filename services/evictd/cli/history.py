@@ -7,7 +7,7 @@ import click
 
 from evictd.cli.config_loading import load_running_config
 from evictd.cli.connection import utc_now
-from evictd.cli.options import config_option, namespace_options, qualify
+from evictd.cli.options import active_config_option, namespace_options, qualify
 from evictd.cli.output import output_option, print_notice
 from evictd.cli.parameter_types import Duration
 from evictd.operations.name_lookup import resolve_container
@@ -22,7 +22,7 @@ DEFAULT_LIMIT = 50
 
 @click.command("history")
 @click.argument("pod", required=False)
-@config_option
+@active_config_option
 @namespace_options()
 @click.option(
     "--since", type=Duration(unlimited=True), help="Only evictions that ended within this time."

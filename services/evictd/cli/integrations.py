@@ -8,17 +8,12 @@ import click
 from evictd.app.host_discovery import local_node_name
 from evictd.cli.config_loading import load_active_config
 from evictd.cli.connection import run_async
-from evictd.cli.options import config_option
-from evictd.cli.parameter_types import Command
+from evictd.cli.options import active_config_option
 from evictd.core.errors import HostError, InputError, NotFoundError, PeerError
 from evictd.core.text.redaction import redact
 from evictd.gateway.home_assistant.connection import remove_devices
 from evictd.gateway.notifications import apprise_process
 from evictd.infra import apprise_installation
-
-
-def _active_config_option(command: Command) -> Command:
-    return config_option(command, default="the file that evictd last started with")
 
 
 @click.group("notify")
@@ -27,7 +22,7 @@ def notify_command() -> None:
 
 
 @notify_command.command("test")
-@_active_config_option
+@active_config_option
 def send_test_command(file: Path | None) -> None:
     """Send a test message to each URL in `notifications.urls`. Exits with 5 if any fails."""
     configuration = load_active_config(file, None)
@@ -52,7 +47,7 @@ def home_assistant_command() -> None:
 
 @home_assistant_command.command("remove")
 @click.argument("node", required=False)
-@_active_config_option
+@active_config_option
 def remove_command(node: str | None, file: Path | None) -> None:
     """Remove NODE's device, or all devices that this host's gateway has published.
 

@@ -27,7 +27,7 @@ from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.views.predictions.kubelet_ranking import format_kubelet_ranking, predict_decision
 from evictd.views.predictions.node_snapshot import parse_signal
 from evictd.views.text.formatting import Output
-from evictd_schemas import Pod
+from evictd_schemas import Pod, Volume
 from evictd_schemas.sources import KubernetesSource
 from evictd_schemas.topics import segment_problem
 
@@ -46,7 +46,9 @@ class Dump:
 
     def decode[T](self, result: type[T], endpoint: str) -> T:
         try:
-            return msgspec.json.decode(self.text, type=result)
+            is_json = self.text.lstrip().startswith("{")
+            decode = msgspec.json.decode if is_json else msgspec.yaml.decode
+            return decode(self.text, type=result)
         except DECODE_ERRORS as error:
             raise InputError(
                 f"{self.source}: {error}; expected the output of "
@@ -64,7 +66,9 @@ def kubelet_command() -> None:
 @click.option("--kubeconfig", metavar="FILE", help="Default: KUBECONFIG, else ~/.kube/config.")
 @click.option("--context", help="The kubeconfig context. Default: the current one.")
 @click.option("--summary", type=FILE, help="A dump of /stats/summary, instead of --node.")
-@click.option("--pods", type=FILE, help="A dump of /pods, or of `kubectl get pods -A -o json`.")
+@click.option(
+    "--pods", type=FILE, help="A dump of /pods, or of `kubectl get pods -A -o json|yaml`."
+)
 @click.option("--config", type=FILE, help="A dump of /configz, or a kubelet configuration file.")
 @click.option(
     "--signal",
@@ -201,12 +205,22 @@ def _convert_pods(dump: Dump, node: str | None) -> Iterator[Pod]:
 
 
 def _infer_pods(summary: SummaryResponse) -> Iterator[Pod]:
-    for reference in (entry.pod_ref for entry in summary.pods or ()):
+    for entry in summary.pods or ():
+        # A persistent volume, or one in memory, is no part of the pod's ephemeral storage.
+        total = entry.ephemeral_storage.used_bytes if entry.ephemeral_storage else None
+        local = (
+            Volume(name=item.name, kind="emptyDir")
+            for item in entry.volume
+            if item.pvc_ref is None and (total is None or (item.used_bytes or 0) <= total)
+        )
+
+        reference = entry.pod_ref
         yield Pod(
             namespace=reference.namespace,
             name=reference.name,
             uid=normalize_uid(reference.uid),
             runtime_id=reference.uid,
+            volumes=tuple(local),
         )
 
 

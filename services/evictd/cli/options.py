@@ -13,10 +13,8 @@ from evictd.app import config_files
 from evictd.cli.parameter_types import Command
 
 
-def config_option(
-    command: Command, default: str = "EVICTD_CONFIG, else built-in settings"
-) -> Command:
-    """Add `--config FILE`. `default` describes the default in the help text."""
+def config_option(command: Command, default: str = "built-in settings") -> Command:
+    """Add `--config FILE`. `default` says in the help what applies without the variables."""
     return click.option(
         "--config",
         "file",
@@ -24,8 +22,14 @@ def config_option(
         metavar="FILE",
         envvar="EVICTD_CONFIG",
         callback=_select_file,
-        help=f"Configuration file. Default: {default}.",
+        help="Configuration file. Default: EVICTD_LOCAL_CONFIG if it exists, else EVICTD_CONFIG, "
+        f"else {default}.",
     )(command)
+
+
+def active_config_option(command: Command) -> Command:
+    """Add `--config FILE` to a command that passes it to `find_active_file`."""
+    return config_option(command, "the file that evictd uses on this host")
 
 
 def _select_file(context: click.Context, option: click.Parameter, file: Path | None) -> Path | None:

@@ -4,7 +4,6 @@ The data comes from the broker's retained messages or from a single host observa
 """
 
 import asyncio
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +13,7 @@ from evictd.app.host_discovery import local_node_name
 from evictd.app.node_settings_lookup import rules_for_observation, rules_on_bus
 from evictd.cli.config_loading import load_active_config
 from evictd.cli.connection import BusOptions
-from evictd.cli.options import config_option
+from evictd.cli.options import active_config_option
 from evictd.cli.output import print_notice
 from evictd.cli.parameter_types import Command, Duration
 from evictd.client import Cache
@@ -74,7 +73,7 @@ def snapshot_options(command: Command) -> Command:
             help="Node to rank. Default: the local node. With --observation, the file's node, "
             f"or else {DEFAULT_FILE_NODE}.",
         ),
-        partial(config_option, default="the file that evictd last started with"),
+        active_config_option,
     ):
         command = option(command)
     return command

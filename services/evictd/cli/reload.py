@@ -61,11 +61,13 @@ def reload_command(bus: BusOptions, output: str) -> None:
         )
         if warning := config_files.update_copy(file):
             print_notice(f"warning: {warning}")
+        if config_files.return_to_default(file):
+            print_notice(f"the local file is gone, so evictd uses {file}, also at its next start")
         configuration, version = loaded.configuration, text.version
     if configuration.node == CENTRAL_NODE:
         raise InputError("a node's configuration is reloaded on that node, not through the fleet")
-    examined = examine_config(bus.file, {"broker": bus.broker}, is_reload=True)
-    bus = replace(bus, loaded=select_running_config(bus.file, examined, bus.broker))
+    examined = examine_config(file, {"broker": bus.broker}, is_reload=True)
+    bus = replace(bus, loaded=select_running_config(file, examined, bus.broker))
     result, observation = run_async(
         _reload(bus, bus.node or local_node_name(configuration), version)
     )

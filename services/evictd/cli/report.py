@@ -10,7 +10,7 @@ from evictd.app.node_settings_lookup import is_recorded_demo
 from evictd.app.pressure_log import read_pressure_log
 from evictd.cli.config_loading import load_running_config
 from evictd.cli.connection import utc_now
-from evictd.cli.options import config_option
+from evictd.cli.options import active_config_option
 from evictd.cli.output import output_option, print_result
 from evictd.cli.parameter_types import Duration
 from evictd.core.errors import NotFoundError
@@ -22,7 +22,7 @@ from evictd.views.text.spelling_suggestions import suggest
 
 
 @click.command("report")
-@config_option
+@active_config_option
 @click.option(
     "--since",
     type=Duration(unlimited=True),

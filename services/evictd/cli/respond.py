@@ -10,7 +10,7 @@ import click
 from evictd.app.credentials import operator_address
 from evictd.app.host_discovery import engine_address, local_node_name
 from evictd.cli.config_loading import find_active_file, load_client_config
-from evictd.cli.options import config_option
+from evictd.cli.options import active_config_option
 from evictd.cli.parameter_types import Duration
 from evictd.client.cache import ALL_NODES
 from evictd.config.validation.commands import command_problems
@@ -26,7 +26,7 @@ from evictd_schemas.configuration import ConfiguredResponder, Selector
 
 
 @click.command("respond")
-@config_option
+@active_config_option
 @click.option("--name", help="Responder name, such as acme.io/drain.")
 @click.option("--node", help="Node to serve, or + for all nodes. Default: the local node.")
 @click.option("--broker", help="Broker, such as mqtt://user:password@127.0.0.1:1883.")
@@ -90,7 +90,7 @@ def respond_command(
     docs/guides/writing-a-responder.md.
 
     Without --name, runs every entry under `responders:` in --config, or in the file that evictd
-    last started with. `evictd up` also runs those; this command takes precedence while it runs.
+    uses on this host. `evictd up` also runs those; this command takes precedence while it runs.
 
     Example: evictd respond --name acme.io/drain --select drain=yes --exec -- redis-cli save
     """

@@ -10,13 +10,13 @@ import click
 import structlog
 
 from evictd.app.bootstrap import Application, build_application, ensure_state_directory
+from evictd.app.config_files import save_config_path
 from evictd.app.credentials import (
     bridge_settings,
     operator_address,
     topic_responders,
     worker_address,
 )
-from evictd.app.host_discovery import save_config_path
 from evictd.app.next_steps import NextSteps, list_steps
 from evictd.cli.config_loading import load_startup_config
 from evictd.cli.options import process_options

@@ -10,8 +10,8 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+from evictd.app.config_files import find_last_used_file
 from evictd.app.host_discovery import engine_address
-from evictd.app.last_used_file import find_last_used_file
 from evictd.doctor.checks.engine_choice import check_engine_choice
 from evictd.doctor.checks.process_eviction import ProcessEvictionFacts, list_missing_rights
 from evictd.doctor.probes import processes

@@ -17,7 +17,7 @@ import click
 
 from evictd.app.credentials import operator_address, worker_address
 from evictd.cli.config_loading import load_active_config, load_config, print_warnings
-from evictd.cli.options import config_option, process_options
+from evictd.cli.options import active_config_option, process_options
 from evictd.cli.output import output_option, print_result
 from evictd.cli.parameter_types import Duration
 from evictd.config import is_owned
@@ -69,7 +69,7 @@ def demo_command(*, bus: bool, file: Path | None, broker: str | None, node: str 
 
 @click.command("record")
 @click.argument("destination", metavar="FILE", type=click.Path(dir_okay=False, path_type=Path))
-@partial(config_option, default="the file that evictd last started with")
+@active_config_option
 @click.option("--broker", help="Broker URL. Default: the configured broker.")
 @click.option("--node", default="+", help="Only this node. Default: every node.")
 @click.option(

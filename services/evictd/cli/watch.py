@@ -1,14 +1,16 @@
 """`evictd watch KIND`: print resources as they are created, changed and deleted."""
 
+import asyncio
 import time
 from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import ExitStack
 from typing import Any
 
 import anyio
 import click
 
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
-from evictd.cli.node_warnings import warn_about_nodes
+from evictd.cli.node_warnings import list_node_warnings
 from evictd.cli.options import namespace_options
 from evictd.cli.output import output_option, print_notice
 from evictd.cli.resource_selection import (
@@ -50,19 +52,10 @@ COLUMN_WIDTHS = {
 """Minimum widths of the leading columns. Rows are printed before later ones are known."""
 DEFAULT_WIDTH = 12
 SINGLE_TOPIC_KINDS: dict[str, Topic[Any]] = {"evictions": topics.EVICTION, EVENTS: topics.EVENT}
-"""The MQTT topic of each resource type for which one message becomes one output row."""
-MULTI_TOPIC_KINDS: dict[str, tuple[Topic[Any], ...]] = {
-    "requests": (topics.REQUEST, topics.REQUEST_STATUS),
-    "responders": (topics.REGISTRATION, topics.WORKER, topics.EVICTION),
-    "workloads": (topics.OBSERVATION, topics.DECISION, topics.EVICTION, topics.STOPPED),
-    "nodes": (topics.OBSERVATION, topics.PRESSURE, topics.DECISION, topics.EVICTION),
-    "signals": (topics.OBSERVATION, topics.PRESSURE),
-    "conditions": (topics.PRESSURE,),
-    "problems": (topics.PRESSURE, topics.DECISION, topics.STOPPED, topics.WORKER),
-    "workers": (topics.WORKER,),
-    "disk": (topics.DISK,),
-}
-"""The MQTT topics on which any message causes a resource type's rows to be rebuilt."""
+"""The topic of each kind in which one message is one row. The other kinds are rebuilt whole."""
+REFRESH_SECONDS = 1.0
+"""The longest time between two looks at the cache, since a node that dies may send nothing."""
+WARNING_SECONDS = 5.0
 VOLATILE_COLUMNS = frozenset(
     {"AGE", "SINCE", "OBSERVED", "UP", "LAG", "MEMORY", "TREND", "MEASURED"}
 )
@@ -106,10 +99,9 @@ async def watch(
     async with bus.connect() as cache:
         selection = selections[0].resolve(cache)
         kind = selection.kind
-        existing = filter(selection.includes, KINDS[kind].items(cache, utc_now()))
-        warn_about_nodes(bus, cache, [(selection, list(existing))])
 
-        with anyio.move_on_after(bus.timeout if bus.timeout is not None else float("inf")):
+        with anyio.move_on_after(bus.timeout), ExitStack() as stack:
+            stack.callback(asyncio.create_task(_follow_warnings(bus, cache, selection)).cancel)
             if headers and output in (Output.TABLE, Output.WIDE):
                 head = Item(name="", cells=KINDS[kind].columns, wide=KINDS[kind].wide_columns)
                 click.echo(format_change(head, kind, output))
@@ -120,6 +112,19 @@ async def watch(
                 click.echo(format_change(item, kind, output))
         if cache.missed:
             print_notice(f"warning: dropped {cache.missed} messages that arrived too fast")
+
+
+async def _follow_warnings(bus: BusOptions, cache: Cache, selection: ResourceSelection) -> None:
+    """Print each warning of `get` when it begins to apply."""
+    shown: list[str] = []
+    while True:
+        rows = filter(selection.includes, KINDS[selection.kind].items(cache, utc_now()))
+        warnings = list(list_node_warnings(bus, cache, [(selection, list(rows))]))
+        for warning in warnings:
+            if warning not in shown:
+                print_notice(warning)
+        shown = warnings
+        await anyio.sleep(WARNING_SECONDS)
 
 
 def format_change(item: Item, kind: str, output: str) -> str:
@@ -155,7 +160,7 @@ async def watch_items(cache: Cache, kind: str) -> AsyncIterator[Item]:
 
     Nothing is awaited between listing and subscribing, so no change is missed.
     """
-    if kind in MULTI_TOPIC_KINDS:
+    if kind not in SINGLE_TOPIC_KINDS:
         async for item in watch_rebuilt_items(cache, kind):
             yield item
         return
@@ -170,30 +175,25 @@ async def watch_items(cache: Cache, kind: str) -> AsyncIterator[Item]:
 
 
 async def watch_rebuilt_items(cache: Cache, kind: str) -> AsyncIterator[Item]:
-    """Watch a resource kind built from several topics; yield new, changed and deleted rows."""
-    composed, parts = KINDS[kind], MULTI_TOPIC_KINDS[kind]
+    """Build the rows of `get` again and again, and yield the new, changed and deleted ones."""
     known: dict[tuple[str, str], Item] = {}
-    for item in composed.items(cache, utc_now()):
-        known[_row_key(item)] = item
-        yield item
-
-    start_seconds = end_seconds = 0.0
-    async for change in cache.watch(*parts):
-        # In a fleet, messages arrive faster than the rows are built. Skip those that the last rows
-        # include, and leave as much time for receiving as for building.
-        if change.found is not None and change.found.received_seconds < start_seconds:
-            continue
-        await anyio.sleep(end_seconds - start_seconds)
-
+    while True:
+        cache.changed.clear()
         start_seconds = time.monotonic()
-        current = {_row_key(item): item for item in composed.items(cache, utc_now())}
-        end_seconds = time.monotonic()
+        current = {_row_key(item): item for item in KINDS[kind].items(cache, utc_now())}
+        build_seconds = time.monotonic() - start_seconds
+
         for key, item in current.items():
             if key not in known or _has_changed(kind, known[key], item):
                 yield item
         for key in known.keys() - current.keys():
             yield _build_deleted_item(known[key])
         known = current
+
+        # In a fleet, messages arrive faster than the rows are built, so leave time to receive them.
+        await anyio.sleep(build_seconds)
+        with anyio.move_on_after(REFRESH_SECONDS):
+            await cache.changed.wait()
 
 
 def _row_key(item: Item) -> tuple[str, str]:

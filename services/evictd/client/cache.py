@@ -92,6 +92,8 @@ class Cache:
         """Whether each retained bridge state topic is `1`."""
         self._complete = asyncio.Event()
         self._watchers: list[asyncio.Queue[Change]] = []
+        self.changed = asyncio.Event()
+        """Set by every change, for a reader that clears it before it looks at the whole cache."""
         self.authoritative = False
         """Whether a topic missing from the last retained snapshot can be treated as deleted."""
         self.unreadable: dict[str, Unreadable] = {}
@@ -254,6 +256,7 @@ class Cache:
         )
 
     def _dispatch(self, change: Change) -> None:
+        self.changed.set()
         for queue in self._watchers:
             if queue.full():
                 queue.get_nowait()

@@ -135,7 +135,7 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
     return Rules(
         node=node,
         mode=Mode(settings.mode or Mode.OBSERVE),
-        profile=_compile_profile(settings),
+        profile=_compile_profile(settings, simulated=simulated),
         candidates=Candidates(settings.candidates or Candidates.LABELLED),
         thresholds=resolve_thresholds(configured).thresholds,
         transition_seconds=_transition_seconds(settings),
@@ -222,7 +222,7 @@ def _skips_unhelpful(settings: NodeSettings) -> bool:
     return bool(settings.skip_unhelpful_evictions) and not has_own_rules
 
 
-def _compile_profile(settings: NodeSettings) -> Profile:
+def _compile_profile(settings: NodeSettings, *, simulated: bool) -> Profile:
     """Return the `host` or `kubelet` behaviour switches, with the configured timings applied.
 
     The timings are the grace period of hard evictions and the wait after an eviction.
@@ -237,6 +237,8 @@ def _compile_profile(settings: NodeSettings) -> Profile:
         switches,
         hard_grace_seconds=settings.eviction_hard_grace_period or 0,
         settle_seconds=settings.settle_seconds or 0.0,
+        # A demo node has nothing to lose, and no collector whose next sample would end the wait.
+        warns_before_first_act=switches.warns_before_first_act and not simulated,
     )
 
 

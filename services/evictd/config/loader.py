@@ -156,7 +156,10 @@ def _load_normalized(
         raise ConfigurationError(sort_problems(reader.problems))
     configuration = with_kubernetes_defaults(msgspec.convert(values, Configuration))
     findings = settings.validate_configuration(
-        configuration, reader.places, kubelet=normalized.is_kubelet
+        configuration,
+        reader.places,
+        kubelet=normalized.is_kubelet,
+        hard_defaults=normalized.hard_defaults,
     )
     errors = sort_problems(
         [*reader.problems, *drop_follow_on_problems(findings.errors, reader.problems)]

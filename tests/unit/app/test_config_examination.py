@@ -6,12 +6,12 @@ import shutil
 from types import SimpleNamespace
 
 import pytest
+from click.testing import CliRunner
 
 from evictd.app import config_files
 from evictd.app.config_examination import examine_config
-from evictd.app.config_files import KEEP_LAST_VALID
-from evictd.app.host_discovery import save_config_path
-from evictd.app.last_used_file import find_last_used_file
+from evictd.app.config_files import KEEP_LAST_VALID, find_last_used_file, save_config_path
+from evictd.cli.commands import evictd
 from evictd.cli.config_loading import load_running_config, load_startup_config
 from evictd.core.errors import InputError
 from evictd.infra import files
@@ -82,7 +82,7 @@ def test_missing_file_of_the_last_start_is_still_the_active_one(host):
     save(host, host.local)
     save_config_path(host.state, host.local)
     host.local.unlink()
-    assert find_last_used_file() == host.local
+    assert load_running_config(None, None).mode == "act"
     save_config_path(host.state, None)
     assert find_last_used_file() is None
 
@@ -117,3 +117,37 @@ def test_failed_save_keeps_the_same_settings_but_no_older_ones(host, monkeypatch
     host.local.write_text("mode: observe\n")
     save_and_reboot()
     assert config_files.find_saved(host.local) is None
+
+
+def forget_variables(monkeypatch):
+    """A command in another terminal lacks the variables that `./up` sets."""
+    monkeypatch.delenv("EVICTD_CONFIG")
+    monkeypatch.delenv("EVICTD_LOCAL_CONFIG")
+
+
+def test_commands_follow_a_local_file_that_appears_after_the_start(host, monkeypatch):
+    host.local.unlink()
+    save_config_path(host.state, host.default)
+    forget_variables(monkeypatch)
+    assert find_last_used_file() == host.default
+
+    host.local.write_text("broken: {")
+    result = CliRunner().invoke(evictd, ["config", "check"])
+    assert str(host.local) in str(result.exception)
+
+    host.local.write_text("mode: act")
+    assert str(host.local) in CliRunner().invoke(evictd, ["config", "show"]).stderr
+
+
+def test_reload_returns_to_the_default_file_even_while_evictd_is_stopped(host, monkeypatch):
+    save(host, host.local)
+    save_config_path(host.state, host.local)
+    host.local.unlink()
+    with pytest.raises(InputError, match="run `evictd reload`"):
+        load_startup_config(host.default)
+
+    with monkeypatch.context() as terminal:
+        forget_variables(terminal)
+        assert f"evictd uses {host.default}" in CliRunner().invoke(evictd, ["reload"]).stderr
+
+    assert load_startup_config(host.default)[0].configuration.mode is None

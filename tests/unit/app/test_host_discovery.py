@@ -11,13 +11,19 @@ import pytest
 from click.testing import CliRunner
 
 from evictd.app import host_discovery, runtimes
+from evictd.app.config_files import CONFIG_PATH_FILE, find_last_used_file, save_config_path
 from evictd.app.engine_name import engine_name
-from evictd.app.host_discovery import CONFIG_PATH_FILE, last_config_path, save_config_path
 from evictd.cli import evictd
 from evictd.config import load_text
 from evictd.core.errors import InputError
 from evictd.runtimes.settings import WorkloadSettings
 from evictd_schemas.configuration import Configuration
+
+
+def last_config_path(directory):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("EVICTD_STATEFOLDER", str(directory))
+        return find_last_used_file()
 
 
 def test_saved_path_is_returned(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from click.testing import Result
 from tests.unit.cli.journals import commit_rows
 
 from evictd.app.bootstrap import ROLES, Application
-from evictd.app.host_discovery import save_config_path
+from evictd.app.config_files import save_config_path
 from evictd.app.host_sample import sample_host
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.cli.startup_checks import print_host_warnings

@@ -1,11 +1,13 @@
 """`evictd kubelet rank` on the responses of a kubelet 1.34 under memory pressure."""
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
 import msgspec
 import pytest
+import yaml
 from click.testing import CliRunner, Result
 
 from evictd.cli.commands import evictd
@@ -81,7 +83,45 @@ def test_storage_limits_precede_pressure(dumps: Dumps) -> None:
         "ephemeral-storage": "1Ki"
     }
     assert [row.pod.name for row in dumps.decide().ranking] == ["high-over"]
-    assert "would evict now: default/high-over" in dumps.run().stdout
+    table = dumps.run().stdout
+    assert "would evict now: default/high-over" in table
+    assert (
+        re.findall(r"(\S+) +Next", table)
+        == dumps.run("-oname").stdout.split()
+        == ["default/high-over"]
+    )
+    assert "Next" not in dumps.run("--signal=memory").stdout
+
+
+def test_pod_list_may_be_yaml(dumps, tmp_path):
+    expected = dumps.run().stdout
+    (tmp_path / "pods.yaml").write_text(yaml.safe_dump(dumps.pods))
+    dumps.pods = None
+    assert dumps.run(f"--pods={tmp_path}/pods.yaml").stdout == expected
+
+
+@pytest.mark.parametrize(("fields", "is_first"), [({}, True), ({"pvcRef": {"name": "a"}}, False)])
+def test_without_a_pod_list_only_ephemeral_volumes_count(dumps, fields, is_first):
+    dumps.pods = None
+    last = dumps.run("--signal=disk", "-oname").stdout.split()[-1]
+    (entry,) = (
+        item for item in dumps.summary["pods"] if last.endswith(f"/{item['podRef']['name']}")
+    )
+    entry["volume"] = [{"name": "scratch", "usedBytes": 60 << 30, **fields}]
+    entry["ephemeral-storage"] = {"usedBytes": 61 << 30}
+    assert (dumps.run("--signal=disk", "-oname").stdout.split()[0] == last) is is_first
+
+
+@pytest.mark.parametrize(
+    ("free_gib", "text"),
+    [(4, "11Gi must be freed, including the minimum reclaim of 10%"), (8, "continue, until 7Gi")],
+)
+def test_minimum_reclaim_counts(dumps, free_gib, text):
+    dumps.config = {"kubelet-arg": ["max-pods=200"]}
+    node = dumps.summary["node"]
+    for disk in (node["fs"], *node["runtime"].values()):
+        disk |= {"capacityBytes": 100 << 30, "availableBytes": free_gib << 30}
+    assert text in dumps.run().stdout
 
 
 def test_disk_pressure_reclaims_first(dumps: Dumps) -> None:

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from click.testing import Result
 
-from evictd.app.host_discovery import save_config_path
+from evictd.app.config_files import save_config_path
 from evictd.core.errors import InputError
 
 BROKER = ("--broker", "mqtt://127.0.0.1:9999")

@@ -17,7 +17,7 @@ from tests.unit.doctor.host_processes import (
     write_service,
 )
 
-from evictd.app.host_discovery import save_config_path
+from evictd.app.config_files import save_config_path
 from evictd.app.host_sample import HostSample
 from evictd.cli import init, rank
 from evictd.cli.ranking_input import build_snapshot

@@ -12,7 +12,7 @@ import pytest
 import yaml
 from click.testing import Result
 
-from evictd.app.host_discovery import save_config_path
+from evictd.app.config_files import save_config_path
 from evictd.config import load_text, rules_of
 from evictd.core.errors import InputError, NotFoundError
 from evictd.core.time import Now

@@ -8,6 +8,7 @@ import pytest
 from tests.unit.views.bus import EVICTED, NODE, FakeBus, ago
 
 from evictd.cli import watch
+from evictd.views.health import node_health
 from evictd_schemas import topics
 
 OTHER = "5b0e3a56-9a51-4c7e-8f2b-0f3f6f7d2b10"
@@ -105,3 +106,23 @@ async def test_events_are_streamed_as_rows() -> None:
         "Evicted",
         "shop/web is gone",
     )
+
+
+@pytest.mark.parametrize("kind", ["nodes", "conditions"])
+@pytest.mark.parametrize("death", ["last will", "silence"])
+async def test_dead_node_becomes_unknown(kind, death, monkeypatch):
+    bus = FakeBus()
+    sample = {"node": NODE, "time": ago(0), "signals": {}, "intervalSeconds": 0.001}
+    bus.publish(topics.OBSERVATION, sample)
+    bus.publish_pressure("False")
+    items = watch.watch_items(bus.cache, kind)
+    assert "Unknown" not in (await anext(items)).cells
+
+    if death == "silence":
+        monkeypatch.setattr(node_health, "SILENCE_SECONDS_MIN", 0)
+    else:
+        bus.publish(topics.WORKER, {"worker": "all", "status": "lost"}, worker="all")
+
+    async with asyncio.timeout(10):
+        row = await anext(item async for item in items if "Unknown" in item.cells)
+    assert row.cells[0] == NODE

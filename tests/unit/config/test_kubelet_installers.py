@@ -1,5 +1,6 @@
 """Kubelet settings as installers write them are either used or rejected with their location."""
 
+import json
 from pathlib import Path
 from typing import Any
 
@@ -183,3 +184,32 @@ def test_k3s_defaults_are_patched_by_a_file_and_replaced_by_a_flag(tmp_path: Pat
     replaced = load_files(tmp_path, {"a": f"kubelet-arg: {FLAG}"})
     assert replaced["evictionHard"] == HARD
     assert replaced["evictionMinimumReclaim"] == {"nodefs.available": "10%"}
+
+
+K3D = "apiVersion: k3d.io/v1alpha5\nkind: Simple\n"
+
+
+def list_k3d_arguments(*arguments):
+    items = [{"arg": f"--kubelet-arg={flag}", "nodeFilters": [nodes]} for flag, nodes in arguments]
+    return f"{K3D}options: {json.dumps({'k3s': {'extraArgs': items}})}"
+
+
+def test_k3d_arguments_for_the_same_nodes_are_read_together():
+    hard = ("eviction-hard=nodefs.available<2%", "agent:*")
+    reclaim = "eviction-minimum-reclaim=nodefs.available=3%"
+    loaded = load_text(list_k3d_arguments(hard, (reclaim, "agent:*")), "f", kubelet=True)
+    assert loaded.configuration.eviction_hard.nodefs_available == "2%"
+    assert loaded.configuration.eviction_minimum_reclaim.nodefs_available == "3%"
+
+    with pytest.raises(ConfigurationError, match="these kubelet settings differ"):
+        load_text(list_k3d_arguments(hard, (reclaim, "server:*")), "f", kubelet=True)
+
+
+def test_k3d_file_without_flags_has_the_defaults_of_k3s():
+    hard = load_text(K3D, "f", kubelet=True).configuration.eviction_hard
+    assert (hard.memory_available, hard.nodefs_available) == (None, "5%")
+
+
+def test_k3s_file_is_warned_only_about_the_defaults_of_k3s():
+    loaded = load_text("kubelet-arg: [eviction-hard=nodefs.available<2%]", "f", kubelet=True)
+    assert "disables the default thresholds imagefs.available 5%;" in str(loaded.warnings)

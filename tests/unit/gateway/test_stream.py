@@ -57,6 +57,7 @@ async def test_silence_is_sent_as_a_change(
     gateway: RunningGateway, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     observation = {"node": NODE, "time": ago(0), "signals": {}, "intervalSeconds": 0.01}
+    observation["pods"] = []
     async with gateway.http.get(URL) as response:
         gateway.bus.publish(topics.OBSERVATION, observation)
         await receive(response, '"workloads":0')

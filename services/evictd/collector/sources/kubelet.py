@@ -29,6 +29,7 @@ class _Disk(_Model, frozen=True):
     time: Timestamp | None = None
     used_bytes: int | None = None
     inodes_used: int | None = None
+    pvc_ref: dict[str, str] | None = None
 
 
 class _Container(_Model, frozen=True):

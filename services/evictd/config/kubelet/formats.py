@@ -56,6 +56,8 @@ class NormalizedTree:
 
     root: Node
     is_kubelet: bool = False
+    hard_defaults: dict[str, str] | None = None
+    """The default hard thresholds, if the installer has its own."""
     errors: tuple[ConfigProblem, ...] = ()
     warnings: tuple[ConfigProblem, ...] = ()
 
@@ -160,7 +162,11 @@ class _Resolver:
             text = "has no eviction settings, so the upstream kubelet's defaults apply"
             self.warnings.append(ConfigProblem(place=location, path=(), text=text))
         return NormalizedTree(
-            root=root, is_kubelet=True, errors=tuple(self.errors), warnings=tuple(self.warnings)
+            root=root,
+            is_kubelet=True,
+            hard_defaults=k3s.HARD_DEFAULTS if sections.is_k3s else None,
+            errors=tuple(self.errors),
+            warnings=tuple(self.warnings),
         )
 
     def _combine(self, sections: Sections) -> list[Entry]:

@@ -4,6 +4,7 @@ The defaults are those of `defaultKubeletConfig` in K3s's `pkg/daemons/agent/age
 the same agent.
 """
 
+import json
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -13,10 +14,12 @@ from evictd.config.kubelet.flags import Entry
 from evictd.config.parser import Mapping, parse_document
 
 SOURCE = "the defaults of K3s and RKE2"
-DEFAULTS = """
-evictionHard: {imagefs.available: 5%, nodefs.available: 5%}
-evictionMinimumReclaim: {imagefs.available: 10%, nodefs.available: 10%}
-"""
+HARD_DEFAULTS = {"imagefs.available": "5%", "nodefs.available": "5%"}
+DEFAULTS = {
+    "evictionHard": HARD_DEFAULTS,
+    "evictionMinimumReclaim": dict.fromkeys(HARD_DEFAULTS, "10%"),
+}
+K3D_API_GROUP = "k3d.io/"
 KEYS = frozenset({"kubelet-arg", "cluster-init", "tls-san", "write-kubeconfig-mode"})
 """Keys of their `config.yaml` that no other installer has."""
 PATH = re.compile(r"rancher/(k3s|rke2)/")
@@ -29,7 +32,7 @@ NO_MEMORY_THRESHOLD = (
 
 
 def read_defaults() -> list[Entry]:
-    root = parse_document(DEFAULTS, SOURCE)
+    root = parse_document(json.dumps(DEFAULTS), SOURCE)
     return list(root.entries) if isinstance(root, Mapping) else []
 
 

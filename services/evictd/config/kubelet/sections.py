@@ -58,6 +58,7 @@ FLAG_SECTIONS = (
     ("kubelet", "extraArgs"),  # Talos
     FLAGS_PATH,  # nodeadm
 )
+K3D_SECTION = ("k3s", "extraArgs")
 SETTING = re.compile(
     r"eviction[-_]?(hard|soft|minimum|max[-_]?pod|pressure|settings)[\w-]*"
     r"|(memory|nodefs|imagefs|containerfs|pid)\.(available|inodesFree)",
@@ -176,7 +177,10 @@ class Sections:
         arguments = []
         for key, value in entries:
             self.is_k3s |= key.text.removesuffix("+") in k3s.KEYS
-            if _ends_with((*path, key.text), FLAG_SECTIONS):
+            self.is_k3s |= isinstance(value, Scalar) and value.text.startswith(k3s.K3D_API_GROUP)
+            if _ends_with((*path, key.text), (K3D_SECTION,)):
+                self._add_k3d_arguments(value)
+            elif _ends_with((*path, key.text), FLAG_SECTIONS):
                 arguments.append(self._parse_arguments(value, (*path, key.text)))
             elif SETTING.search(key.text):
                 self._unread[key.place] = key.text
@@ -185,6 +189,18 @@ class Sections:
                 self._search(value, (*path, key.text))
         if arguments:
             self.flags.append(convert_flags(flag for part in arguments for flag in part))
+
+    def _add_k3d_arguments(self, node: Node) -> None:
+        """Read the arguments that have the same `nodeFilters` as one command line."""
+        commands: dict[str, list[Text]] = {}
+        for item in as_sequence(node):
+            if isinstance(item, Mapping) and isinstance(argument := item.get("arg"), Scalar):
+                filters = as_sequence(item.get("nodeFilters") or Items(place=item.place, items=()))
+                nodes = " ".join(sorted(str(_content(entry)) for entry in filters))
+                commands.setdefault(nodes, []).append(_locate(argument))
+            else:
+                self._search(item, (*K3D_SECTION, ""))
+        self.flags += (convert_flags(self._parse_words(words)) for words in commands.values())
 
     def _search_string(self, node: Scalar, path: tuple[str, ...]) -> None:
         """Find kubelet settings in a string that holds a command line or a file."""

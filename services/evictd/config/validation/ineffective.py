@@ -131,7 +131,7 @@ def warn_about_absent_disks(settings: NodeSettings, observed: Container[str]) ->
 
 
 def warn_about_disabled_defaults(
-    settings: NodeSettings, *, kubelet: bool = False
+    settings: NodeSettings, hard_defaults: Mapping[str, str] | None, *, kubelet: bool = False
 ) -> Iterator[Note]:
     """Warn that setting `evictionHard` disables the other default thresholds, as in the kubelet.
 
@@ -145,7 +145,7 @@ def warn_about_disabled_defaults(
         return
     disabled = [
         f"{name} {text}"
-        for name, text in default_hard_thresholds(settings).items()
+        for name, text in (hard_defaults or default_hard_thresholds(settings)).items()
         if name not in configured
     ]
     if disabled:

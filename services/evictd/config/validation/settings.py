@@ -105,11 +105,12 @@ def validate_configuration(
     locations: Mapping[KeyPath, SourceLocation],
     *,
     kubelet: bool = False,
+    hard_defaults: Mapping[str, str] | None = None,
 ) -> Findings:
     """Run all value checks on a configuration that has passed type checking.
 
     If `kubelet` is true, the file is a kubelet's, so sizes that the kubelet accepts only cause
-    warnings.
+    warnings. `hard_defaults` are the default hard thresholds, if they are not the profile's.
     """
     return Findings(
         errors=[
@@ -118,7 +119,7 @@ def validate_configuration(
         ],
         warnings=[
             locate_problem(note, locations)
-            for note in _collect_warnings(configuration, kubelet=kubelet)
+            for note in _collect_warnings(configuration, hard_defaults, kubelet=kubelet)
         ],
     )
 
@@ -165,9 +166,11 @@ def _collect_errors(configuration: Configuration, *, kubelet: bool) -> Iterator[
     yield from workloads.validate_workloads(configuration)
 
 
-def _collect_warnings(configuration: Configuration, *, kubelet: bool) -> Iterator[Note]:
+def _collect_warnings(
+    configuration: Configuration, hard_defaults: Mapping[str, str] | None, *, kubelet: bool
+) -> Iterator[Note]:
     if not configuration.sources.runtimes.kubernetes.enabled:  # the kubelet keeps its own
-        yield from warn_about_disabled_defaults(configuration, kubelet=kubelet)
+        yield from warn_about_disabled_defaults(configuration, hard_defaults, kubelet=kubelet)
     yield from budgets.warn_about_budgets(configuration)
     yield from warn_about_gateway(configuration.gateway)
     yield from workloads.warn_about_workloads(configuration)

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from evictd.core.compiled_config import Mode
+from evictd.core.compiled_config import Budget, Mode
 from evictd.core.protocol.constants import CENTRAL_NODE, ONLINE_STATUSES
 from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.workloads.names import qualified_name
@@ -13,6 +13,7 @@ from evictd.problems import Code, Problem
 from evictd.problems.coverage import COVER_SERVICES, describe_unlisted
 from evictd.problems.workers import DIAGNOSE
 from evictd.views.health.gateway_health import ABSENT, is_gateway_absent
+from evictd.views.predictions.eviction_plan import describe_shared_budgets
 from evictd_schemas import Pod, WorkerStatus
 from evictd_schemas.topics import ALL, Role
 
@@ -45,6 +46,7 @@ class StackFacts(Struct, frozen=True, kw_only=True):
     responders: tuple[str, ...] = ()
     responder_warnings: tuple[Diagnosis, ...] = ()
     pods: tuple[Pod, ...] = ()
+    budgets: tuple[Budget, ...] = ()
     problems: tuple[Problem, ...] = ()
     unlisted: tuple[str, ...] = ()
     unread_file: str = ""
@@ -87,6 +89,8 @@ def check_stack(facts: StackFacts) -> Iterator[Finding]:
         yield problem("responders", text, means=means, remedy=remedy)
     if facts.responders and not facts.responder_warnings:
         yield ok("responders", f"running: {', '.join(facts.responders)}")
+    for text in describe_shared_budgets(facts.budgets, facts.pods):
+        yield note("budgets", text, remedy="if it is meant for one project, give it a `namespace`")
     yield from _check_disk_usage(facts.pods)
 
 

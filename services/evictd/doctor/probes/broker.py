@@ -7,7 +7,7 @@ from pathlib import Path
 
 from evictd.app.credentials import broker_address, state_directory_of
 from evictd.client import connect
-from evictd.config import is_owned
+from evictd.config import is_owned, rules_of
 from evictd.core import structs
 from evictd.core.errors import EvictdError
 from evictd.core.protocol.older_releases import read_configured_mode
@@ -113,6 +113,7 @@ async def read_stack(
                 configured_mode=configured_mode,
                 responders=tuple(entry.name for entry in configuration.responders),
                 responder_warnings=responder_warnings(cache, configuration, node),
+                budgets=rules_of(configuration, node).budgets,
                 pods=() if observation is None else observation.pods or (),
             )
     except EvictdError:

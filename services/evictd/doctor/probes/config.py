@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from evictd.app.config_examination import AcceptedConfig, examine_config
+from evictd.app.config_files import find_last_used_file
 from evictd.app.host_sample import HostSample, sample_host
 from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
-from evictd.app.last_used_file import find_last_used_file
 from evictd.app.reference_fallback import UNUSABLE
 from evictd.app.startup_requirements import find_startup_problems
 from evictd.app.unread_file import find_unread_file

@@ -17,6 +17,8 @@ const NO_ANSWER = 'No worker has answered. Check that evictd is running with `se
 export const tryIt = {
   isOpen: false, wasOffered: false, scenario: Object.keys(SCENARIOS)[0], command: "", result: "", isCopied: false, error: "", events: [],
   isBusy: false,
+  /** The gateway's time when the scenario began. Earlier events belong to the previous one. */
+  startTime: 0,
   /** The indexes of the scenario's steps that have run. */
   done: new Set(),
 };
@@ -27,7 +29,7 @@ function change(changes) {
 }
 
 notifications.addEventListener("event", ({ detail }) => {
-  if (detail.node === NODE && tryIt.done.size > 0) change({ events: [detail, ...tryIt.events].slice(0, EVENTS_MAX) });
+  if (detail.node === NODE && tryIt.done.size > 0 && Date.parse(detail.event.time) >= tryIt.startTime) change({ events: [detail, ...tryIt.events].slice(0, EVENTS_MAX) });
 });
 
 export function showTryIt() {
@@ -64,6 +66,7 @@ export async function runStep(value) {
       await waitForWorkers(() => !state.nodes.has(NODE));
     }
 
+    if (index === 0) tryIt.startTime = state.updated;
     done.add(index);
     const { command, result } = await request("demo", { example });
     change({ command, result, isCopied: false });

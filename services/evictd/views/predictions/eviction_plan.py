@@ -1,6 +1,6 @@
 """Preview a workload's eviction: its responder chain, deadlines and disruption budgets."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -25,6 +25,7 @@ from evictd.responder.builtin.policy.disruption_budgets import (
     check_budgets,
     stopped_pod,
 )
+from evictd.views.health.outages import join_names
 from evictd.views.resources.demo_nodes import get_current_observation
 from evictd.views.text.formatting import EMPTY_CELL, format_duration, format_table
 from evictd_schemas import Pod, Registration, topics
@@ -37,23 +38,35 @@ class EvictionPlan:
     """A preview of one workload's eviction.
 
     `budgets` pairs each matching disruption budget with its reason for blocking the eviction, or
-    None if it allows it.
+    None if it allows it. `shared_budgets` describes those that count several projects together.
     """
 
     node: str
     pod: Pod
     chain: ChainPreview
     budgets: Sequence[tuple[Budget, str | None]] = ()
+    shared_budgets: Sequence[str] = ()
 
 
 def build_plan(cache: Cache, node: str, pod: Pod, budgets: Sequence[Budget]) -> EvictionPlan:
     """Work out which responders would run, and which budgets apply, if a workload were evicted."""
+    workloads = list_node_workloads(cache, node)
+    matching = (budget for budget in budgets if budget.covers(pod))
     return EvictionPlan(
         node=node,
         pod=pod,
         chain=preview_chain(EVICTD, pod, _index_registrations(cache, node)),
-        budgets=tuple(check_budgets(budgets, pod, list_node_workloads(cache, node))),
+        budgets=tuple(check_budgets(budgets, pod, workloads)),
+        shared_budgets=tuple(describe_shared_budgets(matching, workloads.pods)),
     )
+
+
+def describe_shared_budgets(budgets: Iterable[Budget], pods: Sequence[Pod]) -> Iterator[str]:
+    """Name the projects of each budget that covers several, which only one of them may mean."""
+    for budget in budgets:
+        projects = sorted({pod.namespace for pod in pods if budget.covers(pod)})
+        if len(projects) > 1:
+            yield f"{budget} has no namespace, so it counts {join_names(projects)} together"
 
 
 def list_node_workloads(cache: Cache, node: str) -> NodeWorkloads:
@@ -117,6 +130,7 @@ def format_plan(plan: EvictionPlan) -> Iterator[str]:
     if plan.budgets:
         yield ""
         yield from (_describe_budget(budget, refusal) for budget, refusal in plan.budgets)
+        yield from (f"Budget {text}." for text in plan.shared_budgets)
         yield "Node pressure ignores budgets."
 
 

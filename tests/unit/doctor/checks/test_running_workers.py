@@ -10,6 +10,7 @@ import msgspec
 import pytest
 from tests.unit.views.bus import NODE, NOW, FakeBus
 
+from evictd.core.compiled_config import Budget
 from evictd.doctor.checks import broker, disks, oom, running_workers
 from evictd.doctor.checks.findings import Severity, note
 from evictd.doctor.checks.running_workers import StackFacts
@@ -66,6 +67,16 @@ def test_unknown_disk_usage_is_reported_with_its_reason() -> None:
         StackFacts(node="vm", workers=(READY,), pods=(pod, pod))
     )
     assert finding.text == "shop/web (and 1 more): permission denied"
+
+
+@pytest.mark.parametrize(("namespace", "texts"), [("shop", []), (None, ["blog and shop together"])])
+def test_budget_that_spans_projects_names_them(namespace, texts):
+    pods = tuple(Pod(namespace=project, name="app", uid=project) for project in ("shop", "blog"))
+    budgets = (Budget(name="app", namespace=namespace),)
+    _, *findings = running_workers.check_stack(
+        StackFacts(node="vm", workers=(READY,), pods=pods, budgets=budgets)
+    )
+    assert [item.text.partition("it counts ")[2] for item in findings] == texts
 
 
 def test_invisible_workers_are_not_reported_as_stopped() -> None:

@@ -108,6 +108,15 @@ def test_dependency_of_exempt_pod_is_exempt(fields: dict[str, bool], verdict: st
     )
 
 
+def test_indirect_dependent_is_named_with_its_link() -> None:
+    harness = EvictorHarness(rules_of(HARD))
+    harness.pod("backend", uses="3Gi")
+    harness.pod("ui", uses="2Gi", depends_on=("shop/backend",))
+    harness.pod("proxy", uses="1Gi", depends_on=("shop/ui",), protected=True)
+    first = harness.observe("900Mi").decision.ranking[0]
+    assert first.why.startswith("shop/proxy depends on it through shop/ui and cannot be evicted")
+
+
 def test_dependency_of_unlabelled_pod_is_exempt() -> None:
     harness = EvictorHarness(rules_of(HARD, candidates=Candidates.LABELLED))
     harness.pod("db", uses="3Gi", labelled=True)
