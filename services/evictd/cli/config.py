@@ -13,7 +13,7 @@ from evictd.app.host_discovery import SHARED_IDENTITY, local_node_name, node_nam
 from evictd.app.host_sample import HostSample, sample_host
 from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
 from evictd.app.startup_requirements import find_startup_problems
-from evictd.cli.config_loading import find_active_file, load_config, print_warnings
+from evictd.cli.config_loading import load_config, print_warnings
 from evictd.cli.options import active_config_option, config_option
 from evictd.cli.output import output_option, print_notice
 from evictd.cli.rank import print_opt_in_block
@@ -104,7 +104,7 @@ def check(
     this host. Also accepts a kubelet configuration. Exits with code 3 if the file is invalid or,
     without --node, if a worker could not start with it on this host.
     """
-    source = find_active_file(argument or file)
+    source = argument or file
     config = load_config(source, kubelet=kubelet)
     configuration = config.configuration
     if errors := find_keep_errors(config):
@@ -161,9 +161,8 @@ def _check_startup(config: Loaded) -> None:
 @output_option(Output.TABLE, *STRUCTURED)
 def show(file: Path | None, node: str | None, output: str, *, origin: bool) -> None:
     """Print the effective configuration, including defaults."""
-    source = find_active_file(file)
-    config = load_config(source)
-    print_notice(f"settings of {source or 'the defaults and the environment'}")
+    config = load_config(file)
+    print_notice(f"settings of {file or 'the defaults and the environment'}")
     kind = _classify_node(config.configuration, node)
     settings = [*list_settings(config, node or local_node_name(config.configuration), kind)]
     if output in STRUCTURED:

@@ -7,7 +7,6 @@ import click
 
 from evictd.app import config_files
 from evictd.app.config_examination import AcceptedConfig, RejectedConfig, examine_config
-from evictd.app.config_files import find_last_used_file
 from evictd.app.reloader import StartupConfig
 from evictd.config import ConfigProblem, ConfigurationError, Loaded, load
 from evictd.config.loader import load_valid_sections
@@ -78,7 +77,6 @@ def load_startup_config(
 
 def load_running_config(file: Path | None, broker: str | None) -> Configuration:
     """Load `file` for a command that operates the workers, which must work despite a typo."""
-    file = find_active_file(file)
     return select_running_config(file, examine_config(file, {"broker": broker}), broker)
 
 
@@ -107,14 +105,9 @@ def load_client_config(file: Path | None, broker: str | None) -> Configuration:
 
 
 def load_active_config(file: Path | None, broker: str | None) -> Configuration:
-    """Load the result of `find_active_file`, or its last valid content if it is unusable."""
-    examined = examine_config(find_active_file(file), {"broker": broker})
+    """Load `file`, or its last valid content if it is unusable."""
+    examined = examine_config(file, {"broker": broker})
     return _select_current_or_last_valid(examined)
-
-
-def find_active_file(file: Path | None) -> Path | None:
-    """Return `file`, or by default the file that evictd uses on this host."""
-    return file or find_last_used_file()
 
 
 def _select_current_or_last_valid(examined: AcceptedConfig | RejectedConfig) -> Configuration:

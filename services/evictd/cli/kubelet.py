@@ -46,9 +46,9 @@ class Dump:
 
     def decode[T](self, result: type[T], endpoint: str) -> T:
         try:
-            is_json = self.text.lstrip().startswith("{")
-            decode = msgspec.json.decode if is_json else msgspec.yaml.decode
-            return decode(self.text, type=result)
+            if self.text.lstrip().startswith("{"):
+                return msgspec.json.decode(self.text, type=result)
+            return msgspec.convert(msgspec.yaml.decode(self.text), result)
         except DECODE_ERRORS as error:
             raise InputError(
                 f"{self.source}: {error}; expected the output of "

@@ -6,7 +6,7 @@ container engine. Pressure conditions therefore reflect only the current instant
 
 import time
 from collections.abc import Iterable, Iterator
-from datetime import datetime, timedelta
+from datetime import datetime
 from pathlib import Path
 
 from evictd.app.credentials import state_directory_of
@@ -18,11 +18,8 @@ from evictd.cli.ranking_input import build_snapshot
 from evictd.config import rules_of
 from evictd.core import structs
 from evictd.core.errors import HostError
-from evictd.core.protocol.constants import RequestConditionType
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
-from evictd.core.workloads.policy import allows_restore
-from evictd.eviction_requests.conditions import is_condition_true
 from evictd.host.operator_commands import describe_hold
 from evictd.host.selection.explanation import explain_ranking
 from evictd.infra.runtime_directory import runtime_directory
@@ -35,7 +32,7 @@ from evictd.views.reports.eviction_counts import LAST_DAY, classify_eviction, co
 from evictd.views.reports.stopped_records import read_stopped_records
 from evictd.views.resources import workloads
 from evictd.views.resources.evictions import end_time, target_name
-from evictd.views.resources.holds import HoldSummary
+from evictd.views.resources.holds import describe_file_holds
 from evictd.views.status import (
     NodeStatus,
     RecentEviction,
@@ -48,13 +45,12 @@ from evictd.views.status import (
     list_only_as_cause,
     list_resources,
     summarize_running_eviction,
+    summarize_stops,
 )
 from evictd_schemas import Eviction, Observation
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.outages import Outage
 
-STOPPED_WINDOW = timedelta(days=7)
-"""Workloads evicted longer ago than this are no longer listed as stopped."""
 EVICTIONS_SHOWN_MAX = 10
 """Limit on each of the lists of running and recent evictions."""
 
@@ -108,21 +104,16 @@ def build_offline_status(
     directory = state_directory_of(configuration)
     stored = read_stored_holds(directory, observation.node, now)
     snapshot = build_snapshot(configuration, observation)
-    state = snapshot.state.with_holds(
-        (*stored.values(), *workloads.read_file_holds(directory, now))
-    )
+    in_file = workloads.read_file_holds(directory, now)
+    state = snapshot.state.with_holds((*stored.values(), *in_file))
     order = explain_ranking(structs.replace(snapshot, state=state))
     failing = (f"{source}: {reason}" for source, reason in sorted(sample.failures.items()))
     running, ended, problem = _read_journal(journal, observation.node)
-    manual = _read_manual_restores(journal)
-    senders = {name: name.rpartition("/")[0] for name in stored}
-    holds = tuple(
-        HoldSummary(description=describe_hold(hold), origin=senders[name], sender=senders[name])
-        for name, hold in stored.items()
-    )
+    holds = [
+        f"{describe_hold(hold)}, by {name.rpartition('/')[0]}" for name, hold in stored.items()
+    ]
     workers, followed = tuple(list_live_workers()), read_outage_state(directory)
     problems = _list_problems(observation, outages.list_outages(followed), is_running=bool(workers))
-    stops = _infer_stopped(ended, manual, observation, now)
     return NodeStatus(
         node=observation.node,
         source="machine",
@@ -134,10 +125,9 @@ def build_offline_status(
         problems=problems,
         health=assess_health(problems).health,
         notes=(*failing, *sample.silent, *list_ignored_settings(observation)),
-        down=tuple(_confirm_stops(stops, directory, is_running=bool(workers))),
+        down=tuple(_list_stops(directory, observation, now, is_running=bool(workers))),
         last_day=None if problem else count_evictions(ended, observation.node, now - LAST_DAY),
-        holds=tuple(map(str, holds)),
-        hold_details=holds,
+        holds=(*holds, *describe_file_holds(in_file, stored.values())),
         next=find_next_victim(filter_eligible(order.ranking, spared=order.spared), running),
         only_as_cause=list_only_as_cause(
             snapshot.rules, snapshot.update.observation, order.ranking, order.signal
@@ -169,15 +159,17 @@ def _list_problems(
     )
 
 
-def _confirm_stops(
-    stops: Iterable[StoppedWorkload], directory: Path, *, is_running: bool
+def _list_stops(
+    directory: Path, observation: Observation, now: datetime, *, is_running: bool
 ) -> Iterator[StoppedWorkload]:
-    """Keep the stops that the responder still records. Only a running evictd ends them."""
-    records = read_stopped_records(directory)
+    """Yield the responder's recorded stops that the sample does not contradict."""
+    running = {qualified_name(pod) for pod in filter(is_active, observation.pods or ())}
+    records = read_stopped_records(directory) or {}
+    stopped = {name: record for name, record in records.items() if name not in running}
+
     condition = "" if is_running else ", if evictd runs again and it still exists"
-    for stop in stops:
-        if records is None or f"{stop.namespace}/{stop.name}" in records:
-            yield structs.replace(stop, returns=stop.returns + condition)
+    for stop in summarize_stops(NodeState(node=observation.node, time=now, stopped=stopped), now):
+        yield structs.replace(stop, returns=stop.returns + condition)
 
 
 def _read_journal(
@@ -193,28 +185,10 @@ def _read_journal(
             if item.status.node == node
         ]
         finished = history.read_finished_evictions(journal)
-        ended = [item for item in _filter_successful(finished) if item.status.node == node]
+        ended = [item for item in finished if item.status.node == node and classify_eviction(item)]
     except HostError as error:
         return (), [], str(error)
     return tuple(item for item in running if item is not None)[:EVICTIONS_SHOWN_MAX], ended, ""
-
-
-def _read_manual_restores(journal: Path) -> frozenset[tuple[str, str]]:
-    """Return `(namespace, name)` of stopped workloads that need a manual restore.
-
-    An unreadable journal is ignored here; `evictd doctor` reports it.
-    """
-    try:
-        return frozenset((pod.namespace, pod.name) for pod in history.read_manual_restores(journal))
-    except HostError:
-        return frozenset()
-
-
-def _filter_successful(ended: Iterable[Eviction]) -> Iterator[Eviction]:
-    """Yield the Evictions whose target was evicted."""
-    for item in ended:
-        if is_condition_true(item.status.conditions, RequestConditionType.TARGET_EVICTED):
-            yield item
 
 
 def _summarize_evictions(ended: Iterable[Eviction]) -> Iterator[RecentEviction]:
@@ -226,31 +200,4 @@ def _summarize_evictions(ended: Iterable[Eviction]) -> Iterator[RecentEviction]:
             time=end_time(item.status),
             why=history.format_reason(item),
             kind=classify_eviction(item),
-        )
-
-
-def _infer_stopped(
-    ended: list[Eviction],
-    manual: frozenset[tuple[str, str]],
-    observation: Observation,
-    now: datetime,
-) -> Iterator[StoppedWorkload]:
-    """Yield evicted workloads that are not running, or nothing if the pod list is incomplete."""
-    if not observation.pods_complete or observation.pods is None:
-        return
-    running = {(pod.namespace, pod.name) for pod in observation.pods}
-    recent = history.filter_ended_since(ended, now - STOPPED_WINDOW)
-    last = {(item.metadata.namespace, target_name(item)): item for item in recent}
-    for (namespace, name), item in last.items():
-        since = end_time(item.status)
-        if (namespace, name) in running or since is None:
-            continue
-        signal = None if item.status.reason is None else item.status.reason.signal
-        automatic = allows_restore(item.status.reason) and (namespace, name) not in manual
-        yield StoppedWorkload(
-            namespace=namespace,
-            name=name,
-            since=since,
-            signal=signal,
-            returns=workloads.RESTORE_AUTOMATIC if automatic else workloads.RESTORE_MANUAL,
         )

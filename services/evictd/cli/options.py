@@ -13,23 +13,29 @@ from evictd.app import config_files
 from evictd.cli.parameter_types import Command
 
 
-def config_option(command: Command, default: str = "built-in settings") -> Command:
-    """Add `--config FILE`. `default` says in the help what applies without the variables."""
+def config_option(command: Command, *, is_active: bool = False) -> Command:
+    """Add `--config FILE`. With `is_active`, the last resort is the file that evictd uses."""
+
+    def select(context: click.Context, option: click.Parameter, file: Path | None) -> Path | None:
+        selected = _select_file(context, option, file)
+        return config_files.find_last_used_file() if is_active and selected is None else selected
+
+    default = "the file that evictd uses on this host" if is_active else "built-in settings"
     return click.option(
         "--config",
         "file",
         type=click.Path(readable=False, path_type=Path),  # It may have a copy.
         metavar="FILE",
         envvar="EVICTD_CONFIG",
-        callback=_select_file,
+        callback=select,
         help="Configuration file. Default: EVICTD_LOCAL_CONFIG if it exists, else EVICTD_CONFIG, "
         f"else {default}.",
     )(command)
 
 
 def active_config_option(command: Command) -> Command:
-    """Add `--config FILE` to a command that passes it to `find_active_file`."""
-    return config_option(command, "the file that evictd uses on this host")
+    """Add `--config FILE` to a command that operates the evictd on this host."""
+    return config_option(command, is_active=True)
 
 
 def _select_file(context: click.Context, option: click.Parameter, file: Path | None) -> Path | None:

@@ -11,12 +11,7 @@ from evictd.app.host_discovery import local_node_name
 from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
 from evictd.app.startup_requirements import find_startup_problems
 from evictd.app.unread_file import find_unread_file
-from evictd.cli.config_loading import (
-    find_active_file,
-    load_config_quietly,
-    print_warnings,
-    select_running_config,
-)
+from evictd.cli.config_loading import load_config_quietly, print_warnings, select_running_config
 from evictd.cli.connection import BusOptions, bus_options, run_async
 from evictd.cli.output import output_option, print_notice, print_result
 from evictd.cli.service_notices import describe_missed_containers
@@ -47,7 +42,7 @@ def reload_command(bus: BusOptions, output: str) -> None:
     code is 3.
     """
     version, loaded = "", None
-    if (file := find_active_file(bus.file)) is None:
+    if (file := bus.file) is None:
         configuration = load_config_quietly(None, broker=bus.broker)
     else:
         try:

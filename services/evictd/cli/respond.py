@@ -7,10 +7,11 @@ from pathlib import Path
 
 import click
 
+from evictd.app.config_files import find_last_used_file
 from evictd.app.credentials import operator_address
 from evictd.app.host_discovery import engine_address, local_node_name
-from evictd.cli.config_loading import find_active_file, load_client_config
-from evictd.cli.options import active_config_option
+from evictd.cli.config_loading import load_client_config
+from evictd.cli.options import config_option
 from evictd.cli.parameter_types import Duration
 from evictd.client.cache import ALL_NODES
 from evictd.config.validation.commands import command_problems
@@ -26,7 +27,7 @@ from evictd_schemas.configuration import ConfiguredResponder, Selector
 
 
 @click.command("respond")
-@active_config_option
+@config_option
 @click.option("--name", help="Responder name, such as acme.io/drain.")
 @click.option("--node", help="Node to serve, or + for all nodes. Default: the local node.")
 @click.option("--broker", help="Broker, such as mqtt://user:password@127.0.0.1:1883.")
@@ -106,7 +107,7 @@ def respond_command(
     if url is not None and (problem := webhook_problem(url)) is not None:
         raise click.BadParameter(problem, param_hint="--webhook")
     if file is None and name is None and not command and url is None:
-        file = find_active_file(None)
+        file = find_last_used_file()
     configuration = load_client_config(file, broker)
     entries, kubernetes = configuration.responders, configuration.sources.runtimes.kubernetes
     if in_container and (problem := exec_problem(configuration)) is not None:

@@ -12,7 +12,7 @@ from evictd.app.config_examination import AcceptedConfig, RejectedConfig, examin
 from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import local_node_name, node_name_for_checks
 from evictd.app.node_settings_lookup import rules_on_bus
-from evictd.cli.config_loading import find_active_file, select_running_config
+from evictd.cli.config_loading import select_running_config
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.offline_status import describe_stalled_workers, read_offline_status
 from evictd.cli.output import output_option, print_notice, print_result
@@ -35,14 +35,14 @@ from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.restart_level import describe_stop_signal
 from evictd.host.mode import format_mode
 from evictd.infra.runtime_directory import runtime_directory
-from evictd.problems import NodeState, assess_health, examine_node
+from evictd.problems import Code, Health, NodeState, assess_health, examine_node
 from evictd.views.configuration.running_configuration import (
     describe_file_state,
     describe_inactive_settings,
     describe_missed_workloads,
     describe_unapplied_changes,
 )
-from evictd.views.disk.inventory import format_excerpt, list_low_disks
+from evictd.views.disk.inventory import format_excerpt
 from evictd.views.health.gateway_health import ABSENT, is_gateway_absent
 from evictd.views.health.node_health import (
     BridgeState,
@@ -60,7 +60,7 @@ from evictd.views.reports.eviction_counts import (
 )
 from evictd.views.reports.history import find_controller_journal, try_read_evictions
 from evictd.views.resources import workloads
-from evictd.views.resources.holds import merge_holds
+from evictd.views.resources.holds import summarize_holds
 from evictd.views.resources.responders import responder_warnings
 from evictd.views.status import NodeStatus, OtherNode, RecentEviction, RunningEviction, build_status
 from evictd.views.text.formatting import (
@@ -139,8 +139,6 @@ def _format_conditions(status: NodeStatus, now: datetime) -> Iterator[str]:
     current = [entry for entry in status.conditions if not entry.clearing]
     active = [entry.type for entry in current if entry.status == ConditionStatus.TRUE]
     fallback = "no pressure" if status.known else ConditionStatus.UNKNOWN
-    if status.known and (low := list_low_disks(status.disk)):
-        fallback = f"none, but a data disk is low: {', '.join(low)}"
     yield f"conditions:  {', '.join(active) or fallback}"
     for entry in status.conditions:
         since = "" if entry.since is None else f" for {format_age(entry.since, now)}"
@@ -169,20 +167,18 @@ def _format_running_eviction(entry: RunningEviction, now: datetime) -> str:
 
 
 def _format_problems(status: NodeStatus, now: datetime) -> Iterator[str]:
-    """A routine problem takes one line, since its figures follow further down."""
+    """A routine problem takes one line, if its figures follow further down."""
     if not status.problems:
         yield "problems:    none"
     for problem in status.problems:
         age = f" (for {format_age(problem.since, now)})" if problem.since else ""
         yield f"{problem.severity + ':':{LABEL_WIDTH}}{sanitize_text(problem.message)}{age}"
-        for text in filter(None, (problem.detail, problem.remedy)) if problem.is_urgent else ():
+        is_detailed = problem.is_urgent or problem.code is Code.DRAINED
+        for text in filter(None, (problem.detail, problem.remedy)) if is_detailed else ():
             yield " " * LABEL_WIDTH + sanitize_text(text)
 
 
 def _format_stops(status: NodeStatus, now: datetime) -> Iterator[str]:
-    if status.drained:
-        yield f"drained:     {sanitize_text(status.drained.message)}"
-        yield f"             to end the drain, run `{status.drained.command}`"
     for entry in status.down:
         cause = f", {describe_stop_signal(entry.signal)}" if entry.signal else ""
         yield (
@@ -239,7 +235,7 @@ def _summarize_workers(status: NodeStatus) -> str:
 
 
 def format_other_nodes(others: tuple[OtherNode, ...]) -> Iterator[str]:
-    """Yield one line for each other node on the bus, with its pressure conditions."""
+    """Yield one line for each other node on the bus, with its health."""
     for entry in others[:OTHER_NODES_MAX]:
         yield f"also:        {_describe_other_node(entry)}"
     if len(others) > OTHER_NODES_MAX:
@@ -249,16 +245,14 @@ def format_other_nodes(others: tuple[OtherNode, ...]) -> Iterator[str]:
 def format_fleet(nodes: tuple[OtherNode, ...]) -> Iterator[str]:
     """Yield the status at a central broker: its nodes, starting with those that need attention."""
     yield f"nodes:       {len(nodes)}; see `evictd get nodes` or `evictd status --node NAME`"
-    for entry in sorted(nodes, key=lambda entry: not (entry.conditions or entry.urgent))[
-        :OTHER_NODES_MAX
-    ]:
+    ordered = sorted(nodes, key=lambda entry: entry.displayed_health == Health.HEALTHY)
+    for entry in ordered[:OTHER_NODES_MAX]:
         yield f"             {_describe_other_node(entry)}"
 
 
 def _describe_other_node(entry: OtherNode) -> str:
-    states = (f"{kind} has ended" if kind in entry.clearing else kind for kind in entry.conditions)
     urgent = f"; urgent: {', '.join(entry.urgent)}" if entry.urgent else ""
-    return f"{entry.node}: {', '.join(states) or 'no pressure'}{urgent}"
+    return f"{entry.node}: {entry.displayed_health}{urgent}"
 
 
 @click.command("status")
@@ -279,7 +273,7 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
     With --check, a stalled worker or a broker that drops messages also gives code 5, and an urgent
     problem gives code 1. At a fleet's center, every node is checked.
     """
-    file = find_active_file(bus.file)
+    file = bus.file
     examined = examine_config(file, {"broker": bus.broker})
     configuration = select_running_config(file, examined, bus.broker)
     node = bus.node or local_node_name(configuration)
@@ -294,7 +288,7 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
             configuration, local_node, find_controller_journal(configuration), utc_now()
         )
         offline = structs.replace(offline, notes=(*offline.notes, *describe_file_state(examined)))
-        _print(_with_file_holds(offline, configuration), output)
+        _print(offline, output)
         sys.exit(error.exit_code)
 
     is_local = bus.node is None or node == node_name_for_checks(configuration)
@@ -313,7 +307,9 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
 
     if is_local:
         notes = (*status.notes, *_list_local_notes(cache, node, configuration, examined))
-        status = _with_file_holds(structs.replace(status, notes=notes), configuration)
+        in_file = workloads.read_file_holds(state_directory_of(configuration), utc_now())
+        holds = summarize_holds(cache, node, utc_now(), in_file)
+        status = structs.replace(status, notes=notes, holds=holds)
     evictions = try_read_evictions(find_controller_journal(configuration))
     if any(item.status.node == node for item in evictions):
         counts = count_evictions(evictions, node, utc_now() - LAST_DAY)
@@ -321,14 +317,6 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
 
     _print(status, output)
     sys.exit(exit_code if check or status.unreachable else 0)
-
-
-def _with_file_holds(status: NodeStatus, configuration: Configuration) -> NodeStatus:
-    """Add the holds in the local hold file, which is newer than the responder's report of it."""
-    in_file = [*workloads.summarize_file_holds(state_directory_of(configuration), utc_now())]
-    others = (hold for hold in status.hold_details if hold.sender is not None or not in_file)
-    holds = merge_holds(others, in_file)
-    return structs.replace(status, holds=tuple(map(str, holds)), hold_details=holds)
 
 
 async def _fetch_messages(bus: BusOptions, configuration: Configuration, node: str) -> Cache:

@@ -13,7 +13,6 @@ from evictd.app.credentials import broker_address
 from evictd.app.host_discovery import local_node_name
 from evictd.app.liveness_files import has_exited, liveness_files, read_reason
 from evictd.cli.client_config import find_published_address
-from evictd.cli.config_loading import find_active_file
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.output import print_notice
 from evictd.client import Cache
@@ -21,7 +20,7 @@ from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core import structs
 from evictd.core.errors import EvictdError, InputError, PeerError
 from evictd.core.protocol.constants import ONLINE_STATUSES, FaultCode
-from evictd.core.protocol.older_releases import read_configured_mode, read_faults
+from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.redaction import redact
 from evictd.host.mode import format_mode
@@ -58,7 +57,7 @@ def wait_command(bus: BusOptions, *, config_only: bool) -> None:
     continue with their last valid one, and with code 6 if they are not ready in time or the gateway
     cannot start.
     """
-    examined = examine_config(find_active_file(bus.file), {"broker": bus.broker})
+    examined = examine_config(bus.file, {"broker": bus.broker})
     if isinstance(examined, RejectedConfig):
         print_notice(redact(str(examined.error)))
         print_notice(_describe_fallback(bus, examined))
@@ -179,7 +178,7 @@ def _explain_delay(cache: Cache, node: str) -> str:
 
 def _explain_missing_mount(cache: Cache, node: str) -> str:
     for entry in cache.objects(topics.WORKER, node):
-        codes = {fault.code for fault in read_faults(entry.message)}
+        codes = {fault.code for fault in entry.message.faults}
         if entry.message.status in ONLINE_STATUSES and FaultCode.ENGINE_MOUNT in codes:
             return sanitize_text(entry.message.message)
     return ""

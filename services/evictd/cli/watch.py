@@ -178,7 +178,7 @@ async def watch_rebuilt_items(cache: Cache, kind: str) -> AsyncIterator[Item]:
     """Build the rows of `get` again and again, and yield the new, changed and deleted ones."""
     known: dict[tuple[str, str], Item] = {}
     while True:
-        cache.changed.clear()
+        cache.changed = asyncio.Event()
         start_seconds = time.monotonic()
         current = {_row_key(item): item for item in KINDS[kind].items(cache, utc_now())}
         build_seconds = time.monotonic() - start_seconds

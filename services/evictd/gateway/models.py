@@ -74,7 +74,6 @@ class NodeSummary(Output, frozen=True, kw_only=True):
 
     `conditions` lists the active pressure conditions. `evictions` counts the running ones.
     `mode` is `observe` while no workload is opted in; requests follow `configuredMode` even then.
-    `growing` names the workloads that have a forecast or a suspected leak.
     `problems` are the open problems, the urgent ones first, and `displayedHealth` sums them up.
     `outage` names the workloads that are stopped or down, and is empty if none is.
     """
@@ -91,7 +90,6 @@ class NodeSummary(Output, frozen=True, kw_only=True):
     workloads: int
     stopped: int
     evictions: int
-    growing: tuple[str, ...] = ()
     last_eviction: LastEviction | None = None
     displayed_health: str = Health.UNKNOWN
     outage: str = ""
@@ -199,6 +197,7 @@ class NodeDetail(Output, frozen=True, kw_only=True):
     - `leadingSignal`: the signal by which the dashboard lists the workloads at first.
     - `forecastActions`: the actions to offer beside each forecast that is about a workload.
     - `lastDayCounts`: each count of `status.lastDay` in words, starting with automatic evictions.
+    - `hasOwnHold`: a hold that was set through this API is active.
     """
 
     summary: NodeSummary
@@ -218,6 +217,7 @@ class NodeDetail(Output, frozen=True, kw_only=True):
     leading_signal: str = MEMORY_AVAILABLE
     forecast_actions: tuple[ForecastActions, ...] = ()
     last_day_counts: tuple[str, ...] = ()
+    has_own_hold: bool = False
 
 
 class EvictionList(Output, frozen=True, kw_only=True):

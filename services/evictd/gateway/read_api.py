@@ -146,6 +146,7 @@ async def get_node(call: Call) -> NodeDetail:
         leading_signal=choose_leading_signal(disks, incident, ranking.signal),
         forecast_actions=tuple(list_forecast_actions(view, node, datetime.now(UTC))),
         last_day_counts=state.nodes[node].describe_last_day(datetime.now(UTC)),
+        has_own_hold=any(x.sender == GATEWAY for x in list_holds(view, node, datetime.now(UTC))),
     )
 
 

@@ -19,7 +19,6 @@ from evictd.core.demo.detection import NodeKind
 from evictd.core.observations import active_conditions
 from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.text.redaction import redact
-from evictd.core.workloads.names import qualified_name
 from evictd.gateway.cache import DeferredCache
 from evictd.gateway.models import NodeList, NodeSummary, Signal
 from evictd.gateway.node_history import LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX, NodeHistory
@@ -36,7 +35,7 @@ from evictd.views.resources.demo_nodes import (
 )
 from evictd.views.resources.nodes import list_node_names
 from evictd.views.resources.workloads import find_evicting_uids
-from evictd_schemas import GrowthForecast, Observation, SuspectedLeak, topics
+from evictd_schemas import Observation, topics
 from evictd_schemas.configuration import Configuration
 
 NODES_MAX = 10_000
@@ -140,10 +139,6 @@ class GatewayState:
         pressure, decision, stopped = present.pressure, present.decision, present.stopped
         problems = examine_node(present)  # A demo node's health shows its simulated state.
         assessment = assess_health(problems)
-        growing: list[GrowthForecast | SuspectedLeak] = [
-            *(item.forecast for item in present.forecasts),
-            *(decision.leaks if decision else ()),
-        ]
         simulated_stops = self._count_simulated_stops(node)
         return NodeSummary(
             node=node,
@@ -160,7 +155,6 @@ class GatewayState:
             workloads=cache.workload_counts.get(node, 0) - simulated_stops,
             stopped=len(stopped) + simulated_stops,
             evictions=len(find_evicting_uids(cache, node)),
-            growing=tuple(dict.fromkeys(qualified_name(item.pod) for item in growing)),
             last_eviction=self.nodes[node].last_eviction if node in self.nodes else None,
             displayed_health=assessment.headline,
             outage=describe_outage(problems),

@@ -14,7 +14,6 @@ from evictd.core.compiled_config import Rules
 from evictd.core.demo.detection import NodeKind
 from evictd.core.observations import all_conditions_unknown
 from evictd.core.protocol.constants import ConditionStatus, PresenceStatus
-from evictd.core.protocol.drains import describe_drain, format_restore_command
 from evictd.core.protocol.holds import is_covered
 from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.signals.data_disks import signals_of
@@ -58,12 +57,8 @@ from evictd.views.resources.demo_nodes import (
     list_simulated_stops,
 )
 from evictd.views.resources.evictions import end_time, next_deadline, target_name
-from evictd.views.resources.holds import HoldSummary, list_all_holds, summarize_holds
-from evictd.views.resources.nodes import (
-    list_clearing_conditions,
-    list_node_names,
-    summarize_conditions,
-)
+from evictd.views.resources.holds import list_all_holds, summarize_holds
+from evictd.views.resources.nodes import list_clearing_conditions, list_node_names
 from evictd_schemas import (
     Cause,
     Eviction,
@@ -122,13 +117,6 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True, rename="camel", omit_de
     next_try_time: datetime | None = None
 
 
-class DrainSummary(Struct, frozen=True, kw_only=True, rename="camel"):
-    """What a drain has left stopped and why, and the command that restores it."""
-
-    message: str
-    command: str
-
-
 class NextVictim(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """The workload that would be evicted next, and why."""
 
@@ -149,14 +137,10 @@ class RecentEviction(Struct, frozen=True, kw_only=True, rename="camel", omit_def
 
 
 class OtherNode(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """Another node on the bus and its active pressure conditions, some of which are `clearing`.
-
-    `urgent` has the codes of its urgent problems.
-    """
+    """Another node on the bus, its headline, and the codes of its urgent problems."""
 
     node: str
-    conditions: tuple[str, ...] = ()
-    clearing: tuple[str, ...] = ()
+    displayed_health: str
     urgent: tuple[str, ...] = ()
 
 
@@ -179,7 +163,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
       fields describe its last reported state.
     - `leaving`, `down`: running evictions, and workloads stopped by evictd.
     - `simulated_stops`: the pods that a demo node has pretended to stop.
-    - `holds`: descriptions of the active operator holds. `hold_details` has their parts.
+    - `holds`: descriptions of the active operator holds.
     - `workers`: the workers that are ready.
     - `served_by`: the nodes whose workers manage this one, if it has none of its own.
     - `shortfall`, `reliefs`: what evictions must free for `signal`, and what recent ones freed.
@@ -207,9 +191,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     leaving: tuple[RunningEviction, ...] = ()
     down: tuple[StoppedWorkload, ...] = ()
     simulated_stops: tuple[str, ...] = ()
-    drained: DrainSummary | None = None
     holds: tuple[str, ...] = ()
-    hold_details: tuple[HoldSummary, ...] = ()
     next: NextVictim | None = None
     workers: tuple[str, ...] = ()
     served_by: tuple[str, ...] = ()
@@ -247,7 +229,6 @@ def build_status(cache: Cache, rules: Rules, present: NodeState, now: datetime) 
     own_process = cache.get(topics.WORKER, node, worker=Role.GATEWAY)
     gateway = [own_process.worker] if own_process and is_gateway_working(own_process) else []
     ranking = get_ranking(cache, rules, node, now)
-    holds = summarize_holds(cache, node, now)
 
     notes = [*list_ignored_settings(observation, decision), *describe_delays(present.workers)]
     if unlisted := list_unlisted_services(present):
@@ -265,11 +246,9 @@ def build_status(cache: Cache, rules: Rules, present: NodeState, now: datetime) 
         known=is_pressure_known(pressure),
         conditions=tuple(list_notable_conditions(pressure)),
         leaving=running,
-        down=tuple(_list_stopped(cache, node, now)),
+        down=tuple(summarize_stops(present, now)),
         simulated_stops=list_simulated_stops(cache, node),
-        drained=_summarize_drain(cache, node),
-        holds=tuple(map(str, holds)),
-        hold_details=holds,
+        holds=summarize_holds(cache, node, now),
         next=find_next_victim(ranking, running),
         only_as_cause=list_only_as_cause(
             rules, observation, ranking, None if decision is None else decision.signal
@@ -334,32 +313,24 @@ def _list_running_evictions(cache: Cache, node: str) -> Iterator[RunningEviction
             yield running
 
 
-def _list_stopped(cache: Cache, node: str, now: datetime) -> Iterator[StoppedWorkload]:
-    restore_states = workloads.get_restore_states(cache, node)
-    holds = list_all_holds(cache, node, now)
-    for cached in cache.objects(topics.STOPPED, node):
-        stopped, names = cached.message, cached.place.names
-        namespace, name = names["namespace"], names["name"]
-        full_name = cached.place.namespaced_name
-        returns = workloads.describe_restore(stopped, restore_states.get(full_name), now)
-        is_held = any(is_covered(hold, identify_stopped(full_name, stopped)) for hold in holds)
+def summarize_stops(present: NodeState, now: datetime) -> Iterator[StoppedWorkload]:
+    """Say of each stopped workload when it will be restored."""
+    restores = {item.pod.uid: item for item in present.decision.absent} if present.decision else {}
+    for name, stopped in present.stopped.items():
+        pod = identify_stopped(name, stopped)
+        returns = workloads.describe_restore(stopped, restores.get(stopped.uid), now)
+        is_held = any(is_covered(hold.command, pod) for hold in present.holds)
         if is_held and workloads.is_restored_manually(stopped):
             returns += ", and only after its hold has ended"
 
         yield StoppedWorkload(
-            namespace=namespace,
-            name=name,
+            namespace=pod.namespace,
+            name=pod.name,
             since=stopped.time,
             signal=stopped.signal,
             next_try_time=stopped.next_try_time,
             returns=returns,
         )
-
-
-def _summarize_drain(cache: Cache, node: str) -> DrainSummary | None:
-    stopped = cache.objects(topics.STOPPED, node)
-    message = describe_drain({entry.place.namespaced_name: entry.message for entry in stopped})
-    return DrainSummary(message=message, command=format_restore_command(node)) if message else None
 
 
 def find_next_victim(
@@ -479,11 +450,9 @@ def list_other_nodes(cache: Cache, node: str, now: datetime) -> Iterator[OtherNo
     """Yield every node on the bus except `node` and the demo nodes."""
     for name in list_node_names(cache):
         if name != node and classify_node(cache, name) is NodeKind.HOST:
-            pressure = get_current_pressure(cache, name, now)
             problems = find_problems(read_node_state(cache, name, now))
             yield OtherNode(
                 node=name,
                 urgent=tuple(dict.fromkeys(item.code for item in problems if item.is_urgent)),
-                conditions=summarize_conditions(pressure),
-                clearing=list_clearing_conditions(pressure),
+                displayed_health=assess_health(problems).headline,
             )

@@ -77,7 +77,6 @@ def add_forecast(detail: Json, name: str, *, is_victim: bool = False, **fields: 
     pod = {"namespace": "shop", "name": name, "uid": str(uuid.uuid5(uuid.NAMESPACE_DNS, name))}
     forecast = FORECAST | {"pod": pod, "victims": [pod] * is_victim, **fields}
     add_problem(detail, f"shop/{name} keeps growing")
-    detail["summary"]["growing"].append(f"shop/{name}")
     detail["summary"]["displayedHealth"] = "At risk"
     detail["status"]["forecasts"].append(
         {

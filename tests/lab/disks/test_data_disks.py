@@ -180,7 +180,7 @@ def test_database_is_named_in_time_and_stopped_only_with_a_threshold(
         shop.until("a write fails", (disk.files / "failed").exists, seconds=150)
         disk.break_with("space")  # takes what the rollback has freed
         shop.until("it is full", lambda: f"at {disk.path} is full" in shop.read_log(), seconds=150)
-        low = f"conditions:  none, but a data disk is low: {disk.path}"
+        low = f"routine:     running low on disk space at {disk.path}"
         shop.until("status says so", lambda: low in shop.evictd("status"))
         assert f"bind mount {disk.path} (shop/db-1 and others)" in list_disks(shop)
         metrics = run_on_host(shop, "curl -s --noproxy '*' http://127.0.0.1:18880/metrics")

@@ -82,7 +82,7 @@ def test_missing_file_of_the_last_start_is_still_the_active_one(host):
     save(host, host.local)
     save_config_path(host.state, host.local)
     host.local.unlink()
-    assert load_running_config(None, None).mode == "act"
+    assert load_running_config(find_last_used_file(), None).mode == "act"
     save_config_path(host.state, None)
     assert find_last_used_file() is None
 

@@ -32,10 +32,9 @@ from evictd.core.errors import HostError, PeerError
 from evictd.infra.clock import SystemClock
 from evictd.infra.journal.store import Store
 from evictd.infra.worker.health import Liveness
-from evictd.responder.builtin.policy.state import StopState
 from evictd.views.configuration.running_configuration import describe_inactive_settings
 from evictd.views.status import NodeStatus, list_other_nodes
-from evictd_schemas import Observation, Pod, topics
+from evictd_schemas import Observation, topics
 from evictd_schemas.configuration import Configuration, Signals
 
 Run = Callable[..., Result]
@@ -244,11 +243,9 @@ def test_offline_status_uses_journal_heartbeats_and_sample(host_root: Path) -> N
     assert lines[0] == f"{NODE}: mode observe, observed 0s ago"
     assert lines[1] == "urgent:      the host may be unprotected"
     assert lines[5].lstrip().startswith("evictor has written no heartbeat for 1")
-    assert lines[7] == (
-        f"stopped:     shop/web for 20s, low memory.available; will be restored {AUTOMATIC}"
-    )
-    assert lines[-5:] == [
+    assert lines[-6:] == [
         f"evicting:    shop/web: {DRAIN} is active, deadline in 115s (from the journal)",
+        "stopped:     none",
         lines[-4],
         "last 24h:    1 automatic eviction",
         f"evicted:     shop/web on {NODE}, 20s ago: node maintenance",
@@ -257,30 +254,29 @@ def test_offline_status_uses_journal_heartbeats_and_sample(host_root: Path) -> N
     assert lines[-4].startswith("next:        shop/cache (nothing is stopped in mode observe): ")
 
 
-def test_offline_restore_policy_comes_from_the_responder_journal(
-    host_root: Path,
-) -> None:
+@pytest.mark.parametrize(
+    ("restore", "pods", "text"),
+    [
+        ("auto", (), f"will be restored {AUTOMATIC}, {IF_RUNNING}"),
+        ("manual", (), f"will be restored {MANUAL}, {IF_RUNNING}"),
+        ("auto", (pod("web"),), "none"),
+        (None, (), "none"),
+    ],
+    ids=["automatic", "manual", "running again", "forgotten"],
+)
+def test_offline_stops_are_the_records_of_the_responder(host_root, restore, pods, text):
     path = journal_with(host_root, *evictions(*EVICTED))
-    web = msgspec.convert({**pod("web"), "restore": "manual"}, Pod)
-    store = Store(host_root / "state" / "responder.journal")
-    store.open()
-    store.write([("shop/web", msgspec.json.encode(StopState(pod=web)), b"[]")], {}, None)
-    store.close()
-    (stopped_lines,) = (line for line in offline_screen(path) if line.startswith("stopped:"))
-    assert stopped_lines.endswith(f"will be restored {MANUAL}, {IF_RUNNING}")
-    (host_root / "state" / "responder.journal").write_text("no database " * 100)
-    (stopped_lines,) = (line for line in offline_screen(path) if line.startswith("stopped:"))
-    assert stopped_lines.endswith(f"will be restored {AUTOMATIC}, {IF_RUNNING}")
-
-
-def test_offline_status_promises_no_restore_that_was_canceled(host_root: Path) -> None:
-    path = journal_with(host_root, *evictions(*EVICTED))
-    configuration = structs.replace(CONFIGURATION, state_folder=str(path.parent))
-    assert offline_status.build_offline_status(configuration, sample(), path, NOW).down
+    record = {"uid": WEB, "time": ago(20), "signal": "memory.available", "restore": restore}
+    topic = topics.STOPPED.at(NODE, namespace="shop", name="web")
     store = Store(path.with_name("responder.journal"))
     store.open()
+    store.write([], {}, None, records={topic: msgspec.json.encode(record)} if restore else {})
     store.close()
-    assert not offline_status.build_offline_status(configuration, sample(), path, NOW).down
+
+    configuration = structs.replace(CONFIGURATION, state_folder=str(path.parent))
+    reported = offline_status.build_offline_status(configuration, sample(*pods), path, NOW)
+    (line,) = (line for line in status.format_status(reported, NOW) if line.startswith("stopped:"))
+    assert line.endswith(text)
 
 
 def test_offline_conditions_come_from_the_sample(host_root: Path) -> None:
@@ -288,13 +284,6 @@ def test_offline_conditions_come_from_the_sample(host_root: Path) -> None:
     reported = offline_status.build_offline_status(configuration, sample(), host_root / "none", NOW)
     assert [one.type for one in reported.conditions if one.status == "True"] == ["MemoryPressure"]
     assert "conditions:  MemoryPressure" in [*status.format_status(reported, NOW)]
-
-
-def test_offline_possibly_running_workload_is_not_listed_as_stopped(host_root: Path) -> None:
-    """An incomplete workload list does not prove that a workload is stopped."""
-    path = journal_with(host_root, *evictions(*EVICTED))
-    for host_sample in (sample(pod("web")), sample(complete=False)):
-        assert "stopped:     none" in offline_screen(path, host_sample)
 
 
 def test_offline_failing_sources_are_listed(host_root: Path) -> None:
@@ -442,7 +431,6 @@ def test_reported_file_hold_is_shown_and_its_workload_is_not_next() -> None:
     assert reported.holds == (
         "shop/web is on hold until released, even for hard evictions, by the node's hold file",
     )
-    assert [hold.sender for hold in reported.hold_details] == [None]
     assert reported.next is None
 
 
@@ -453,7 +441,6 @@ def test_hold_that_expires_beyond_the_last_utc_time_is_listed_once() -> None:
     answer = {"wish": "acme.io/ops/hold", "verb": "Hold", "until": "9999-12-31T23:59:59Z"}
     bus.decide(wishes=[{**answer, "state": "InForce", "message": "on hold"}])
     assert node_status(bus).holds == ("on hold, by acme.io/ops",)
-    assert [hold.sender for hold in node_status(bus).hold_details] == ["acme.io/ops"]
 
 
 def test_workload_behind_a_protected_proxy_is_evictable_as_the_cause(host_root: Path) -> None:

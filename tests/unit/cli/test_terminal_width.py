@@ -27,7 +27,7 @@ def test_status_and_doctor_wrap_between_words(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], columns: int
 ) -> None:
     def render() -> str:
-        status._print(NodeStatus(node="vps", source="bus", mode="act", warnings=(TEXT,)), "table")
+        status._print(NodeStatus(node="vps", source="bus", mode="act", notes=(TEXT,)), "table")
         finding = problem("engine", TEXT, means=TEXT, remedy=TEXT)
         return capsys.readouterr().out + "\n".join(doctor.format_finding(finding))
 

@@ -44,7 +44,8 @@ async def test_forecast_keeps_the_health_and_names_the_workload(gateway: Running
     gateway.bus.observe(pod("web"), memory_available=(800 * MIB, 4096 * MIB))
     gateway.bus.decide(forecasts=[FORECAST])
     _, node = await gateway.call(NODE_URL)
-    assert (node["summary"]["health"], node["summary"]["growing"]) == ("Healthy", ["shop/web"])
+    assert node["summary"]["health"] == "Healthy"
+    assert [item["subject"] for item in node["summary"]["problems"]] == ["shop/web"]
     assert node["status"]["forecasts"][0]["summary"].startswith("shop/web is growing; evictd will")
     assert node["summary"]["displayedHealth"] == "At risk"
     eviction = node["nextEviction"]

@@ -7,9 +7,8 @@ No other module may look for evictd's own wording in a message. The texts here a
 was released: do not update them when a message is reworded.
 """
 
-from evictd.core.protocol.constants import FaultCode, MessageKind
-from evictd_schemas import ConfigurationStatus, Decision, Reason, ResponderStatus, WorkerStatus
-from evictd_schemas.events import WorkerFault
+from evictd.core.protocol.constants import MessageKind
+from evictd_schemas import Decision, Reason, ResponderStatus
 
 FAILURE_PREFIX = "failed: "
 """Starts a failed responder's message. It is still written, for consumers that ignore `failed`."""
@@ -55,28 +54,3 @@ def is_simulated_stop(entry: ResponderStatus) -> bool:
     """Return whether a demo node has only pretended to stop. The field exists since 0.8.0."""
     released = "simulated stop on a demo node; no process was signalled"
     return entry.simulated or entry.message == released
-
-
-def read_faults(worker: WorkerStatus) -> tuple[WorkerFault, ...]:
-    """Return the parts of a worker's message. The field exists since 0.8.0."""
-    if worker.faults:
-        return worker.faults
-    faults = []
-    rest = worker.message
-    if (error := _format_file_error(worker.configuration)) and error in rest:
-        faults.append(WorkerFault(code=FaultCode.CONFIGURATION, message=error))
-        before, _, after = rest.partition(error)
-        rest = (before + after.removeprefix("; ")).removesuffix("; ")
-    if rest:
-        is_mount = "set DOCKER_SOCKET in .env to the path that `docker context ls` shows" in rest
-        faults.append(WorkerFault(code=FaultCode.ENGINE_MOUNT if is_mount else "", message=rest))
-    return tuple(faults)
-
-
-def _format_file_error(status: ConfigurationStatus | None) -> str:
-    if status is None:
-        return ""
-    error = status.reference_error
-    if status.file and status.error:
-        error = "the configuration file is not in effect: " + status.error.partition("\n")[0]
-    return "; ".join(filter(None, (error, status.suspended)))

@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from evictd.app.config_examination import AcceptedConfig, examine_config
-from evictd.app.config_files import find_last_used_file
 from evictd.app.host_sample import HostSample, sample_host
 from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
 from evictd.app.reference_fallback import UNUSABLE
@@ -57,7 +56,7 @@ def resolve_config(
     """
     flags = {"broker": broker}
     try:
-        file = file or find_last_used_file() or _find_worker_config(init_process)
+        file = file or _find_worker_config(init_process)
         examined = examine_config(file, flags)
         source = str(file or "")
         if isinstance(examined, AcceptedConfig):

@@ -57,10 +57,6 @@ export function workloadButtons({ pod, actions, holds }, { status }) {
   );
 }
 
-export function hasOwnHold(detail) {
-  return Boolean(detail?.status.holdDetails.some(({ sender }) => sender === GATEWAY));
-}
-
 /**
  * Run `send(path)` for the node on screen, after a login if necessary.
  *

@@ -1,7 +1,6 @@
 // Lay out the page of one node.
 
 import { age, badge, button, nodeLink, placeholder } from "./components.js";
-import { hasOwnHold } from "./commands.js";
 import { isStale } from "./connection.js";
 import { diskBanner, diskPanel } from "./disk-usage.js";
 import { getDiskIncident } from "./disks.js";
@@ -56,7 +55,7 @@ export function nodePage(state, name, now) {
       formatCount(countApplications(summary, node.detail), "workload"), " · sampled ", age(summary.observed, now),
     ),
     isWritable && button("Hold", "askToHold", "", { class: "small", "aria-label": "Hold this node" }),
-    isWritable && hasOwnHold(node.detail) && button("End holds", "askToEndHolds", "", { class: "small" }),
+    isWritable && node.detail?.hasOwnHold === true && button("End holds", "askToEndHolds", "", { class: "small" }),
   );
   if (!summary) {
     return [heading, placeholder("This node is not on the bus. ", h("a", { href: "#nodes" }, "Show all nodes"))];

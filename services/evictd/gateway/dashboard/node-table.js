@@ -60,7 +60,8 @@ function compareNodes(a, b) {
 }
 
 function nodeRow(summary, localNode, now) {
-  const { node, growing, message, outage, mode, demo, workloads, evictions, stopped, observed } = summary;
+  const { node, problems, message, outage, mode, demo, workloads, evictions, stopped, observed } = summary;
+  const growing = problems.filter(({ code }) => code === "Growth").map(({ subject }) => subject);
   return {
     key: node,
     cells: [

@@ -58,8 +58,8 @@ def apply_relations(
             why = "; ".join((row.why, *_describe_members(relations, pod)))
             return structs.replace(row, why=why)
         if (member := find_blocker(relations, pod)) is not None:
-            return _block(row, pod, member, relations, rows[member.uid].verdict)
-        row = _block(row, pod, shield, shields, rows[shield.uid].verdict)
+            return _block(row, pod, member, rows[member.uid].verdict)
+        row = _block(row, pod, shield, rows[shield.uid].verdict)
         return structs.replace(
             row, why=f"{ONLY_AS_CAUSE}: {row.why}", code=VerdictCode.ONLY_AS_CAUSE
         )
@@ -67,10 +67,9 @@ def apply_relations(
     return tuple(map(apply, order))
 
 
-def _block(row: RankedPod, pod: Pod, blocker: Pod, among: Relations, verdict: str) -> RankedPod:
+def _block(row: RankedPod, pod: Pod, blocker: Pod, verdict: str) -> RankedPod:
     """Give a pod the verdict of the one that keeps it from being evicted."""
-    relation = describe_relation(pod, blocker, among.select(among.members[pod.uid]))
-    obstacle = f"{relation} and cannot be evicted ({verdict})"
+    obstacle = f"{describe_relation(pod, blocker)} and cannot be evicted ({verdict})"
     return structs.replace(row, verdict=verdict, why=f"{obstacle}; {row.why}", obstacle=obstacle)
 
 
@@ -121,8 +120,8 @@ def _describe_members(relations: Relations, pod: Pod) -> Iterable[str]:
         yield f"together with {', '.join(peers)}" + (f" (group {pod.group})" if pod.group else "")
 
 
-def describe_relation(pod: Pod, other: Pod, unit: Iterable[Pod] = ()) -> str:
-    """Say what ties `other` to `pod`. An indirect tie leads through a member of the `unit`."""
+def describe_relation(pod: Pod, other: Pod) -> str:
+    """Say what ties `other` to `pod`, whose unit it is in."""
     name = qualified_name(other)
     if qualified_name(pod) in other.attached_to:
         return f"{name} shares its network, PID or IPC namespace"
@@ -130,6 +129,6 @@ def describe_relation(pod: Pod, other: Pod, unit: Iterable[Pod] = ()) -> str:
         return f"{name} depends on it"
     if pod.group and group_key(pod) == group_key(other):
         return f"{name} is in its group {pod.group}"
-    if link := next((item for item in map(qualified_name, unit) if item in other.depends_on), None):
-        return f"{name} depends on it through {link}"
-    return f"{name} is tied to it through another workload"
+    if other.group:
+        return f"{name} is tied to it through a dependency or its group {other.group}"
+    return f"{name} depends on it through {' or '.join(other.depends_on[:SMALL_UNIT_MAX])}"

@@ -14,7 +14,6 @@ from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.data_disks import (
     describe_file_system,
     file_system_of,
-    list_mount_points,
     mount_point_of,
     signals_of,
 )
@@ -106,12 +105,6 @@ def list_unenforced_low_signals(
     systems = () if inventory is None else inventory.file_systems
     low = (signal for one in systems for signal in one.low_signals)
     return [signal for signal in low if signal not in enforced]
-
-
-def list_low_disks(excerpts: Iterable[DiskExcerpt]) -> list[str]:
-    """Return the mount points of the data disks that are below their warning level."""
-    low = (one.signal for one in excerpts if one.signal in one.file_system.low_signals)
-    return sorted(list_mount_points(low))
 
 
 def _take_top(system: FileSystemInventory, signal: str) -> FileSystemInventory:

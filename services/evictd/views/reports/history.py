@@ -23,15 +23,13 @@ from evictd.core.protocol.annotations import read_annotations
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
 from evictd.core.protocol.older_releases import is_simulated_stop
 from evictd.core.text.plain_words import describe_reason, name_participant, name_participants
-from evictd.core.workloads.policy import RestorePolicy
-from evictd.core.workloads.processes import find_process_workload, is_process
+from evictd.core.workloads.processes import find_process_workload
 from evictd.eviction_requests.events import last_started_responder
 from evictd.eviction_requests.outcomes import is_restarting, summarize_warnings
 from evictd.eviction_requests.state import TargetState
 from evictd.infra.files import find_quarantined
 from evictd.infra.journal.store import read_events as read_journal_events
 from evictd.infra.journal.store import read_history, read_states
-from evictd.responder.builtin.policy.state import StopState
 from evictd.views.reports.eviction_counts import classify_eviction
 from evictd.views.reports.restart_outcomes import (
     PastStop,
@@ -47,7 +45,7 @@ from evictd.views.resources.evictions import (
     format_target,
 )
 from evictd.views.text.formatting import EMPTY_CELL, Item, format_duration, format_timestamp
-from evictd_schemas import Event, Eviction, Pod, topics
+from evictd_schemas import Event, Eviction, topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ParsedTopic, Role
 
@@ -169,18 +167,6 @@ def read_running_evictions(journal: Path) -> Iterator[Eviction]:
     """Yield the Evictions that were running when the controller last wrote its journal."""
     for state in read_states(journal, TargetState).values():
         yield from (item for item in state.evictions if end_time(item.status) is None)
-
-
-def read_manual_restores(journal: Path) -> Iterator[Pod]:
-    """Yield stopped workloads whose restore policy is not automatic.
-
-    They are read from the responder's journal, located from the controller's `journal`.
-    """
-    responder_journal = find_journal(journal.parent, Role.RESPONDER)
-    if is_readable(responder_journal):
-        for state in read_states(responder_journal, StopState).values():
-            if state.pod and not is_process(state.pod) and state.pod.restore != RestorePolicy.AUTO:
-                yield state.pod
 
 
 def read_eviction_events(journal: Path, name: str, node: str) -> list[Event]:

@@ -5,11 +5,9 @@ those that have not reached it, and only the responder reads the hold file.
 """
 
 import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-
-from msgspec import Struct
 
 from evictd.client import Cache
 from evictd.core.protocol.constants import CLI_PARTICIPANT
@@ -19,20 +17,6 @@ from evictd.infra.broker.acl import GATEWAY
 from evictd.problems.node_state import ActiveHold
 from evictd.views.health.node_health import explain_unreachable
 from evictd_schemas import OperatorCommand, topics
-
-
-class HoldSummary(Struct, frozen=True, kw_only=True, rename="camel"):
-    """An active hold in words. `sender` is the client that set it, or None for the hold file.
-
-    `origin` names that client or file, with any warning about the hold.
-    """
-
-    description: str
-    origin: str
-    sender: str | None = None
-
-    def __str__(self) -> str:
-        return f"{self.description}, by {self.origin}"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -117,14 +101,10 @@ def list_all_holds(cache: Cache, node: str, now: datetime) -> list[OperatorComma
 
 def list_active_holds(cache: Cache, node: str, now: datetime) -> Iterator[ActiveHold]:
     """Yield every hold on a node, with the way to end it."""
-    known = set()
-    for hold in list_holds(cache, node, now):
-        known.add((hold.message.target, hold.message.until))
-        yield ActiveHold(hold.message, explain_how_to_end(hold, node))
-
-    for command in list_file_holds(cache, node, now):
-        if (command.target, command.until) not in known:  # `evictd hold` also writes the file.
-            yield ActiveHold(command, f"{_suggest_end_command(command)} on the node")
+    holds = list(list_holds(cache, node, now))
+    yield from (ActiveHold(hold.message, explain_how_to_end(hold, node)) for hold in holds)
+    for command in _omit_copies(list_file_holds(cache, node, now), (x.message for x in holds)):
+        yield ActiveHold(command, _suggest_end_command(command))
 
 
 def _suggest_end_command(hold: OperatorCommand) -> str:
@@ -132,30 +112,36 @@ def _suggest_end_command(hold: OperatorCommand) -> str:
     return f"to end it, run `evictd hold --end{target}`"
 
 
-def merge_holds(
-    commands: Iterable[HoldSummary], file_holds: Iterable[HoldSummary]
-) -> tuple[HoldSummary, ...]:
-    """Append the hold file's holds, except for copies of a command."""
-    first = tuple(commands)
-    known = {hold.description for hold in first}
-    return (*first, *(hold for hold in file_holds if hold.description not in known))
+def summarize_holds(
+    cache: Cache, node: str, now: datetime, in_file: Sequence[OperatorCommand] = ()
+) -> tuple[str, ...]:
+    """Describe each hold on a node, with the client or file that set it.
 
-
-def summarize_holds(cache: Cache, node: str, now: datetime) -> tuple[HoldSummary, ...]:
-    """Describe each hold on a node, with the client or file that set it."""
-    in_file = (
-        HoldSummary(description=describe_hold(hold), origin="the node's hold file")
-        for hold in list_file_holds(cache, node, now)
-    )
-    return merge_holds(_summarize_commands(cache, node, now), in_file)
-
-
-def _summarize_commands(cache: Cache, node: str, now: datetime) -> Iterator[HoldSummary]:
+    `in_file` has the holds of the local hold file, which is newer than the responder's report.
+    """
     has_decision = cache.get(topics.DECISION, node) is not None
     in_force = set(list_holds_in_force(cache, node))
-    for hold in list_holds(cache, node, now):
+    holds = list(list_holds(cache, node, now))
+
+    lines = []
+    for hold in holds:
         note = " (not confirmed by the node)" if has_decision and hold not in in_force else ""
         note += f" ({hold.warning})" if hold.warning else ""
-        yield HoldSummary(
-            description=hold.description, origin=hold.sender + note, sender=hold.sender
-        )
+        lines.append(f"{hold.description}, by {hold.sender}{note}")
+    commands = [hold.message for hold in holds]
+    return (*lines, *describe_file_holds(in_file or list_file_holds(cache, node, now), commands))
+
+
+def describe_file_holds(
+    in_file: Iterable[OperatorCommand], commands: Iterable[OperatorCommand]
+) -> Iterator[str]:
+    for hold in _omit_copies(in_file, commands):
+        yield f"{describe_hold(hold)}, by the node's hold file"
+
+
+def _omit_copies(
+    in_file: Iterable[OperatorCommand], commands: Iterable[OperatorCommand]
+) -> Iterator[OperatorCommand]:
+    """`evictd hold` both publishes a command and writes the hold file."""
+    known = {(command.target, command.until) for command in commands}
+    return (hold for hold in in_file if (hold.target, hold.until) not in known)

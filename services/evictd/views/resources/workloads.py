@@ -17,11 +17,9 @@ from evictd.core.workloads.pods import MEMORY, is_active
 from evictd.core.workloads.policy import RestorePolicy, is_auto_restorable
 from evictd.core.workloads.restart_level import describe_stop_signal
 from evictd.eviction_manager.eligibility import VerdictCode
-from evictd.host.operator_commands import describe_hold
 from evictd.views.disk.usage import WRITES_COLUMN, format_disk_usage, format_write_rates
 from evictd.views.resources.demo_nodes import SIMULATED_STOP, find_simulated_stops
 from evictd.views.resources.evictions import build_message_document, end_time
-from evictd.views.resources.holds import HoldSummary
 from evictd.views.text.formatting import (
     EMPTY_CELL,
     Item,
@@ -44,12 +42,6 @@ from evictd_schemas import (
 
 RESTORE_AUTOMATIC, RESTORE_MANUAL = "when there is enough headroom", "only manually"
 """Descriptions of when a stopped workload restarts, with and without automatic restore."""
-
-
-def get_restore_states(cache: Cache, node: str) -> dict[str, PendingRestore]:
-    """Map each stopped workload's `namespace/name` to its next restart time and what blocks it."""
-    decision = cache.get(topics.DECISION, node)
-    return {} if decision is None else {qualified_name(row.pod): row for row in decision.absent}
 
 
 def is_restored_manually(stopped: Stopped) -> bool:
@@ -90,13 +82,6 @@ def read_file_holds(state_directory: Path, now: datetime) -> tuple[OperatorComma
         return () if path is None else hold_file.read_holds(path, now)
     except HostError:
         return ()
-
-
-def summarize_file_holds(state_directory: Path, now: datetime) -> Iterator[HoldSummary]:
-    """Describe each hold in the local hold file. Yield nothing if it is unreadable."""
-    for hold in read_file_holds(state_directory, now):
-        origin = f"the file {hold_file.locate(state_directory)}"
-        yield HoldSummary(description=describe_hold(hold), origin=origin)
 
 
 def list_workloads(cache: Cache, now: datetime) -> Iterator[Item]:

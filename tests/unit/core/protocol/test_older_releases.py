@@ -2,15 +2,9 @@
 
 import pytest
 
-from evictd.core.protocol.older_releases import is_simulated_stop, read_faults, read_refusal
+from evictd.core.protocol.older_releases import is_simulated_stop, read_refusal
 from evictd.core.text.plain_words import describe_reason
-from evictd_schemas import (
-    ConfigurationStatus,
-    Reason,
-    ResponderStatus,
-    RetryableFailure,
-    WorkerStatus,
-)
+from evictd_schemas import Reason, ResponderStatus, RetryableFailure
 
 MOUNT = (
     "cannot reach the engine: /run/docker.sock in evictd's container is not a socket; set "
@@ -54,13 +48,3 @@ def test_simulated_stop_is_recognized():
     assert is_simulated_stop(ResponderStatus(message=released))
     assert is_simulated_stop(ResponderStatus(message="reworded", simulated=True))
     assert not is_simulated_stop(ResponderStatus(message="stopped shop/web"))
-
-
-def test_released_worker_message_is_split_into_faults():
-    worker = WorkerStatus(
-        worker="all",
-        status="ready",
-        message=f"the configuration file is not in effect: line 1: bad; {MOUNT}",
-        configuration=ConfigurationStatus(file="evictd.yaml", error="line 1: bad\nline 2: bad"),
-    )
-    assert [fault.code for fault in read_faults(worker)] == ["Configuration", "EngineMount"]

@@ -76,16 +76,11 @@ def test_file_holds_are_added_replaced_and_removed(tmp_path: Path) -> None:
 
 def test_hold_file_requires_a_responder_journal(tmp_path: Path) -> None:
     assert hold_file.locate(tmp_path) is None
-    assert list(workloads.summarize_file_holds(tmp_path, NOW)) == []
+    assert workloads.read_file_holds(tmp_path, NOW) == ()
     (tmp_path / "responder.journal").touch()
     assert hold_file.locate(tmp_path) == tmp_path / "hold"
     hold_file.add_hold(tmp_path / "hold", hold("shop/web"), NOW)
-    (text,) = map(str, workloads.summarize_file_holds(tmp_path, NOW))
-    assert text == (
-        "shop/web is on hold until 2026-01-01T12:01:30Z, except for hard evictions "
-        "if it has opted in, "
-        f"by the file {tmp_path / 'hold'}"
-    )
+    assert workloads.read_file_holds(tmp_path, NOW) == (hold("shop/web"),)
 
 
 def test_unreadable_hold_file_fails_writes_and_lists_nothing(tmp_path: Path) -> None:
@@ -93,7 +88,7 @@ def test_unreadable_hold_file_fails_writes_and_lists_nothing(tmp_path: Path) -> 
     (tmp_path / "hold").mkdir()
     with pytest.raises(HostError, match="cannot read"):
         hold_file.add_hold(tmp_path / "hold", hold(None), NOW)
-    assert list(workloads.summarize_file_holds(tmp_path, NOW)) == []
+    assert workloads.read_file_holds(tmp_path, NOW) == ()
 
 
 @pytest.mark.parametrize(("restarts", "verdict"), [(False, "Protected"), (True, "Only as cause")])
