@@ -869,6 +869,9 @@ components:
           - type: integer
           - type: 'null'
           default: null
+        hasDefaultGracePeriod:
+          type: boolean
+          default: false
         qosClass:
           anyOf:
           - type: string
@@ -1327,6 +1330,11 @@ components:
           - type: 'null'
           default: null
         summedProcesses:
+          anyOf:
+          - type: integer
+          - type: 'null'
+          default: null
+        hugePagesBytes:
           anyOf:
           - type: integer
           - type: 'null'

@@ -3,6 +3,7 @@
 #
 #   engine.sh packages           install engine, Compose 1.29, Compose v2 and buildx
 #   engine.sh sudo               unpack sudo into the cache, without installing it
+#   engine.sh podman             unpack Debian testing's Podman into the cache, and print its directory
 #   engine.sh base               build the root filesystem of the stand-in images, and print its path
 #   engine.sh start host|netns   start dockerd on the host's network, or in an isolated namespace
 #   engine.sh reboot host|netns  restart dockerd but keep its containers, as a host reboot would
@@ -89,6 +90,23 @@ unpack_sudo() {
   install -d -m 0700 "$ENGINE_CACHE/sudo"
   [ -d "$ENGINE_CACHE/sudo/files" ] ||
     unpack "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$ENGINE_CACHE/sudo/files" sudo
+}
+
+# The program is linked to its own libraries, since it runs itself again by its path.
+unpack_podman() {
+  local directory=$ENGINE_CACHE/podman-$RECENT_RELEASE libraries
+  lock_cache "$ENGINE_CACHE"
+  if [ ! -x "$directory/bin/podman" ]; then
+    install_missing "$ENGINE_CACHE/apt.log" patchelf
+    unpack "$RECENT_RELEASE" "$directory" podman libc6 libgpgme45 libassuan9 libgpg-error0 libseccomp2 \
+      libsqlite3-0 libsubid6 >&2
+    libraries=$(dirname "$directory"/usr/lib/*/libc.so.6)
+    mkdir "$directory/bin"
+    patchelf --set-interpreter "$libraries"/ld-linux*.so.? --force-rpath --set-rpath "$libraries" \
+      --output "$directory/bin/podman" "$directory/usr/bin/podman"
+    chmod 755 "$directory/bin/podman"
+  fi
+  echo "$directory/bin"
 }
 
 # Extracts packages, using a separate apt state so that the host's sources stay unchanged.
@@ -326,13 +344,14 @@ sweep() {
 }
 
 usage() {
-  sed -n '4,17p' "$0" >&2
+  sed -n '4,18p' "$0" >&2
   exit 2
 }
 
 case ${1:-} in
 packages | base | images | reset | relaunch | stop | environment | remove | sweep) "$1" ;;
 sudo) unpack_sudo ;;
+podman) unpack_podman ;;
 start) start "${2:-netns}" ;;
 reboot) reboot_engine "${2:-netns}" ;;
 with-containerd) with_containerd "${@:2}" ;;

@@ -40,6 +40,8 @@ class MemoryStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_d
     """
     summed_processes: int | None = None
     """How many processes an estimate covers. Pages that they share count once for each."""
+    huge_pages_bytes: int | None = None
+    """The huge pages in the usage and the working set. Unset if the cgroup is charged for none."""
 
 
 class FileSystemStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -180,6 +182,10 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     start_time: Timestamp | None = None
     deletion_time: Timestamp | None = None
     termination_grace_period_seconds: int | None = None
+    has_default_grace_period: bool = False
+    """True if its grace period is only assumed, because its engine has a default that it does not
+    report.
+    """
     qos_class: str | None = None
     labels: dict[str, str] = {}
     annotations: dict[str, str] = {}

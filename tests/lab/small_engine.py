@@ -33,12 +33,15 @@ class Machine:
         process = (self.engine.socket.parent / "dockerd.pid").read_text()
         return Path(f"/proc/{process}/root{self.data}")
 
-    def run(self, name: str, *command: str, volume: str = "", **labels: str) -> None:
+    def run(
+        self, name: str, *command: str, volume: str = "", stop_timeout: int = 1, **labels: str
+    ) -> None:
         """Start a container from the empty image, with the host's /usr mounted."""
         arguments = [f"--label=evictd.{key}={value}" for key, value in labels.items()]
         arguments += [f"--volume={volume}"] if volume else []
         self.engine.docker(
-            *("run", "--detach", "--network=none", "--stop-timeout=1", f"--name={name}"),
+            *("run", "--detach", "--network=none", f"--name={name}"),
+            f"--stop-timeout={stop_timeout}",
             *("--volume=/usr:/usr:ro", *arguments, IMAGE, *command),
         )
 

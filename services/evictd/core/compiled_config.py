@@ -74,7 +74,8 @@ class Profile(Struct, frozen=True, kw_only=True):
     """Use the workload's own stop timeout if it is shorter than the hard grace period."""
     grace_ends_when_worse: bool = False
     """Send SIGKILL early if the signal drops below half its threshold or full memory stalls exceed
-    40%. The host may not survive the rest of the grace period.
+    40%. The host may not survive the rest of the grace period. A disk victim instead gets its own
+    stop timeout, up to half of the time until the disk is full.
     """
     negative_soft_cap_is_own: bool = False
     """Treat a negative `evictionMaxPodGracePeriod` as "use the workload's own grace period". The

@@ -460,6 +460,7 @@ def build_request[State: ManagerState](
         pod,
         add_annotations(reason, annotations),
         hard=is_hard_threshold(threshold),
+        grace_seconds=policy.choose_grace_seconds(context, state, pod, threshold),
         now=context.now,
         following=tuple(map(pod_reference, followers)),
     )

@@ -13,12 +13,13 @@ from evictd.core.protocol.offender import Offender
 from evictd.core.signals.names import resource_of
 from evictd.core.time import Now
 from evictd.eviction_manager import reclaim, selection
-from evictd.eviction_manager.inputs import PassContext
+from evictd.eviction_manager.inputs import PassContext, is_hard_threshold
+from evictd.eviction_manager.requests.grace import pressure_grace_seconds
 from evictd.eviction_manager.requests.waiting import wait_reason
 from evictd.eviction_manager.selection import NoVictim, Subject, VictimChoice
 from evictd.eviction_manager.state import ManagerState, Step
 from evictd.eviction_manager.state.evictions import TrackedRequest
-from evictd_schemas import Order, StepOutcome, ThresholdStatus
+from evictd_schemas import Order, Pod, StepOutcome, ThresholdStatus
 
 type Select = Callable[[ThresholdStatus], VictimChoice]
 """`PassPolicy.select_victim` for one pass, which remembers its results."""
@@ -129,6 +130,12 @@ class PassPolicy[State: ManagerState]:
     ) -> tuple[State, RequestAnnotations]:
         """Plan what follows the victim's eviction, and return the annotations of its request."""
         return state, choice.annotations
+
+    def choose_grace_seconds(
+        self, context: PassContext, state: State, pod: Pod, threshold: ThresholdStatus
+    ) -> int | None:
+        """Return the victim's seconds between SIGTERM and SIGKILL; None means its own."""
+        return pressure_grace_seconds(context.rules, pod, hard=is_hard_threshold(threshold))
 
     def record(self, rules: Rules, state: State, fact: Fact, now: Now) -> Step[State]:
         """Remember something that has happened. Only `TargetEvicted` may have effects."""

@@ -10,6 +10,7 @@ from evictd.eviction_manager.requests import progress
 from evictd.host import operator_commands
 from evictd.host.attribution.disk import growth as disk_growth
 from evictd.host.disk.losses import update_losses
+from evictd.host.disk.time_left import record_free_space
 from evictd.host.mode import effective_rules
 from evictd.host.policy import HOST_POLICY
 from evictd.host.pressure.futility import check_beneficiaries
@@ -17,7 +18,7 @@ from evictd.host.pressure.steering import update_steering
 from evictd.host.process_fallback import check_attempts
 from evictd.host.requests import evicted_instances
 from evictd.host.requests.followers import evict_followers
-from evictd.host.requests.grace_cutoff import cut_grace_periods
+from evictd.host.requests.grace_periods import shorten_grace_periods
 from evictd.host.requests.victims import skip_restarted_victims
 from evictd.host.restarts.requests import check_restart_levels
 from evictd.host.restore.context import RestoreContext
@@ -94,7 +95,7 @@ def _reconcile(context: PassContext, state: EvictorState) -> Step:
     writers = progress.keep_unresolved(state.disk.stopped_writers, update.pressure)
     state = state.with_disk(stopped_writers=writers)
 
-    state, cutoffs = cut_grace_periods(context.rules, state, update)
+    state, cutoffs = shorten_grace_periods(context.rules, state, update, context.now)
     return state, (*withdrawals, *cutoffs)
 
 
@@ -114,6 +115,8 @@ def _record_disk_growth(
 ) -> EvictorState:
     if not context.rules.profile.stop_one_growing_writer:
         return state
+    state = record_free_space(context, state, observed)
+
     observation = context.update.observation
     layout = context.layout
     before = state.disk.growth_tracker
@@ -146,7 +149,7 @@ def _select(context: PassContext, state: EvictorState) -> Step:
     state, effects = manager.run_pass(HOST_POLICY, context, state)
 
     # A failed attempt has used up time that its successor would have had for exiting.
-    state, cutoffs = cut_grace_periods(rules, state, update) if fallbacks else (state, ())
+    state, cutoffs = shorten_grace_periods(rules, state, update, now) if fallbacks else (state, ())
     return state, (*fallbacks, *followers, *effects, *cutoffs, *restarts)
 
 

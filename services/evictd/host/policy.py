@@ -15,7 +15,7 @@ from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
 from evictd.core.text.plain_words import threshold_annotations
 from evictd.core.time import Now
 from evictd.eviction_manager.eviction_pass import is_unreported, list_due_reclaim_steps
-from evictd.eviction_manager.inputs import PassContext
+from evictd.eviction_manager.inputs import PassContext, is_hard_threshold
 from evictd.eviction_manager.policy import (
     EvictionFailed,
     Fact,
@@ -41,6 +41,7 @@ from evictd.host.pressure.futility import record_beneficiary
 from evictd.host.pressure.offenders import find_offender
 from evictd.host.pressure.process_attempts import record_attempt
 from evictd.host.pressure.unrelieved import record_unrelieved
+from evictd.host.requests import grace_periods
 from evictd.host.requests.annotations import restore_annotations
 from evictd.host.requests.followers import queue_followers
 from evictd.host.requests.victims import count_eviction, watch_for_restart
@@ -49,7 +50,7 @@ from evictd.host.selection import timing
 from evictd.host.selection.victim import explain_no_victim, select_victim
 from evictd.host.state import EvictorState, Step
 from evictd.host.usage import verification
-from evictd_schemas import Layout, ThresholdStatus
+from evictd_schemas import Layout, Pod, ThresholdStatus
 
 
 class HostPolicy(PassPolicy[EvictorState]):
@@ -149,6 +150,13 @@ class HostPolicy(PassPolicy[EvictorState]):
         annotations |= RequestAnnotations(offender=find_offender(context, state, signal, choice))
         annotations |= restore_annotations(rules, state, choice.unit[0], signal, context.now)
         return state, annotations
+
+    def choose_grace_seconds(
+        self, context: PassContext, state: EvictorState, pod: Pod, threshold: ThresholdStatus
+    ) -> int | None:
+        return grace_periods.choose_grace_seconds(
+            context.rules, state, pod, threshold.signal, hard=is_hard_threshold(threshold)
+        )
 
     def record(self, rules: Rules, state: EvictorState, fact: Fact, now: Now) -> Step:
         match fact:

@@ -34,6 +34,20 @@ with open("/filling", "wb", buffering=0) as file:
         time.sleep(0.2)
 """
 """Writes 5 MiB per second to the container's writable layer."""
+SHUT_DOWN_SLOWLY = """
+import math, signal, time
+end = math.inf
+def begin_shutdown(*_):
+    global end
+    end = min(end, time.monotonic() + 40)
+signal.signal(signal.SIGTERM, begin_shutdown)
+with open("/filling", "wb", buffering=0) as file:
+    while time.monotonic() < end:
+        file.write(bytes(1 << 17))
+        time.sleep(0.5)
+print("shut down")
+"""
+"""Writes 256 KiB per second, also during a shutdown that takes 40 s."""
 SCATTER = """
 import itertools, time
 for number in itertools.count():
@@ -185,6 +199,21 @@ def test_writer_is_evicted_instead_of_a_larger_idle_workload(machine: Machine) -
             if one.content and "status" in one.content
         ]
         assert "that explains the" in statuses[-1]["reason"]["message"]
+
+
+@pytest.mark.timeout(240, func_only=True)
+def test_writer_with_a_long_stop_timeout_finishes_its_shutdown(machine: Machine) -> None:
+    """The disk is below half of its threshold from the start, but lasts for three minutes."""
+    machine.run_idle("archive", machine.available_mib() - 45)
+    with node_on(machine, {"nodefs.available": "92Mi"}).run_single_process() as node:
+        machine.run("writer", "python3", "-c", SHUT_DOWN_SLOWLY, stop_timeout=60)
+        node.until("a workload is evicted", lambda: node.subscriber.events("Evicted"), 180)
+        machine.wait_until_running("archive", "web")
+
+        assert machine.engine.docker("logs", "writer").strip() == "shut down"
+        assert machine.engine.docker("wait", "writer").strip() == "0"
+        assert len(node.subscriber.events("EvictionRequested")) == 1
+        assert machine.available_mib() > 0
 
 
 @pytest.mark.parametrize("kind", ["volume", "bind"])

@@ -41,10 +41,11 @@ class PodmanService:
 
 
 @contextmanager
-def podman_service(user: str, **extra: str) -> Iterator[PodmanService]:
+def podman_service(user: str, *, recent: bool = False, **extra: str) -> Iterator[PodmanService]:
     """Run a fresh service as `user`. A test process can run only one per user at a time.
 
-    `extra` goes to podman.sh as environment variables. A small storage gets no base image.
+    `recent` selects Debian testing's Podman instead of the host's. `extra` goes to podman.sh as
+    environment variables. A small storage gets no base image.
     """
     name = f"podman-{user}-{os.getpid()}"
     directory = ENGINE_CACHE / name
@@ -67,6 +68,9 @@ def podman_service(user: str, **extra: str) -> Iterator[PodmanService]:
     base_archive = script(ENGINE_SCRIPT, "base").strip()
     for step in ("packages", "sweep"):
         script(SCRIPT, step)
+    if recent:
+        environment["PATH"] = f"{script(ENGINE_SCRIPT, 'podman').strip()}:{environment['PATH']}"
+
     try:
         script(SCRIPT, "start")
         if "PODMAN_DATA_MIB" not in extra:

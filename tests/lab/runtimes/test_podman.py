@@ -3,11 +3,13 @@
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
+import anyio
 import pytest
 from tests.lab.docker_bench import DockerBench, allow_slow_engine
 from tests.lab.podman.service import PodmanService, podman_service
 from tests.lab.projects import act_mode_settings, compose_project, service
 from tests.unit.runtimes.runtime_contract import RuntimeContract, listed, running
+from tests.waiting import until
 
 from evictd.core.effects import StopResult
 from lab.node import Node
@@ -19,10 +21,10 @@ TAKES_MIB = 400
 THRESHOLD_MIB = 900  # of 1536 MiB: one workload fits, two breach the threshold
 
 
-@pytest.fixture(scope="module")
-def podman() -> Iterator[PodmanService]:
+@pytest.fixture(scope="module", params=["stable", "recent"])
+def podman(request: pytest.FixtureRequest) -> Iterator[PodmanService]:
     """Run rootful Podman, which gives each container a cgroup."""
-    with podman_service("root") as service:
+    with podman_service("root", recent=request.param == "recent") as service:
         yield service
 
 
@@ -62,6 +64,19 @@ class TestPodmanRuntime(RuntimeContract):
         assert web.pod.termination_grace_period_seconds == 10
         outcome = await bench.runtime.stop(web.reference, None)
         assert (outcome.result, outcome.why) == (StopResult.GONE, "exit code 3")
+
+    async def test_stopping_container_is_listed_and_can_be_killed(self, bench: DockerBench) -> None:
+        web = await running(bench, "web", deaf=True)
+
+        async def is_stopping() -> bool:
+            state = await bench.docker("inspect", "--format={{.State.Running}}", web.pod.runtime_id)
+            return state.strip() == "false"
+
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(bench.runtime.stop, web.reference, 120)
+            await until(is_stopping)
+            assert await listed(bench.runtime, "web") is not None
+            assert (await bench.runtime.stop(web.reference, 0)).killed
 
     async def test_container_managed_by_systemd_is_protected(self, bench: DockerBench) -> None:
         """Quadlet and `podman generate systemd` set this label; systemd would undo a stop."""

@@ -13,7 +13,7 @@ from evictd.collector.sources.workloads import MeasuredWorkload
 from evictd.core.time import Now
 from evictd.core.workloads.kinds import is_build
 from evictd.core.workloads.outages import ExitStatus
-from evictd.core.workloads.pods import MEMORY, pod_reference, reclaimable_bytes
+from evictd.core.workloads.pods import MEMORY, huge_pages_bytes, pod_reference, reclaimable_bytes
 from evictd_schemas import OomKill, Pod
 
 SETTLE_SECONDS = 2.0
@@ -71,7 +71,7 @@ class Instance:
     def headroom(self) -> float | None:
         """What was last left below its own memory limit; None if it has none."""
         limit = self.pod.limits.get(MEMORY)
-        return limit - max(0, self.usage.value) if limit else None
+        return limit - huge_pages_bytes(self.pod) - max(0, self.usage.value) if limit else None
 
     def record_exit(self, status: ExitStatus | None) -> None:
         """Take in its runtime's answer, which names no instance if it describes a systemd unit."""

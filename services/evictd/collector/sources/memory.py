@@ -44,7 +44,7 @@ MEMINFO_LINE = re.compile(
 )
 USAGE_COUNTERS = kernel_files.CounterSelection(
     "(?:total_)?(?:rss|shmem|swap|swapcached|active_file|inactive_file)",
-    *("anon", "file", "slab_reclaimable", "hierarchical_memory_limit"),
+    *("anon", "file", "slab_reclaimable", "hugetlb", "hierarchical_memory_limit"),
 )
 
 
@@ -55,6 +55,8 @@ class CgroupMemory(Struct, frozen=True, kw_only=True):
     - `limit_bytes`: the lowest limit of the cgroup and its ancestors, or None if unlimited.
     - `swap_bytes`: None if swap accounting is disabled. Pages that are back in memory but keep
       their place in swap are in `swap_cached_bytes` instead, or else paging would look like growth.
+    - `huge_pages_bytes`: part of the usage. The kernel reports them only if cgroups are mounted
+      with `memory_hugetlb_accounting`, and otherwise does not charge them.
     """
 
     usage_bytes: int
@@ -65,6 +67,7 @@ class CgroupMemory(Struct, frozen=True, kw_only=True):
     swap_bytes: int | None = None
     swap_cached_bytes: int = 0
     limit_bytes: int | None = None
+    huge_pages_bytes: int = 0
 
 
 def read_cgroup_memory(cgroup: Path) -> CgroupMemory | None:
@@ -124,6 +127,7 @@ def compute_cgroup_memory(
         swap_bytes=swap_bytes,
         swap_cached_bytes=total("swapcached"),
         limit_bytes=limit_bytes,
+        huge_pages_bytes=counters.get("hugetlb", 0),
     )
 
 

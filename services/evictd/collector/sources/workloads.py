@@ -127,6 +127,7 @@ class WorkloadMeter:
         meter = self._meters.setdefault(workload.pod.uid, StarvationMeter(cgroup))
         pod, memory = result.pod, statistics.memory
         cache = (memory.usage_bytes or 0) - (memory.rss_bytes or 0) - (memory.shmem_bytes or 0)
+        cache -= memory.huge_pages_bytes or 0
         is_squeezed = is_at_own_limit(pod) and cache < SQUEEZED_FRACTION * pod.limits[MEMORY]
         if percent := meter.measure(refaults, cache, self._seconds(), is_squeezed=is_squeezed):
             memory = structs.replace(memory, starved_percent=percent)
@@ -205,6 +206,7 @@ def read_memory_statistics(
                 rss_bytes=memory.anonymous_bytes,
                 shmem_bytes=memory.shared_bytes,
                 swap_bytes=memory.swap_bytes,
+                huge_pages_bytes=memory.huge_pages_bytes or None,
                 stall_percent=psi.read_cgroup_stall_percent(
                     paths.unified_cgroup or paths.memory_cgroup
                 ),
@@ -228,6 +230,7 @@ def _sum_memory(parts: Sequence[MemoryStatistics | None]) -> MemoryStatistics | 
         rss_bytes=total(part.rss_bytes for part in measured),
         shmem_bytes=total(part.shmem_bytes for part in measured),
         swap_bytes=total(part.swap_bytes for part in measured),
+        huge_pages_bytes=sum(part.huge_pages_bytes or 0 for part in measured) or None,
         estimated=any(part.estimated for part in measured),
         summed_processes=sum(part.summed_processes or 0 for part in measured) or None,
     )

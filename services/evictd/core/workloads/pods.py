@@ -28,6 +28,8 @@ PRIORITY_SYSTEM_CRITICAL = 2_000_000_000
 """Pods with this priority or higher are critical."""
 DEFAULT_GRACE_SECONDS = 30
 """The Kubernetes default for a pod that sets no termination grace period."""
+UNKNOWN_GRACE_SECONDS_MAX = 600
+"""How long a stop is expected to take at most, if only the runtime knows its grace period."""
 SOURCE_ANNOTATION = "kubernetes.io/config.source"
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 COMPOSE_SERVICE_LABEL = "com.docker.compose.service"
@@ -237,6 +239,17 @@ def memory_bytes(statistics: PodStatistics) -> int:
     return 0 if statistics.memory is None else statistics.memory.working_set_bytes or 0
 
 
+def known_grace_seconds(pod: Pod) -> int | None:
+    """Return the pod's own grace period, or None if only its runtime knows it."""
+    return None if pod.has_default_grace_period else pod.termination_grace_period_seconds
+
+
+def huge_pages_bytes(pod: Pod) -> int:
+    """Return the huge pages that count toward the pod's memory limit, but not the host's memory."""
+    memory = None if pod.stats is None else pod.stats.memory
+    return 0 if memory is None else memory.huge_pages_bytes or 0
+
+
 def reclaimable_bytes(statistics: PodStatistics) -> int:
     """Return the memory that stopping the pod would free: anonymous, shared and swapped.
 
@@ -263,12 +276,13 @@ def usage_of(pod: Pod, gauge: str) -> int | None:
 def restore_memory_bytes(statistics: PodStatistics | None) -> int | None:
     """Return the memory needed to restore the pod, or None if its working set is unknown.
 
-    Swap is included because memory pressure moves part of the working set there.
+    Swap is included because memory pressure moves part of the working set there. Huge pages are
+    not, since they come from a reserved pool.
     """
     memory = None if statistics is None else statistics.memory
     if memory is None or memory.working_set_bytes is None:
         return None
-    return memory.working_set_bytes + (memory.swap_bytes or 0)
+    return memory.working_set_bytes + (memory.swap_bytes or 0) - (memory.huge_pages_bytes or 0)
 
 
 def restore_process_count(statistics: PodStatistics | None) -> int | None:

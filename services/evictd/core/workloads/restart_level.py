@@ -13,6 +13,7 @@ from evictd.core.workloads.pods import (
     MEMORY,
     PROTECTED_ANNOTATION,
     has_built_in_protection,
+    huge_pages_bytes,
     is_active,
     is_critical,
     process_count,
@@ -191,6 +192,8 @@ def measure_memory_use(pod: Pod) -> MemoryUse | None:
     usage, limit = usage_of(pod, MEMORY_AVAILABLE), int(pod.limits.get(MEMORY, 0))
     if usage is None or pod.stats is None or pod.stats.memory is None:
         return None
+    usage += huge_pages_bytes(pod)
+
     swapped, swap_limit = pod.stats.memory.swap_bytes or 0, pod.stats.swap_limit_bytes
     swap_left = 0 if swap_limit is None else swap_limit - swapped
     # On cgroup v1, swap beyond its allowance counts toward the memory limit.

@@ -181,6 +181,7 @@ def build_pressure_request(
     reason: Reason,
     *,
     hard: bool,
+    grace_seconds: int | None,
     now: Now,
     following: tuple[PodReference, ...] = (),
 ) -> TrackedRequest:
@@ -193,7 +194,6 @@ def build_pressure_request(
     if following:
         reason = add_annotations(reason, RequestAnnotations(following=following))
 
-    grace_seconds = pressure_grace_seconds(rules, pod, hard=hard)
     kind = RequestType.HARD if hard else RequestType.SOFT
     spec = _build_spec(
         rules, NODE_PRESSURE, pod, kind=kind, grace_seconds=grace_seconds, reason=reason

@@ -1,6 +1,7 @@
 """Compute how long an evicted workload gets between SIGTERM and SIGKILL."""
 
 from evictd.core.compiled_config import Rules
+from evictd.core.workloads.pods import known_grace_seconds
 from evictd_schemas import Pod
 
 
@@ -13,7 +14,7 @@ def pressure_grace_seconds(rules: Rules, pod: Pod, *, hard: bool) -> int | None:
     # `evictionMaxPodGracePeriod` caps a soft eviction.
     cap = rules.maximum_pod_grace_seconds
     if cap < 0 and rules.profile.negative_soft_cap_is_own:
-        return pod_grace
+        return known_grace_seconds(pod)
     return cap if pod_grace is None else min(cap, pod_grace)
 
 

@@ -38,7 +38,7 @@ from evictd.eviction_manager.requests.builder import (
     publish_request,
     request_outcome,
 )
-from evictd.eviction_manager.requests.waiting import HARD_WAIT_SECONDS, is_stuck
+from evictd.eviction_manager.requests.waiting import HARD_WAIT_SECONDS, hard_wait_seconds, is_stuck
 from evictd.eviction_manager.state import ENTRIES_MAX, ManagerState, Step
 from evictd.eviction_manager.state.evictions import Instant, Orphan, TrackedRequest
 from evictd.eviction_manager.state.failures import (
@@ -321,10 +321,12 @@ def _find_orphan(state: ManagerState, eviction: Eviction, pod: PodTarget) -> Orp
     is_own = any(requester.name == NODE_PRESSURE for requester in status.requesters)
     if not is_own or any(request.pod.uid == pod.uid for request in state.evictions.requests):
         return None
+    is_hard = status.type == RequestType.HARD
     return Orphan(
         target=f"{eviction.metadata.namespace}/{pod.name}",
         resource=None if status.reason is None else resource_of(status.reason.signal or ""),
-        hard=status.type == RequestType.HARD,
+        hard=is_hard,
+        grace_seconds=(status.grace_period_seconds or 0) if is_hard else 0,
     )
 
 
@@ -343,7 +345,7 @@ def _follow_orphans[State: ManagerState](state: State, now: Now) -> State:
     for name, orphan in state.evictions.orphans.items():
         since = min(orphan.since_boot_seconds, now.boot_seconds)
         is_running = name in targets and targets[name] not in requested
-        if is_running and now.boot_seconds - since < HARD_WAIT_SECONDS:
+        if is_running and now.boot_seconds - since < hard_wait_seconds(orphan.grace_seconds):
             orphans[name] = structs.replace(orphan, since_boot_seconds=since)
     return state.with_evictions(orphans=orphans)
 

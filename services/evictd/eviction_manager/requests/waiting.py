@@ -20,6 +20,8 @@ CLEANUP_TIMEOUT_SECONDS = 30
 """The kubelet stops waiting after this time, and may then select the same pod again."""
 HARD_WAIT_SECONDS = 30.0
 """How long a hard eviction blocks the next one; matches the kubelet's pod cleanup timeout."""
+AFTER_GRACE_SECONDS = 20.0
+"""A hard eviction with a longer grace period blocks the next one until this long after its end."""
 
 
 def wait_reason(
@@ -69,9 +71,15 @@ def _is_blocking(request: TrackedRequest, threshold: ThresholdStatus, now: Now) 
 
 
 def is_stuck(request: TrackedRequest, now: Now) -> bool:
-    """Return whether a real hard eviction has been running for `HARD_WAIT_SECONDS` or longer."""
-    waited = now.boot_seconds - request.asked_boot_seconds >= HARD_WAIT_SECONDS
+    """Return whether a real hard eviction is overdue. Using the grace period is no failure."""
+    grace_seconds = request.grace_end_boot_seconds - request.asked_boot_seconds
+    waited = now.boot_seconds - request.asked_boot_seconds >= hard_wait_seconds(grace_seconds)
     return request.hard and waited and not (request.dry_run or request.finished or request.gone)
+
+
+def hard_wait_seconds(grace_seconds: float) -> float:
+    """Return how long a hard eviction with this grace period may take."""
+    return max(HARD_WAIT_SECONDS, grace_seconds + AFTER_GRACE_SECONDS)
 
 
 def cleanup_wait_seconds(cleaned_up_at_seconds: Iterable[float | None]) -> int:

@@ -7,6 +7,7 @@ from msgspec import Struct
 from evictd.core.protocol.annotations import read_annotations
 from evictd.core.protocol.constants import Intent, RequestType
 from evictd.core.signals.names import Resource, resource_of
+from evictd.core.workloads.pods import UNKNOWN_GRACE_SECONDS_MAX
 from evictd.eviction_manager.state.failures import Failure
 from evictd_schemas import EvictionRequest, Moment, PodReference
 
@@ -19,6 +20,7 @@ class TrackedRequest(Struct, frozen=True, kw_only=True):
     - `gone`: the target pod is no longer listed.
     - `following`: the group members to evict after the target.
     - `tightened`: it was escalated from soft to hard.
+    - `cutoff_boot_seconds`: the end of its grace period, if a later sample has shortened it.
     """
 
     topic: str
@@ -29,6 +31,15 @@ class TrackedRequest(Struct, frozen=True, kw_only=True):
     gone: bool = False
     following: tuple[PodReference, ...] = ()
     tightened: bool = False
+    cutoff_boot_seconds: float | None = None
+
+    @property
+    def grace_end_boot_seconds(self) -> float:
+        """The latest time at which the target gets SIGKILL, if its stop began at once."""
+        seconds = self.request.spec.grace_period_seconds
+        if seconds is None:
+            return self.cutoff_boot_seconds or self.asked_boot_seconds + UNKNOWN_GRACE_SECONDS_MAX
+        return max(self.cutoff_boot_seconds or 0, self.asked_boot_seconds + seconds)
 
     @property
     def signal(self) -> str:
@@ -74,6 +85,7 @@ class Orphan(Struct, frozen=True, kw_only=True):
     target: str
     resource: Resource | None
     hard: bool
+    grace_seconds: int = 0
     since_boot_seconds: float = math.inf
 
 

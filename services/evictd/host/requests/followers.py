@@ -21,6 +21,7 @@ from evictd.eviction_manager.state.failures import find_failure
 from evictd.host.disk.descriptions import describe_disk_victim
 from evictd.host.disk.selection import victim_growth
 from evictd.host.requests.annotations import restore_annotations
+from evictd.host.requests.grace_periods import choose_grace_seconds
 from evictd.host.state import EvictorState, Step
 from evictd.host.state.victims import FollowerQueue
 from evictd_schemas import Layout, Pod, PodReference, Reason
@@ -83,8 +84,10 @@ def evict_followers(rules: Rules, state: EvictorState, update: PressureUpdate, n
         if rest:
             pod = active[rest[0].uid]
             reason = _follower_reason(rules, state, following, pod, now)
+            hard = following.hard
+            seconds = choose_grace_seconds(rules, state, pod, following.signal, hard=hard)
             request = build_pressure_request(
-                rules, pod, reason, hard=following.hard, now=now, following=rest[1:]
+                rules, pod, reason, hard=hard, grace_seconds=seconds, now=now, following=rest[1:]
             )
             state = state.with_request(request)
             effects.append(publish_request(request))

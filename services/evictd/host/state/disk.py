@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from evictd.host.attribution.disk.growth import GrowthTracker
 from evictd.host.attribution.disk.trend import DiskTrend
-from evictd_schemas import DiskDecline, PodReference
+from evictd_schemas import DiskDecline, Moment, Number, PodReference
 
 
 class DiskWarning(Struct, frozen=True, kw_only=True):
@@ -21,11 +21,19 @@ class DiskWarning(Struct, frozen=True, kw_only=True):
     until_boot_seconds: float = math.inf
 
 
+class FreeSpace(Struct, frozen=True, kw_only=True):
+    """The free bytes and inodes of every disk in one sample, by signal."""
+
+    moment: Moment
+    available: dict[str, Number]
+
+
 class DiskRecords(Struct, frozen=True, kw_only=True):
     """Disk growth, and the warnings and stops that it has led to, by signal."""
 
     growth_tracker: GrowthTracker | None = None
     declines: tuple[DiskDecline, ...] = ()
+    free_space: tuple[FreeSpace, ...] = ()
     trends: dict[str, tuple[DiskTrend, ...]] = {}
     warnings: dict[str, DiskWarning] = {}
     stopped_writers: dict[str, PodReference] = {}

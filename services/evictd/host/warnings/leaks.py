@@ -20,7 +20,7 @@ from evictd.core.workloads.host_processes import process_pods, process_uids
 from evictd.core.workloads.identity import group_by_service
 from evictd.core.workloads.kinds import Kind, is_build
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.pods import MEMORY, is_active, pod_reference
+from evictd.core.workloads.pods import MEMORY, huge_pages_bytes, is_active, pod_reference
 from evictd.core.workloads.policy import RestorePolicy
 from evictd.core.workloads.restart_level import has_restart_level
 from evictd.eviction_manager.inputs import PressureUpdate, is_hard_threshold
@@ -177,8 +177,9 @@ def _list_headroom(
                 continue
             limit = int(pod.limits.get(MEMORY, 0)) if signal == MEMORY_AVAILABLE else 0
             share = int(free * shares.get(pod.uid, 1))
-            if limit and limit - usage < share:
-                yield _Headroom(pod, signal, measurement, limit - usage, reserve, limit)
+            below_limit = limit - usage - huge_pages_bytes(pod)
+            if limit and below_limit < share:
+                yield _Headroom(pod, signal, measurement, below_limit, reserve, limit)
             else:
                 yield _Headroom(pod, signal, measurement, share, reserve)
 

@@ -18,6 +18,7 @@ import anyio
 import msgspec
 
 from evictd.core.errors import PeerError
+from evictd.core.workloads.pods import UNKNOWN_GRACE_SECONDS_MAX
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.infra.slow_read import SlowRead
 from evictd.runtimes.docker.models import (
@@ -187,18 +188,15 @@ class Engine:
         )
         return samples[0] if samples else None  # empty if the container exits during sampling
 
-    async def stop(
-        self, container_id: str, grace_seconds: int | None, own_grace_seconds: int
-    ) -> None:
+    async def stop(self, container_id: str, grace_seconds: int | None) -> None:
         """Send the container's stop signal, then SIGKILL after the grace period, and wait for exit.
 
-        If `grace_seconds` is None the engine uses the container's stop timeout, which the caller
-        passes as `own_grace_seconds`.
+        If `grace_seconds` is None, the engine uses its own default.
         """
         is_pooled = self._stops < POOLED_STOPS_MAX
         client = self._get_client() if is_pooled else self._create_client()
         container = client.containers.container(container_id)
-        wait_seconds = own_grace_seconds if grace_seconds is None else grace_seconds
+        wait_seconds = UNKNOWN_GRACE_SECONDS_MAX if grace_seconds is None else grace_seconds
 
         async def request() -> None:
             await container.stop(t=grace_seconds, timeout=None)

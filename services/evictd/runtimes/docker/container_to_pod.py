@@ -31,7 +31,10 @@ DOCKER = "docker"
 PODMAN = "podman"
 DNS_PORT = "53"
 ENGINE_GRACE_SECONDS = 10
-"""The engine's default grace period for containers without a stop timeout."""
+"""The usual grace period of a container without a stop timeout.
+
+Docker's `default-stop-timeout` changes it, but the engine does not report that setting.
+"""
 INDEFINITE_GRACE_SECONDS = 120
 """Replaces a stop timeout of "wait indefinitely", because an eviction has to finish."""
 STOP_TIMEOUT_SECONDS_MAX = 2**31 - 1
@@ -63,6 +66,12 @@ def grace_seconds(container: ContainerDetails, label_settings: LabelSettings, pr
     if timeout is not None and not 0 <= timeout <= STOP_TIMEOUT_SECONDS_MAX:
         return INDEFINITE_GRACE_SECONDS
     return ENGINE_GRACE_SECONDS if timeout is None else timeout
+
+
+def has_default_grace_period(container: ContainerDetails, label_settings: LabelSettings) -> bool:
+    """Return whether the container's stop timeout is left to the engine."""
+    timeouts = (label_settings.grace_seconds, container.config.stop_timeout)
+    return timeouts == (None, None) and not container.is_build_step
 
 
 def parse_container_labels(
@@ -149,6 +158,7 @@ def build_pod(
         restarting=container.state.restarting,
         start_time=_parse_start_time(container.state.started_at),
         termination_grace_period_seconds=grace_seconds(container, label_settings, product),
+        has_default_grace_period=has_default_grace_period(container, label_settings),
         group=label_settings.group,
         restart_above=label_settings.restart_above,
         evict_processes=label_settings.evict_processes,

@@ -16,10 +16,12 @@ import anyio
 from evictd.core import structs
 from evictd.core.effects import StopOutcome, StopResult
 from evictd.core.errors import HostError
+from evictd.core.workloads.pods import UNKNOWN_GRACE_SECONDS_MAX
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.runtimes.cgroup.mounts import try_read_text
 from evictd.runtimes.cgroup.processes import Cgroup, kill_cgroup
+from evictd.runtimes.docker.container_to_pod import ENGINE_GRACE_SECONDS
 from evictd.runtimes.docker.late_stops import LateStops
 from evictd.runtimes.docker.listing import ListedContainer
 from evictd.runtimes.docker.models import ContainerDetails
@@ -82,9 +84,14 @@ class DirectStop:
         )
 
     async def run(
-        self, engine_stop: Callable[[anyio.Event], Awaitable[StopOutcome]], grace_seconds: int
+        self,
+        engine_stop: Callable[[anyio.Event], Awaitable[StopOutcome]],
+        grace_seconds: int | None,
     ) -> StopOutcome:
-        """Stop the container. `engine_stop` sets its event once the engine has verified it."""
+        """Stop the container. `engine_stop` sets its event once the engine has verified it.
+
+        A `grace_seconds` of None leaves the grace period to the engine, as long as that responds.
+        """
 
         async def ask_engine() -> None:
             with self._engine_scope:
@@ -103,14 +110,15 @@ class DirectStop:
             self._finished.set()
         return self._outcome
 
-    async def signal_ahead(self, container: ContainerDetails, grace_seconds: int) -> bool:
+    async def signal_ahead(self, container: ContainerDetails, grace_seconds: int | None) -> bool:
         """Send the stop signal to a verified container, and SIGKILL after the grace period.
 
         This saves the engine's path to the same signal, which starts a process. Returns False,
         without a signal, if the engine must know of the stop first: to suspend a restart policy,
-        or to resume a paused container.
+        to resume a paused container, or to apply its default grace period.
         """
-        if not container.host_config.lacks_restart_policy or container.state.paused:
+        needs_engine = not container.host_config.lacks_restart_policy or container.state.paused
+        if needs_engine or grace_seconds is None:
             return False
         try:
             signal_pidfd(self._pidfd, parse_stop_signal(container.config.stop_signal))
@@ -120,11 +128,15 @@ class DirectStop:
             self._send(signal.SIGKILL)  # the engine would repeat the stop signal first
         return True
 
-    async def _take_over_when_due(self, grace_seconds: int) -> bool:
+    async def _take_over_when_due(self, grace_seconds: int | None) -> bool:
         """Send the signals that the engine is late with. Return whether the container exited."""
         container = self._listed.container
         with anyio.move_on_after(ENGINE_RESPONSE_SECONDS):
             await self._verified.wait()
+        if grace_seconds is None:
+            is_responding = self._verified.is_set()
+            grace_seconds = UNKNOWN_GRACE_SECONDS_MAX if is_responding else ENGINE_GRACE_SECONDS
+
         if self._verified.is_set():
             due_seconds = anyio.current_time() + grace_seconds + ENGINE_STOP_SECONDS
             if not await self._wait_for_exit(grace_seconds):  # The engine now sends SIGKILL.

@@ -73,7 +73,7 @@ class LateStops:
 
     async def _try_stop(self, container_id: str, grace_seconds: int) -> None:
         with suppress(PeerError):  # an inspection decides whether to repeat it
-            await self._engine.stop(container_id, grace_seconds, grace_seconds)
+            await self._engine.stop(container_id, grace_seconds)
 
     async def _stop_every_instance(self, container_id: str) -> None:
         while True:

@@ -79,9 +79,10 @@ class ContainerState(Struct, frozen=True, kw_only=True, rename="pascal"):
     def running(self) -> bool:
         """Whether the container is running.
 
-        Podman reports `Running: false` during the grace period.
+        Podman reports `Running: false` during the grace period, with the status `stopping` or,
+        since 5.6, `running`.
         """
-        return self.reported_running or self.status == STOPPING
+        return self.reported_running or self.status in ("running", STOPPING)
 
 
 class HealthCheck(Struct, frozen=True, kw_only=True, rename="pascal"):
@@ -677,6 +678,7 @@ def to_memory_statistics(
         rss_bytes=_first_counter(counters, "total_rss", "anon", "rss"),
         shmem_bytes=_first_counter(counters, "total_shmem", "shmem"),
         swap_bytes=_first_counter(counters, "total_swap", "swap"),
+        huge_pages_bytes=counters.get("hugetlb") or None,
         includes_cache=inactive is None,
     )
 

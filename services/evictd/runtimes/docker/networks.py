@@ -116,6 +116,7 @@ class SharedNetworks:
             termination_grace_period_seconds=container_to_pod.grace_seconds(
                 container, settings, product
             ),
+            has_default_grace_period=container_to_pod.has_default_grace_period(container, settings),
         )
 
 

@@ -15,6 +15,7 @@ from evictd.core.errors import EvictdError, NotFoundError, PeerError
 from evictd.core.workloads.classification import is_restarted_as_cause
 from evictd.core.workloads.kinds import Kind
 from evictd.core.workloads.outages import ExitStatus
+from evictd.core.workloads.pods import known_grace_seconds
 from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd.core.workloads.restore_waits import Surroundings
 from evictd.infra.concurrency import RunBlocking, in_thread
@@ -257,7 +258,7 @@ class DockerRuntime:
             if pidfd is None:
                 outcome = await engine_stop(anyio.Event())
             else:
-                own_seconds = listed.workload.pod.termination_grace_period_seconds or 0
+                own_seconds = known_grace_seconds(listed.workload.pod)
                 seconds = own_seconds if grace_seconds is None else grace_seconds
                 direct_stop = DirectStop(listed, pidfd, self._late_stops, self._run_blocking)
                 outcome = await direct_stop.run(partial(engine_stop, direct=direct_stop), seconds)
@@ -297,11 +298,10 @@ class DockerRuntime:
                     return outcome
                 confirmed = await self._confirm_exit(pod, container)
                 return structs.replace(confirmed, killed=confirmed.killed or outcome.killed)
-            own_seconds = current.termination_grace_period_seconds or 0
-            seconds = own_seconds if grace_seconds is None else grace_seconds
+            seconds = known_grace_seconds(current) if grace_seconds is None else grace_seconds
             if direct is not None and await direct.signal_ahead(container, seconds):
                 seconds = 0  # the engine kills what is left, and records the exit
-            await self._engine.stop(container.id, seconds, own_seconds)
+            await self._engine.stop(container.id, seconds)
             return await self._confirm_exit(pod, container)
         except EvictdError as error:
             return StopOutcome(result=StopResult.FAILED, why=str(error))
@@ -397,7 +397,7 @@ class DockerRuntime:
 
     async def _kill(self, container_id: str) -> None:
         with suppress(PeerError):  # on failure, the unit's SIGKILL follows
-            await self._engine.stop(container_id, 0, 0)
+            await self._engine.stop(container_id, 0)
 
     async def _find_container(self, pod: PodReference) -> ContainerDetails | None:
         """Find the pod's container by its listed ID, which survives renames, or else by name."""

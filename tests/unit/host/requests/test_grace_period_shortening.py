@@ -79,3 +79,13 @@ def test_grace_is_not_cut_outside_act_mode(mode: Mode) -> None:
     harness.pod("web", uses="2Gi", termination_grace_period_seconds=30)
     harness.observe("900Mi")
     assert graces(harness.observe("300Mi", after=0.25)) == []
+
+
+def test_default_stop_timeout_is_left_to_the_engine_only_in_a_soft_eviction() -> None:
+    harness = EvictorHarness(rules_of("memory.available<1Gi/5", "memory.available<500Mi"))
+    harness.pod(
+        "web", uses="2Gi", termination_grace_period_seconds=10, has_default_grace_period=True
+    )
+    harness.observe("900Mi")
+    assert graces(harness.observe("900Mi")) == [None]
+    assert graces(harness.observe("400Mi")) == [10]

@@ -214,16 +214,24 @@ async def test_podman_is_detected_and_gets_default_grace_period(
     assert f"POST containers/{hold.pod.runtime_id}/stop?t=10" in podman.calls
 
 
+@pytest.mark.parametrize(
+    ("listed", "inspected"),
+    [("stopping", "stopping"), ("stopping", "running"), ("running", "running")],
+    ids=["5.4", "5.8", "6.2"],
+)
 async def test_stopping_podman_container_is_still_listed(
-    podman: EngineDouble, docker: DockerRuntime
+    podman: EngineDouble, docker: DockerRuntime, listed: str, inspected: str
 ) -> None:
     """Podman reports it as not running, but its memory is not free yet."""
     (item,) = podman.listing
-    item["State"] = "stopping"
+    item["State"] = listed
     state = podman.inspections[item["Id"]]["State"]
-    state |= {"Status": "stopping", "Running": False}
+    state |= {"Status": inspected, "Running": False}
     (hold,) = (await docker.list()).workloads
     assert hold.pod.name == "hold"
+
+    await docker.stop(hold.reference, 0)
+    assert f"POST containers/{item['Id']}/stop?t=0" in podman.calls
 
 
 async def test_vfs_storage_driver_has_no_writable_layer_path(

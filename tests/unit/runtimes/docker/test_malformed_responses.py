@@ -23,7 +23,7 @@ CALLS: dict[str, Callable[[Engine], Awaitable[Any]]] = {
     "inspect": lambda engine: engine.inspect(ID),
     "image": lambda engine: engine.image("web:1"),
     "statistics": lambda engine: engine.statistics(ID),
-    "stop": lambda engine: engine.stop(ID, 0, 0),
+    "stop": lambda engine: engine.stop(ID, 0),
     "start": lambda engine: engine.start(ID),
     "images": lambda engine: engine.images(),
     "dangling images": lambda engine: engine.dangling_images(),

@@ -89,7 +89,7 @@ async def test_task_is_stopped_gracefully_and_never_restarted(double, docker):
     (workload,) = (await docker.list()).workloads
     assert (workload.pod.labelled, workload.pod.action) == (True, "stop")
     assert (await docker.stop(workload.reference, None)).result is StopResult.GONE
-    assert f"POST containers/{task}/stop?t=10" in double.calls
+    assert f"POST containers/{task}/stop" in double.calls
 
 
 async def test_steps_of_the_legacy_builder_are_builds(double):

@@ -35,7 +35,8 @@ async def test_task_gets_its_own_grace_period(double, docker, grace, seconds):
     assert (workload.pod.termination_grace_period_seconds, listing.problems) == (seconds, ())
     double.refused = {"GET tasks", "GET services"}
     assert (await docker.stop(workload.reference, None)).result is StopResult.GONE
-    assert f"POST containers/{task}/stop?t={seconds}" in double.calls
+    query = "" if grace is None else f"?t={seconds}"  # Without one, the engine's default applies.
+    assert f"POST containers/{task}/stop{query}" in double.calls
 
 
 @pytest.mark.parametrize("is_refused", [False, True])

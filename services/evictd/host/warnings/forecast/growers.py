@@ -9,7 +9,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.usage.history import UsageHistory
 from evictd.core.workloads.host_processes import is_own_process
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.pods import MEMORY
+from evictd.core.workloads.pods import MEMORY, huge_pages_bytes
 from evictd.core.workloads.restart_level import measure_memory_use
 from evictd.eviction_manager.inputs import PassContext, is_hard_threshold
 from evictd.host.attribution import trend as trends
@@ -103,6 +103,7 @@ def _follow_leak(history: UsageHistory, leak: SuspectedLeak) -> SteadyTrend | No
 
 def measure_own_headroom(state: EvictorState, pod: Pod, usage: int) -> tuple[float, float]:
     """Return the memory left below a workload's restart level and its limit; infinite if unset."""
+    usage += huge_pages_bytes(pod)
     limit = pod.limits.get(MEMORY)
     to_limit = max(0, limit - usage) if limit else math.inf
     if (use := measure_memory_use(pod)) is None:

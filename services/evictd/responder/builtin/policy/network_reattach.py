@@ -8,7 +8,7 @@ from evictd.core import structs
 from evictd.core.backoff import BACK_OFF_SECONDS_MAX, back_off_seconds
 from evictd.core.effects import StartResult, Stop, Tick, WakeAt
 from evictd.core.time import Now
-from evictd.core.workloads.pods import pod_reference
+from evictd.core.workloads.pods import known_grace_seconds, pod_reference
 from evictd.responder.builtin.policy import progress_reports
 from evictd.responder.builtin.policy.state import (
     Phase,
@@ -30,7 +30,7 @@ type Step = tuple[StopState, tuple[ResponderEffect, ...]]
 
 def begin_reattach(pod: Pod, now: Now) -> Step:
     """Begin restarting a container that lost its shared network namespace, by stopping it."""
-    grace = pod.termination_grace_period_seconds
+    grace = known_grace_seconds(pod)
     state = StopState(
         phase=Phase.STOPPING, pod=pod, grace_seconds=grace, began_boot_seconds=now.boot_seconds
     )

@@ -28,7 +28,7 @@ from evictd.core.time import Now, truncate_to_second
 from evictd.core.workloads.classification import is_protected_from
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.pods import is_critical, is_never_evicted
+from evictd.core.workloads.pods import is_critical, is_never_evicted, known_grace_seconds
 from evictd.core.workloads.policy import has_restart_policy
 from evictd.core.workloads.processes import is_process, is_workload_process
 from evictd.responder.builtin.policy import (
@@ -265,7 +265,7 @@ def _try_stop(rules: Rules, state: StopState, pod: Pod, lookup: LookupResult, no
     if eviction_actions.is_delegated_to_webhook(state, pod):
         return _reconcile(rules, eviction_actions.wait_for_webhook_stop(state, pod, now), now)
     requested = _requested_grace_seconds(state)
-    grace = pod.termination_grace_period_seconds if requested is None else requested
+    grace = known_grace_seconds(pod) if requested is None else requested
     if hold_reason is not None:
         postponed = structs.replace(state, grace_seconds=grace)
         return _reconcile(
