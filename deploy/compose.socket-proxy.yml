@@ -54,14 +54,14 @@ services:
       # Names are resolved in order for every request, and those of exited containers are forwarded
       # to upstream DNS, so the long-running client comes first.
       - -allowfrom=collector,node-name
-      - -allowGET=(/v1\.[0-9]+)?/(_ping|version|info|events|system/df|containers/json|containers/[^/]+/json|images/[^/]+/json|tasks/[^/]+|services/[^/]+)
+      - -allowGET=(/v1\.[0-9]+)?/(_ping|version|info|events|system/df|containers/json|containers/[^/]+/json|images/json|images/[^/]+/(json|history)|tasks/[^/]+|services/[^/]+)
 
   engine-to-stop:
     <<: *proxy
     command:
       - -listenip=0.0.0.0
       - -allowfrom=responder
-      - -allowGET=(/v1\.[0-9]+)?/(_ping|version|info|events|system/df|containers/json|containers/[^/]+/json|images/json|images/.+/json|exec/[^/]+/json|tasks/[^/]+|services/[^/]+)
+      - -allowGET=(/v1\.[0-9]+)?/(_ping|version|info|events|system/df|containers/json|containers/[^/]+/json|images/json|images/.+/(json|history)|exec/[^/]+/json|tasks/[^/]+|services/[^/]+)
       - -allowPOST=(/v1\.[0-9]+)?/(containers/[^/]+/(stop|start)|images/prune|build/prune)
       # `exec` responders and reloadCommand need this line instead. Exec is equivalent to root on the host.
       # - -allowPOST=(/v1\.[0-9]+)?/(containers/[^/]+/(stop|start|exec)|exec/[^/]+/start|images/prune|build/prune)

@@ -13,6 +13,8 @@ ENGINE_SCRIPT = Path(__file__).parent / "engine" / "engine.sh"
 # Downloads and images persist here between runs.
 ENGINE_CACHE = Path(os.environ.get("ENGINE_CACHE", "/var/tmp/evictd-engine"))  # noqa: S108  # owned by root
 ENGINE_SLOTS = 6  # concurrent engines per host: three modules run at once, and each can need two
+AS_BUILT = "--message=buildkit.dockerfile.v0"
+"""Makes `docker import` mark an image as BuildKit does, so that cleanup may remove it."""
 PREPARATION_SECONDS = 900  # packages and base file system from a slow mirror
 
 

@@ -797,6 +797,11 @@ components:
           - type: string
           - type: 'null'
           default: null
+        imagefsMountPoint:
+          anyOf:
+          - type: string
+          - type: 'null'
+          default: null
       required: []
     Pod:
       title: Pod

@@ -322,6 +322,8 @@ class Layout(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=Tr
     """The name of the file system with the layers of images and containers, if it is known."""
     logs_on: str | None = None
     """The name of the file system with the containers' logs, if it is known."""
+    imagefs_mount_point: str | None = None
+    """The host's mount point of the engine's data root, if that is `imagefs` by default."""
 
 
 class HostProcess(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

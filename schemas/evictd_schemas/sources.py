@@ -32,8 +32,8 @@ class PidSource(Section, frozen=True, kw_only=True):
 class FileSystemSources(Section, frozen=True, kw_only=True):
     """A directory on each monitored file system.
 
-    `nodefs` holds volumes and logs (default `/`), `imagefs` holds images (default: same as nodefs)
-    and `containerfs` holds writable layers (default: same as imagefs).
+    `nodefs` holds volumes and logs (default `/`), `imagefs` holds images (default: the disk of the
+    engine's data root) and `containerfs` holds writable layers (default: same as imagefs).
     """
 
     nodefs: str = "/"

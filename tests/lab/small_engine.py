@@ -8,7 +8,7 @@ from typing import Any
 
 from tests.lab.projects import main_process
 
-from lab.docker_engine import ENGINE_SCRIPT
+from lab.docker_engine import AS_BUILT, ENGINE_SCRIPT
 from lab.node import Node
 from lab.worker_processes import until
 
@@ -52,7 +52,7 @@ class Machine:
         until(f"{name} is idle", lambda: file.exists() and file.stat().st_size == mebibytes << 20)
 
     def image(self, mebibytes: int, *tag: str) -> str:
-        """Import an image of this size and return its ID. Without a tag it is dangling."""
+        """Import an image of this size and return its ID. Without a tag it is a leftover."""
         self.images += 1
         file = self.directory / "image.tar"
         with tarfile.open(file, "w") as archive:
@@ -63,7 +63,7 @@ class Machine:
             entry = tarfile.TarInfo(f"content-{self.images}")
             entry.size = mebibytes << 20
             archive.addfile(entry, io.BytesIO(os.urandom(entry.size)))
-        return str(self.engine.docker("import", str(file), *tag)).strip()
+        return str(self.engine.docker("import", AS_BUILT, str(file), *tag)).strip()
 
     def running(self) -> list[str]:
         """Return the names of the running containers."""

@@ -25,7 +25,6 @@ from evictd.config import served_patterns
 from evictd.core.compiled_config import LastResort
 from evictd.core.effects import ControllerEffect
 from evictd.core.errors import HostError
-from evictd.core.signals.filesystems import filesystem_paths
 from evictd.infra import logs, storage
 from evictd.infra.bus import Listener
 from evictd.infra.bus.address import Address
@@ -209,11 +208,7 @@ class Application:
                     context,
                     (*runtimes, ProcessRuntime(self._get_excluded_processes)),
                     hold_file=directory / HOLD_FILE_NAME,
-                    disks=Disks(
-                        filesystem_paths(sources.file_systems),
-                        context.run_blocking,
-                        sources.root_path,
-                    ),
+                    disks=Disks(sources, context.run_blocking),
                     scores_file=directory / steering.FILE_NAME,
                     addresses_file=directory / address_monitor.FILE_NAME,
                     restarts_file=directory / outages.FILE_NAME,

@@ -72,6 +72,12 @@ class Listings:
         """The most recently listed workloads of all runtimes."""
         return tuple(workload for listed in self._workloads.values() for workload in listed)
 
+    @property
+    def data_root(self) -> str | None:
+        """The host's directory with the container engine's data, once the engine has answered."""
+        listings = filter(None, (probe.value for probe in self._probes.values()))
+        return next((listing.data_root for listing in listings if listing.data_root), None)
+
     async def refresh(self, tasks: TaskGroup) -> None:
         """List again, waiting only for runtimes that have not used up `LISTING_WAIT_SECONDS`."""
 

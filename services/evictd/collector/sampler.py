@@ -129,6 +129,9 @@ class Sampler:
         if self._latest is None:
             # Until the engine's data is located, a reclaim could run for the wrong disk.
             await self._read(tasks, disks, UNRESPONSIVE_SECONDS)
+        if self._storage.adopt_data_root():
+            await self._read(tasks, self._storage.list_filesystem_probes())
+            disks = self._storage.renew_disk_query(now, self._get_rules())
 
         # 2. Read signals and usage together, so that they add up even if the listing was slow.
         before = self._usage.memory_bytes

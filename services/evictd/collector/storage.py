@@ -17,6 +17,7 @@ from evictd.collector.sources.workloads import MeasuredWorkload
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.signals import filesystems
+from evictd.core.signals.data_disks import mount_point_of
 from evictd.core.signals.filesystems import detect_layout
 from evictd.core.time import Now
 from evictd.core.workloads.identity import is_unnamed_job
@@ -47,11 +48,11 @@ class Storage:
         self._on_scan = on_scan
         self._proc = Path(sources.proc_path)
 
-        # Each path has its own probe, so that a hung mount does not block the others.
-        self._paths = filesystems.filesystem_paths(sources.file_systems)
-        self._filesystems = {
-            path: self._create_filesystem_probe(path) for path in self._paths.values()
-        }
+        self._sources = sources
+        self._imagefs_point: str | None = None
+        self._paths: dict[str, str] = {}
+        self._filesystems: dict[str, Probe[FileSystem]] = {}
+        self._locate_filesystems()
         self._mounts = probes.create(
             "mounts", lambda: disk.mounted_devices(self._paths, self._proc)
         )
@@ -99,13 +100,32 @@ class Storage:
         devices = self._find_devices()
         if devices.keys() < self._paths.keys():
             return []
+        listings = self._listings
         enforced = frozenset() if rules is None else rules.enforced_disks
-        self._disk_query = build_query(self._listings.workloads, devices, enforced)
+        self._disk_query = build_query(listings.workloads, devices, enforced, listings.data_root)
 
         taken = self._data_disks.taken
         is_old = taken is None or now.boot_seconds - taken.boot_seconds >= SCAN_INTERVAL_SECONDS
         is_due = is_old or self._is_disk_query_new() or self.get_data_disks().watched
         return [self._data_disks] if is_due else []
+
+    def adopt_data_root(self) -> bool:
+        """Make the disk of the engine's data root imagefs, and return whether that has changed.
+
+        It stays a data disk if the operator has named another imagefs, or has given it a threshold.
+        """
+        self._data_disks.consume()
+        found = self.get_data_disks()
+        name = found.data_root_on
+        if self._sources.file_systems.imagefs or name is None or name not in found.watched:
+            return False
+        point = mount_point_of(name)
+        if point == self._imagefs_point or point in found.query.enforced:
+            return False
+
+        self._imagefs_point = point
+        self._locate_filesystems()
+        return True
 
     def collect(self, now: Now) -> Signals:
         """Merge the latest readings by signal name. Unreadable disks are left out."""
@@ -131,6 +151,7 @@ class Storage:
             data_disks=tuple(found.watched),
             layers_on=found.layers_on,
             logs_on=found.logs_on,
+            imagefs_mount_point=self._imagefs_point,
         )
 
     def get_data_disks(self) -> DataDisks:
@@ -166,6 +187,14 @@ class Storage:
             pods.append(pod if parts == known_parts else disk.with_storage(item.pod, disk_usage))
             self._with_storage[item.pod.uid] = parts, pods[-1]
         return pods
+
+    def _locate_filesystems(self) -> None:
+        """Give each path its own probe, so that a hung mount does not block the others."""
+        layout = Layout(imagefs_mount_point=self._imagefs_point)
+        self._paths = filesystems.filesystem_paths(self._sources, layout)
+        for path in self._paths.values():
+            if path not in self._filesystems:
+                self._filesystems[path] = self._create_filesystem_probe(path)
 
     def _is_disk_query_new(self) -> bool:
         return self._disk_query != self.get_data_disks().query

@@ -147,6 +147,7 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
             None if information is None or not monitors_host else information.docker_root_dir,
             layer,
             rules.enforced_disks,
+            (item.device for item in config_probe.filesystems if item.is_enforced),
         ),
         clock=host.probe_clock(state_directory_of(configuration)),
         protection=ProtectionFacts(
@@ -215,7 +216,6 @@ def run_checks(facts: InstallationFacts) -> Iterator[Finding]:
     if facts.kubernetes is None:
         yield from disks.check_filesystems(facts.config.filesystems)
         yield from disks.check_unwatched(facts.config.unwatched_disks, facts.config.excluded_disks)
-        yield from disks.check_zfs(facts.config.filesystems)
         yield from disks.check_image_storage(facts.images)
     yield from host_checks.check_clock(facts.clock)
     yield from broker.check_broker(facts.broker)

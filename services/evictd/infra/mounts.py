@@ -26,6 +26,7 @@ class Mount(Struct, frozen=True, kw_only=True):
     read_only: bool
     root: str = "/"
     kind: str = ""
+    zfs_pool: str = ""
 
     @property
     def is_local(self) -> bool:
@@ -42,6 +43,7 @@ class MountEntry(Struct, frozen=True, kw_only=True):
     point: str
     mount_options: str
     kind: str
+    source: str
     file_system_options: str
 
     @property
@@ -66,6 +68,7 @@ def parse_mountinfo(text: str | None) -> Iterator[MountEntry]:
                 point=_unescape(words[4]),
                 mount_options="".join(words[5:6]),
                 kind=line.partition(" - ")[2].partition(" ")[0],
+                source=words[-2],
                 file_system_options=words[-1],
             )
 
@@ -79,6 +82,7 @@ def parse_mounts(mountinfo: str) -> Mapping[str, Mount]:
             read_only=entry.file_system_options.partition(",")[0] == "ro",
             root=entry.root,
             kind=entry.kind,
+            zfs_pool=entry.source.partition("/")[0] if entry.kind == "zfs" else "",
         )
         for entry in parse_mountinfo(mountinfo)
     }

@@ -152,6 +152,8 @@ class Listing(Struct, frozen=True, kw_only=True):
     workload has ended. None if the runtime cannot tell which are missing."""
     unread_labels: Diagnosis | None = None
     """Why some labels cannot be read, as on a Swarm worker node. It is also among `problems`."""
+    data_root: str | None = None
+    """The host's directory with the engine's data."""
 
 
 class ChangeKind(StrEnum):

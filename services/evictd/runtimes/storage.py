@@ -38,6 +38,14 @@ class Retention(Struct, frozen=True, kw_only=True):
     has_log_rotation: bool = False
 
 
+class DeliberateImage(Struct, frozen=True, kw_only=True):
+    """An untagged image that reclaim keeps because of its `origin`, such as `commit`."""
+
+    id: str
+    origin: str
+    size: int
+
+
 class CleanupPolicy(Struct, frozen=True, kw_only=True):
     """The `enabled` reclaim steps, and each container's `retention` by its name in the engine."""
 
@@ -46,6 +54,8 @@ class CleanupPolicy(Struct, frozen=True, kw_only=True):
     retention: Mapping[str, Retention] = {}
     held_images: int = 0
     """The number of images that only exited containers use, which keeps them from any cleanup."""
+    deliberate_images: tuple[DeliberateImage, ...] | None = ()
+    """None if the engine did not list its images."""
 
 
 class EngineStorage(Struct, frozen=True, kw_only=True):

@@ -22,7 +22,13 @@ from tests.lab.small_disk import FAULTS, SmallDisk, create_image
 from tests.rigs.images.registry import build_layer
 
 from lab.compose_stack import WORKERS, ComposeStack
-from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, DockerEngine, make_engine
+from lab.docker_engine import (
+    AS_BUILT,
+    ENGINE_SCRIPT,
+    PREPARATION_SECONDS,
+    DockerEngine,
+    make_engine,
+)
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -75,7 +81,7 @@ def test_stack_starts_as_soon_as_the_engine_can_and_reclaims_images(
     with run_with_workloads(engine, tmp_path_factory) as stack:
         stack.compose("stop")
         (tmp_path / "layer.tar").write_bytes(build_layer(IMAGE_BYTES))
-        dangling = engine.docker("import", str(tmp_path / "layer.tar")).strip()
+        dangling = engine.docker("import", AS_BUILT, str(tmp_path / "layer.tar")).strip()
         disk.break_with("space")
         filler = disk.files / "filler/large"
         try:

@@ -27,7 +27,7 @@ from tests.rigs.images.host import connect
 from tests.rigs.images.registry import build_layer
 
 from lab.compose_stack import build_stack
-from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
+from lab.docker_engine import AS_BUILT, ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 
 __all__ = ["expected_errors", "forbid_blocking_calls", "page"]
 
@@ -141,7 +141,7 @@ def leave_free(directory, size):
 @pytest.fixture
 def has_dangling_image(engine, tmp_path):
     (tmp_path / "layer.tar").write_bytes(build_layer(5 * MIB))
-    image = engine.docker("import", str(tmp_path / "layer.tar")).strip()
+    image = engine.docker("import", AS_BUILT, str(tmp_path / "layer.tar")).strip()
     list_images = partial(engine.docker, "images", "--all", "--quiet", "--no-trunc")
 
     def is_listed():

@@ -253,6 +253,38 @@ def test_replaced_images_go_in_the_first_reclaim_after_a_build(
     assert [find_id(host, name) for name in names] == releases[1]
 
 
+@pytest.mark.parametrize("store", STORES)
+def test_only_leftovers_are_removed_from_an_old_pile(host: Host, registry: Registry) -> None:
+    def commit(name: str, *command: str) -> str:
+        host.docker("run", "--network=none", f"--name={name}", "shell", *command)
+        image = host.docker("commit", name).split()[-1]
+        host.docker("rm", name)
+        return find_id(host, image)
+
+    pinned = f"{registry.address}/db@{registry.publish('db', SIZE)}"
+    host.docker("pull", pinned)
+    kept = [
+        commit("snapshot", "sh", "-c", "echo 1 > /data"),
+        commit("like-a-step", "/bin/sh", "-c", "echo 2 > /data"),
+        find_id(host, host.docker("import", str(host.directory / "shell.tar")).split()[-1]),
+    ]
+
+    registry.publish("1", SIZE)
+    host.docker("pull", f"{registry.address}/web:1")
+    leftovers = [find_id(host, f"{registry.address}/web:1")]
+    registry.publish("1", SIZE)
+    host.docker("pull", f"{registry.address}/web:1")
+    context = write_context(host, registry, "app")
+    leftovers.append(find_id(host, build_legacy(host, context, "--target=first").split()[-1]))
+
+    with under_pressure(host, danglingImages={"gracePeriod": "0s"}) as node:
+        for image in leftovers:
+            until(f"{image} is removed", lambda: not find_id(host, image), WAIT_SECONDS, 1)  # noqa: B023
+        wait_for_removal(host, replace_image(host))
+        node.until("they are listed", lambda: kept[0][:19] in node.call("get", "disk").stdout)
+    assert all(find_id(host, image) for image in (*kept, pinned))
+
+
 @DOCKER_ONLY
 def test_slow_load_succeeds_and_its_untagged_image_stays(host: Host) -> None:
     for name in ("named", "unnamed"):
@@ -274,9 +306,7 @@ def test_slow_load_succeeds_and_its_untagged_image_stays(host: Host) -> None:
 
 
 @DOCKER_ONLY
-def test_compose_up_keeps_images_that_have_no_container_yet(
-    host: Host, registry: Registry, store: str
-) -> None:
+def test_compose_up_keeps_images_that_have_no_container_yet(host: Host, registry: Registry) -> None:
     pinned = f"{registry.address}/db@{registry.publish('db', SIZE)}"
     registry.publish("web", SIZE)
     contexts = {"built": "", "late": RUN_STEP}
@@ -299,8 +329,8 @@ def test_compose_up_keeps_images_that_have_no_container_yet(
         run_stalled(host, registry, [up], lambda: registry.stalled)
         assert len(host.docker(*compose, "ps", "--all", "--quiet").split()) == len(sources)
         host.docker(*compose, "down")
-        wait_for_removal(host, pinned if store == "classic" else replace_image(host))
-        assert bool(find_id(host, pinned)) == (store == "containerd")  # where it is not dangling
+        wait_for_removal(host, replace_image(host))
+        assert find_id(host, pinned)
 
 
 @DOCKER_ONLY

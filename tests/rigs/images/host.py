@@ -12,7 +12,7 @@ from tests.lab.podman.service import podman_service
 from tests.rigs.images.registry import Registry, build_layer
 
 from evictd.core.disk.image_gc import usage_percent
-from lab.docker_engine import DockerEngine, make_engine
+from lab.docker_engine import AS_BUILT, DockerEngine, make_engine
 from lab.node import Node
 
 STORES = ("classic", "containerd", "podman")
@@ -40,7 +40,7 @@ class Host:
     def load(self, size: int, *name: str) -> None:
         """Import an image, which no registry has."""
         (self.directory / "layer.tar").write_bytes(build_layer(size))
-        self.docker("import", str(self.directory / "layer.tar"), *name)
+        self.docker("import", AS_BUILT, str(self.directory / "layer.tar"), *name)
 
     def start(self, name: str, image: str) -> None:
         """Run a workload that evictd may evict."""

@@ -133,6 +133,7 @@ class StubRuntime:
 
     def __init__(self, name: str = "stub") -> None:
         self.name = name
+        self.data_root: str | None = None
         self.workloads: tuple[Workload, ...] = ()
         self.problems: tuple[str, ...] = ()
         self.complete = True
@@ -149,7 +150,12 @@ class StubRuntime:
             await anyio.sleep(self.takes_seconds)
         if self.error is not None:
             raise self.error
-        return Listing(workloads=self.workloads, complete=self.complete, problems=self.problems)
+        return Listing(
+            workloads=self.workloads,
+            complete=self.complete,
+            problems=self.problems,
+            data_root=self.data_root,
+        )
 
     async def watch(self) -> AsyncIterator[Change]:
         for seconds in self.hints_after_seconds:

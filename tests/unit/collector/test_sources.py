@@ -15,7 +15,7 @@ from evictd.core.signals import filesystems
 from evictd.core.signals.filesystems import detect_layout
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.cgroup.mounts import locate
-from evictd_schemas.sources import FileSystemSources
+from evictd_schemas.sources import FileSystemSources, Sources
 
 FIXTURES = Path(__file__).parents[2] / "fixtures"
 MIB = 1 << 20
@@ -137,8 +137,8 @@ def test_layout_has_an_error_until_all_devices_are_known() -> None:
 
 
 def test_imagefs_defaults_to_nodefs_and_containerfs_to_imagefs() -> None:
-    assert set(filesystems.filesystem_paths(FileSystemSources()).values()) == {"/"}
-    paths = filesystems.filesystem_paths(FileSystemSources(imagefs="/images"))
+    assert set(filesystems.filesystem_paths(Sources()).values()) == {"/"}
+    paths = filesystems.filesystem_paths(Sources(file_systems=FileSystemSources(imagefs="/images")))
     assert (paths["nodefs"], paths["containerfs"]) == ("/", "/images")
 
 

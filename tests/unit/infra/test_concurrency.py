@@ -12,6 +12,7 @@ from evictd.infra.concurrency import in_thread
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.responder.builtin import disk_reclaim
 from evictd.responder.builtin.disk_reclaim import Disks
+from evictd_schemas.sources import Sources
 
 
 class ThreadLimit:
@@ -70,7 +71,7 @@ async def test_disk_measurement_recovers_once_threads_are_available(
 ) -> None:
     monkeypatch.setattr(disk_reclaim, "MEASURE_SECONDS", 0.05)
     limit = ThreadLimit(monkeypatch, refusals=float("inf"))
-    disks = Disks({"nodefs": "/"})
+    disks = Disks(Sources())
     assert await disks.free_space("nodefs.available") is None
     limit.refusals = 0
     monkeypatch.setattr(disk_reclaim, "MEASURE_SECONDS", 10)

@@ -11,6 +11,8 @@ from evictd.core.protocol.orders import (
     TRUNCATE_LOGS,
     UNUSED_IMAGES,
 )
+from evictd.core.signals.names import IMAGEFS_AVAILABLE
+from evictd.core.signals.quantities import format_rounded
 from evictd.core.text.formatting import quote_for_shell
 from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.runtimes.storage import CleanupPolicy, EngineStorage, Retention
@@ -18,6 +20,7 @@ from evictd_schemas import DiskItem
 
 TEXT_LOGS = ("-json.log", "/ctr.log")
 """The endings of the text logs of Docker and Podman."""
+LISTED_IMAGES_MAX = 10
 NOT_INSPECTED = "the container has not been inspected"
 UNKNOWN = Retention(container=NOT_INSPECTED, log=NOT_INSPECTED)
 
@@ -79,11 +82,28 @@ def _choose_for_images(engine: str, policy: CleanupPolicy) -> tuple[str, str]:
             "remove the containers that you need for neither a rollback nor a restore"
         )
         return f"{held}; {remedy}", engine and f"{engine} ps --all --filter status=exited"
-    may_prune = DANGLING_IMAGES in policy.enabled and not policy.has_kept_images
+    would_lose_images = policy.has_kept_images or policy.deliberate_images != ()
+    may_prune = DANGLING_IMAGES in policy.enabled and not would_lose_images
     if may_prune and UNUSED_IMAGES not in policy.enabled:
         remedy += ", or prune untagged images while no pull or build runs"
         return remedy, engine and f"{engine} image prune"
     return f"{remedy}; check which are needed", engine and f"{engine} image ls"
+
+
+def describe_deliberate_images(storage: EngineStorage) -> str | None:
+    """Name the untagged images that reclaim keeps, or return None if there are none."""
+    if not (images := storage.cleanup.deliberate_images):
+        return None
+    names = [
+        f"{image.id} ({image.origin}, {format_rounded(IMAGEFS_AVAILABLE, image.size)})"
+        for image in images[:LISTED_IMAGES_MAX]
+    ]
+    if omitted := len(images) - len(names):
+        names.append(f"{omitted} smaller ones")
+    return (
+        f"cleanup keeps these untagged images, which were made on purpose: {', '.join(names)}; "
+        f"`{storage.product} rmi ID` deletes one"
+    )
 
 
 def _choose_for_build_cache(engine: str, policy: CleanupPolicy) -> tuple[str, str]:

@@ -38,16 +38,19 @@ class DiskQuery(Struct, frozen=True, kw_only=True):
     enforced: frozenset[str] = frozenset()
     layer: str | None = None
     logs: str | None = None
+    data_root: str | None = None
 
 
 def build_query(
-    workloads: Sequence[Workload], devices: Mapping[str, str], enforced: frozenset[str]
+    workloads: Sequence[Workload],
+    devices: Mapping[str, str],
+    enforced: frozenset[str],
+    data_root: str | None,
 ) -> DiskQuery:
     """Collect the host paths that the workloads write to."""
     locations = [workload.whereabouts for workload in workloads]
     layer = next((one.writable_layer for one in locations if one.writable_layer), None)
     log_file = next((one.log_file for one in locations if one.log_file), None)
-    data_root = next((one.data_root for one in locations if one.data_root), None)
 
     return DiskQuery(
         devices=devices,
@@ -55,6 +58,7 @@ def build_query(
         enforced=enforced,
         layer=layer,
         logs=log_file or data_root,
+        data_root=data_root,
     )
 
 
@@ -69,6 +73,7 @@ class DataDisks(Struct, frozen=True, kw_only=True):
     unwatched: Mapping[str, str] = {}
     layers_on: str | None = None
     logs_on: str | None = None
+    data_root_on: str | None = None
 
 
 class DataDiskReader:
@@ -108,9 +113,10 @@ class DataDiskReader:
         table = _MountTable(self._root, mounts, query.devices, known)
         layers = table.find(query.layer) if query.layer else None
         logs = table.find(query.logs) if query.logs else None
+        data_root = table.find(query.data_root) if query.data_root else None
 
         used = [table.points.get(point) for point in known]
-        used += (layers, logs)
+        used += (layers, logs, data_root)
         for source in sorted(query.mounts):
             used += (table.find(source), *table.list_nested(source))
         disks = {table.name_point(mount): mount for mount in used if mount is not None}
@@ -140,6 +146,7 @@ class DataDiskReader:
             unwatched=unwatched,
             layers_on=table.name(layers) if layers else self._found.layers_on,
             logs_on=table.name(logs) if logs else self._found.logs_on,
+            data_root_on=table.name(data_root) if data_root else None,
         )
 
 

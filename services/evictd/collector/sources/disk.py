@@ -5,6 +5,7 @@ subvolumes that share space. Workload usage covers the writable layer and logs. 
 directories and is slow, so the results carry their own timestamp.
 """
 
+import math
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
@@ -12,7 +13,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from evictd.collector.sources import kernel_files
+from evictd.collector.sources import kernel_files, zfs
 from evictd.collector.sources.kernel_files import read_mounts
 from evictd.collector.sources.tree_walk import BLOCK_BYTES
 from evictd.core import structs
@@ -45,6 +46,8 @@ class FileSystem(Struct, frozen=True, kw_only=True):
     read_only: bool = False
     device_number: int | None = None
     """The directory's `st_dev`, which changes if another file system is mounted there."""
+    dataset_bytes: int | None = None
+    """On ZFS, the dataset's own size when `capacity_bytes`, that of its pool, was measured."""
 
 
 def read(
@@ -70,16 +73,21 @@ def read(
     except ValueError as error:  # invalid path
         raise HostError(f"{directory!r}: {error}") from error
     capacity_bytes = stats.f_blocks * stats.f_frsize
+    available_bytes = min(stats.f_bavail, stats.f_blocks) * stats.f_frsize
     is_mount_read_only = stats.f_flag & os.ST_RDONLY
-    if (
-        previous is None
-        or previous.read_only
-        or previous.device_number != number
-        or is_mount_read_only
-    ):
-        mount = find_mount(mounts or read_mounts(proc), os.path.realpath(directory))
+
+    if previous is None or is_mount_read_only or _is_outdated(previous, number, capacity_bytes):
+        mounts = mounts or read_mounts(proc)
+        mount = find_mount(mounts, os.path.realpath(directory))
+        dataset_bytes = None
+        if mount is not None and mount.zfs_pool:
+            dataset_bytes = capacity_bytes
+            capacity_bytes += zfs.measure_other_datasets(mount, available_bytes, mounts)
     else:
         mount = Mount(device=previous.device, read_only=False)
+        if (dataset_bytes := previous.dataset_bytes) is not None:
+            capacity_bytes = max(capacity_bytes, previous.capacity_bytes)
+
     read_only = mount is not None and mount.read_only
     if capacity_bytes <= 0 and not read_only:
         raise HostError(f"{directory} is on a file system with zero capacity")
@@ -90,12 +98,21 @@ def read(
         device=f"{os.major(number)}:{os.minor(number)}" if mount is None else mount.device,
         read_only=read_only,
         device_number=number,
-        available_bytes=min(stats.f_bavail, stats.f_blocks) * stats.f_frsize,
+        dataset_bytes=dataset_bytes,
+        available_bytes=available_bytes,
         capacity_bytes=capacity_bytes,
         reserved_bytes=max(0, min(stats.f_bfree, stats.f_blocks) - stats.f_bavail) * stats.f_frsize,
         inodes_free=min(stats.f_ffree, stats.f_files),
         inodes=stats.f_files,
     )
+
+
+def _is_outdated(previous: FileSystem, device_number: int, size_bytes: int) -> bool:
+    """Return whether the mount, or the usage of a ZFS pool's other datasets, may have changed."""
+    has_pool_changed = previous.dataset_bytes is not None and not math.isclose(
+        previous.dataset_bytes, size_bytes, rel_tol=zfs.FREE_SPACE_TOLERANCE
+    )
+    return previous.read_only or previous.device_number != device_number or has_pool_changed
 
 
 def mounted_devices(paths: Mapping[str, str], proc: Path) -> dict[str, str]:

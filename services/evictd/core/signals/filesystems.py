@@ -24,7 +24,7 @@ from evictd.core.signals.names import (
 )
 from evictd.core.signals.thresholds import Threshold
 from evictd_schemas import Layout
-from evictd_schemas.sources import FileSystemSources
+from evictd_schemas.sources import Sources
 
 NODEFS = "nodefs"
 IMAGEFS = "imagefs"
@@ -36,9 +36,16 @@ IMAGEFS_SIGNALS = (IMAGEFS_AVAILABLE, IMAGEFS_INODES_FREE)
 CONTAINERFS_SIGNALS = (CONTAINERFS_AVAILABLE, CONTAINERFS_INODES_FREE)
 
 
-def filesystem_paths(settings: FileSystemSources) -> dict[str, str]:
-    """Map each filesystem name to its path. imagefs defaults to nodefs, containerfs to imagefs."""
-    imagefs = settings.imagefs or settings.nodefs
+def filesystem_paths(sources: Sources, layout: Layout | None = None) -> dict[str, str]:
+    """Map each filesystem name to its path.
+
+    imagefs defaults to the disk of the engine's data root, or else to nodefs. containerfs defaults
+    to imagefs.
+    """
+    settings = sources.file_systems
+    point = layout and layout.imagefs_mount_point
+    default = sources.root_path.rstrip("/") + point if point else settings.nodefs
+    imagefs = settings.imagefs or default
     return {
         NODEFS: settings.nodefs,
         IMAGEFS: imagefs,

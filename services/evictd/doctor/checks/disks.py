@@ -195,8 +195,6 @@ class FileSystemFacts(Struct, frozen=True, kw_only=True):
     inodes: SignalReading | None = None
     met: tuple[str, ...] = ()
     read_only: bool = False
-    kind: str = ""
-    """The type of the file system."""
     is_enforced: bool = True
     """False for a data disk without a threshold."""
 
@@ -267,21 +265,6 @@ def check_unwatched(reasons: Mapping[str, str], excluded: Iterable[str]) -> Iter
                 f"{entry} in sources.fileSystems.exclude has no effect",
                 remedy="list the mount point of a data disk that has no threshold",
             )
-
-
-def check_zfs(every: Iterable[FileSystemFacts]) -> Iterator[Finding]:
-    """State the limits on ZFS, whose datasets share the free space of their pool."""
-    if datasets := [facts for facts in every if facts.kind == "zfs"]:
-        signal = signals_of(datasets[0].names[0])[0]
-        yield note(
-            "ZFS",
-            f"each dataset counts as a separate disk: {', '.join(one.place for one in datasets)}",
-            means="a dataset's capacity is its own data plus the pool's free space, so a "
-            "percentage is met too late; a writer in another dataset is not blamed; and a "
-            "workload that loses its share of the ARC does not show as starved",
-            remedy="use an absolute threshold of about a tenth of the pool, such as "
-            f'`thresholds: [{{name: pool-low, signal: "{signal}", below: 20Gi}}]`',
-        )
 
 
 def _report_read_only(check: str, facts: FileSystemFacts) -> Finding:

@@ -302,6 +302,12 @@ REQUIRED_ENDPOINTS = {
         variables=("IMAGES=1",),
         expression="images/.+/json",
     ),
+    "GET /images/{id}/history": EndpointRequirement(
+        impact="the legacy builder's leftovers cannot be told from commits, so they are kept",
+        variables=("IMAGES=1",),
+        expression="images/.+/history",
+        when_acting=True,
+    ),
     "GET /images/json": EndpointRequirement(
         impact="unused images cannot be found",
         variables=("IMAGES=1",),

@@ -184,6 +184,7 @@ class _Prober:
             "/containers/{id}/stats", f"/containers/{NONEXISTENT_ID}/stats?stream=false"
         )
         await self._get("/images/{id}/json", f"/images/{NONEXISTENT_DIGEST}/json")
+        await self._get("/images/{id}/history", f"/images/{NONEXISTENT_DIGEST}/history")
         await self._get("/images/json", "/images/json")
         await self._get("/events", PAST_EVENTS)
         for action in ("stop", "start"):

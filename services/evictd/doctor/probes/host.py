@@ -131,17 +131,22 @@ def filesystem_type(mountinfo: str, path: str) -> str:
 
 
 def probe_image_storage(
-    sources: Sources, data_root: str | None, layer: str | None = None, enforced: Iterable[str] = ()
+    sources: Sources,
+    data_root: str | None,
+    layer: str | None = None,
+    enforced: Iterable[str] = (),
+    watched: Iterable[str | None] = (),
 ) -> ImageFacts:
     """Find the devices that contain the engine's data and the monitored file systems.
 
     `data_root` is the directory reported by the engine, which may be on another host. `layer` is
     the host path of any container's writable layer (the overlay's `upperdir`). `enforced` has the
-    mount points of the data disks with a threshold.
+    mount points of the data disks with a threshold, and `watched` the devices that a sample
+    found to have one.
     """
     settings = sources.file_systems
     mounts = try_read_text(Path(sources.proc_path) / "self/mountinfo") or ""
-    containerfs = filesystem_paths(settings)[CONTAINERFS]
+    containerfs = filesystem_paths(sources)[CONTAINERFS]
     return ImageFacts(
         data_root=data_root,
         data_device=_host_device(sources, mounts, data_root),
@@ -154,6 +159,7 @@ def probe_image_storage(
         containerfs_device=_device(mounts, containerfs),
         other_devices=(
             _device(mounts, settings.imagefs),
+            *watched,
             *(
                 disk.find_device(mounts, sources.root_path.rstrip("/") + point)
                 for point in enforced
@@ -186,7 +192,7 @@ def probe_filesystems(
     sources: Sources, observation: Observation, thresholds: Collection[ThresholdRow]
 ) -> Iterator[FileSystemFacts]:
     """Yield the free space, free inodes and met thresholds of each monitored directory."""
-    directories = filesystem_paths(sources.file_systems)
+    directories = filesystem_paths(sources, observation.layout)
     for name in observation.layout.data_disks if observation.layout else ():
         directories[name] = path_for_signal({}, name, sources.root_path) or ""
     devices = disk.mounted_devices(directories, Path(sources.proc_path))
@@ -206,7 +212,6 @@ def probe_filesystems(
             inodes=observation.signals.get(f"{names[0]}.inodesFree"),
             met=tuple(row.text for row in met if row.signals[0].startswith(prefixes)),
             read_only=mount is not None and mount.read_only,
-            kind="" if mount is None else mount.kind,
             is_enforced=not point or any(signal.startswith(prefixes[0]) for signal in signals),
         )
 

@@ -9,7 +9,7 @@ is about to fill.
 """
 
 import os
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from functools import partial
 
@@ -19,14 +19,15 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.errors import HostError
 from evictd.core.protocol.orders import TAKEN_NAMES_MAX, TRUNCATE_LOGS
-from evictd.core.signals.filesystems import path_for_signal
+from evictd.core.signals.filesystems import filesystem_paths, path_for_signal
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import AMOUNT_MAX
 from evictd.core.text.reclaim_descriptions import drop_unhelpful_advice
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.responder.builtin.policy import orders
 from evictd.runtimes import Runtime, SpaceReclaimer
-from evictd_schemas import Number, Order, StepOutcome
+from evictd_schemas import Layout, Number, Order, StepOutcome
+from evictd_schemas.sources import Sources
 
 MEASURE_SECONDS = 2.0
 """Timeout for `statvfs`. After it, free space is unknown and the blocked thread is abandoned."""
@@ -67,20 +68,22 @@ class FreeSpace(Struct, frozen=True, kw_only=True):
 
 
 class Disks:
-    """Measures free space at the configured directories, and on data disks below `root`."""
+    """Measures free space on the disks that the collector watches. Without `sources`, on none."""
 
-    def __init__(
-        self, paths: Mapping[str, str], run_blocking: RunBlocking = in_thread, root: str = "/"
-    ) -> None:
-        self._root = root
-        self._paths = dict(paths)
+    def __init__(self, sources: Sources | None, run_blocking: RunBlocking = in_thread) -> None:
+        self.layout = Layout()
+        """The latest observed layout, which says where the images are."""
+        self._sources = sources
         self._run_blocking = run_blocking
         self._in_progress: set[str] = set()
         """Paths with a `statvfs` call still in progress."""
 
     async def free_space(self, signal: str | None) -> FreeSpace | None:
         """Return the free space on the signal's filesystem, or None if it cannot be measured."""
-        path = path_for_signal(self._paths, signal or "", self._root)
+        if self._sources is None:
+            return None
+        paths = filesystem_paths(self._sources, self.layout)
+        path = path_for_signal(paths, signal or "", self._sources.root_path)
         if path is None or path in self._in_progress:
             return None
         with anyio.move_on_after(MEASURE_SECONDS), suppress(HostError):

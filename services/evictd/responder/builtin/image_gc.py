@@ -23,7 +23,7 @@ from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.disk_reclaim import Disks, FreeSpace, ReclaimExecutor
 from evictd.responder.builtin.hold_file import WHOLE_NODE, HoldFile
-from evictd_schemas import Layout, Order, StepOutcome
+from evictd_schemas import Order, StepOutcome
 from evictd_schemas.topics import Role
 
 STEPS = (DANGLING_IMAGES, BUILD_CACHE, UNUSED_IMAGES)
@@ -55,8 +55,6 @@ class ImageGarbageCollector:
         self._reported: list[tuple[str | None, set[str]]] | None = None
         """The last errors and reasons for keeping images, which are not reported again."""
         self._reloaded = asyncio.Event()
-        self.layout = Layout()
-        """The latest observed layout, which says where the images are."""
 
     def on_reload(self) -> None:
         """Try the new settings without waiting for a back-off to end."""
@@ -75,7 +73,7 @@ class ImageGarbageCollector:
             if settings != (rules.mode, rules.image_gc):
                 settings = (rules.mode, rules.image_gc)
                 tried_percent, self._reported = 0, None
-            signal, _ = signals_of(find_image_disk(self.layout))
+            signal, _ = signals_of(find_image_disk(self._disks.layout))
             is_enforced = mount_point_of(signal) in (None, *rules.enforced_disks)
             if (policy := rules.image_gc) is None or not is_enforced:
                 continue

@@ -215,7 +215,7 @@ class DefaultResponder:
         self._hold_file = HoldFile(hold_file, context.run_blocking, context.clock)
         self.reattacher = NetworkReattacher(context, self.executor)
         self.unavailable = UnavailableWorkloads(self.publisher.published)
-        disks = disks or Disks({})
+        self._disks = disks = disks or Disks(None)
         self.reclaimer = ReclaimExecutor(
             runtimes, disks, self.unavailable.runtime_ids, self.unavailable.list_stopped_for_disk
         )
@@ -403,7 +403,7 @@ class DefaultResponder:
             }
             self._steering.observe(observation)
             self._process_stops.observe(observation)
-            self._image_gc.layout = observation.layout or self._image_gc.layout
+            self._disks.layout = observation.layout or self._disks.layout
             self.order_tasks.boot_id = observation.boot_id
             if self._tasks is not None:
                 self.runtime_tasks.observe(observation.pods, self._tasks)

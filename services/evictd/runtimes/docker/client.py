@@ -21,6 +21,7 @@ from evictd.core.errors import PeerError
 from evictd.core.workloads.pods import UNKNOWN_GRACE_SECONDS_MAX
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.infra.slow_read import SlowRead
+from evictd.runtimes.docker.image_history import HistoryEntry, ImageCommand, LastStep
 from evictd.runtimes.docker.models import (
     CacheRecord,
     ContainerDetails,
@@ -165,6 +166,19 @@ class Engine:
 
         return await self._fetch_optional(f"image {image_id[:19]}", INSPECT_SECONDS, Image, request)
 
+    async def last_image_step(self, image_id: str) -> LastStep:
+        """Read how an image's top layer was made."""
+
+        async def fetch[M](endpoint: str, model: type[M]) -> M:
+            request = partial(self._query_json, f"images/{image_id}/{endpoint}")
+            return await self._fetch(f"image {image_id[:19]}", IMAGES_SECONDS, model, request)
+
+        history = await fetch("history", tuple[HistoryEntry, ...])
+        config = (await fetch("json", ImageCommand)).config
+        last = history[0] if history else HistoryEntry()
+        command = " ".join((config and config.cmd) or ())
+        return LastStep(created_by=last.created_by, comment=last.comment, command=command)
+
     async def task(self, task_id: str) -> SwarmTask | None:
         """Inspect a Swarm task, or return None if it does not exist. Fails on a worker node."""
         request = partial(self._query_json, f"tasks/{task_id}")
@@ -188,15 +202,20 @@ class Engine:
         )
         return samples[0] if samples else None  # empty if the container exits during sampling
 
-    async def stop(self, container_id: str, grace_seconds: int | None) -> None:
+    async def stop(
+        self,
+        container_id: str,
+        grace_seconds: int | None,
+        own_grace_seconds: int = UNKNOWN_GRACE_SECONDS_MAX,
+    ) -> None:
         """Send the container's stop signal, then SIGKILL after the grace period, and wait for exit.
 
-        If `grace_seconds` is None, the engine uses its own default.
+        If `grace_seconds` is None, the engine chooses it, and may take `own_grace_seconds`.
         """
         is_pooled = self._stops < POOLED_STOPS_MAX
         client = self._get_client() if is_pooled else self._create_client()
         container = client.containers.container(container_id)
-        wait_seconds = UNKNOWN_GRACE_SECONDS_MAX if grace_seconds is None else grace_seconds
+        wait_seconds = own_grace_seconds if grace_seconds is None else grace_seconds
 
         async def request() -> None:
             await container.stop(t=grace_seconds, timeout=None)

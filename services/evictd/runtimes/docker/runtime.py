@@ -37,6 +37,7 @@ from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.networks import SharedNetworks
 from evictd.runtimes.docker.paths import DockerPaths
 from evictd.runtimes.docker.proxies import find_proxies
+from evictd.runtimes.docker.reclaim import deliberate_images
 from evictd.runtimes.docker.reclaim.image_usage_file import ImageUsageStore
 from evictd.runtimes.docker.reclaim.reclaimer import EngineReclaimer
 from evictd.runtimes.docker.reclaim.retention import RetentionReader
@@ -88,7 +89,7 @@ class DockerRuntime:
     - `systemd`: stops containers that run under a unit. If None, those are protected.
     - `paths`: locations of the host's kernel file systems.
     - `reclaims`: the opt-in reclaim steps.
-    - `image_memory`: the file that stores image usage.
+    - `image_memory`: the file that stores image usage. Pins are stored beside it.
     """
 
     def __init__(
@@ -130,6 +131,7 @@ class DockerRuntime:
             ImageUsageStore(image_memory, paths.proc, run_blocking),
             run_blocking,
             host_root=paths.root,
+            pins_file=image_memory and image_memory.with_name(deliberate_images.FILE_NAME),
         )
         self._settings_for = settings_for
         self._statistics = StatsReader(engine=engine)
@@ -143,7 +145,9 @@ class DockerRuntime:
 
     async def list(self) -> Listing:
         """List all running containers as workloads."""
-        return await self._discovery.list()
+        listing = await self._discovery.list()
+        data_root = (await self._cache.information()).docker_root_dir
+        return structs.replace(listing, data_root=data_root or None)
 
     def drop_cached_settings(self) -> None:
         """Apply the configuration again before the next listing, lookup or direct stop."""

@@ -86,7 +86,7 @@ class StorageReader:
             image_directories=self._list_image_directories(information, containers),
             containers=containers,
             is_complete=len(containers) == len(summaries),
-            cleanup=self._retention.build_policy(summaries),
+            cleanup=await self._retention.build_policy(summaries),
         )
 
     async def measure_storage(self, parts: Set[UsagePart]) -> EngineUsage:

@@ -16,7 +16,6 @@ from evictd.doctor.checks.disks import (
     check_filesystems,
     check_image_storage,
     check_unwatched,
-    check_zfs,
 )
 from evictd.doctor.checks.findings import Severity
 from evictd.doctor.probes.host import probe_filesystems
@@ -119,16 +118,14 @@ def test_thresholds_suggested_for_a_data_disk_can_be_pasted(point: str) -> None:
         place=point,
         space=reading,
         inodes=reading,
-        kind="zfs",
         is_enforced=False,
     )
-    disk, zfs = (*check_filesystems([facts]), *check_zfs([facts]))
+    (disk,) = check_filesystems([facts])
     assert disk.text.startswith(point)
     assert "sources.fileSystems.exclude" in disk.remedy
-    for finding in (disk, zfs):
-        loaded = load_text(finding.remedy.split("`")[1], "pasted")
-        assert not loaded.warnings
-        assert rules_of(loaded.configuration, "edge").enforced_disks == {point}
+    loaded = load_text(disk.remedy.split("`")[1], "pasted")
+    assert not loaded.warnings
+    assert rules_of(loaded.configuration, "edge").enforced_disks == {point}
 
 
 @pytest.mark.parametrize(("others", "state"), [((), Severity.PROBLEM), (("8:2",), Severity.OK)])

@@ -14,7 +14,7 @@ class Disk(Disks):
     """A fake filesystem with adjustable free space."""
 
     def __init__(self, bytes_left: int, inodes_left: int = 0) -> None:
-        super().__init__({}, inline)
+        super().__init__(None, inline)
         self.left = FreeSpace(bytes=bytes_left, inodes=inodes_left)
         self.hidden = False
 

@@ -10,10 +10,13 @@ from tests.waiting import until
 
 from evictd.responder.builtin import disk_reclaim
 from evictd.responder.builtin.disk_reclaim import Disks, FreeSpace, measure_free_space
+from evictd_schemas import Layout
+from evictd_schemas.sources import FileSystemSources, Sources
 
 
 async def test_signal_selects_filesystem(tmp_path: Path) -> None:
-    disks = Disks({"nodefs": str(tmp_path), "imagefs": str(tmp_path / "nowhere")})
+    paths = FileSystemSources(nodefs=str(tmp_path), imagefs=str(tmp_path / "nowhere"))
+    disks = Disks(Sources(file_systems=paths))
     free = await disks.free_space("nodefs.inodesFree")
     assert free is not None
     assert free.bytes > 0
@@ -33,7 +36,7 @@ async def test_hung_filesystem_blocks_only_one_thread(
 
     monkeypatch.setattr(disk_reclaim, "measure_free_space", hang)
     monkeypatch.setattr(disk_reclaim, "MEASURE_SECONDS", 0.1)
-    disks = Disks({"nodefs": "/hung"})
+    disks = Disks(Sources(file_systems=FileSystemSources(nodefs="/hung")))
     assert await disks.free_space("nodefs.available") is None
     await until(lambda: calls)  # The filesystem counts as busy only once the thread runs.
     assert [await disks.free_space("nodefs.available") for _ in range(2)] == [None, None]
@@ -59,3 +62,10 @@ def test_impossibly_large_filesystem_is_unknown(
     assert measure_free_space("/") is None
     stats.f_blocks = 7
     assert measure_free_space("/") == FreeSpace(bytes=5 * 4096, inodes=5, capacity=7 * 4096)
+
+
+async def test_imagefs_follows_the_data_root_that_the_collector_found(tmp_path: Path) -> None:
+    disks = Disks(Sources(file_systems=FileSystemSources(nodefs="/nowhere")))
+    assert await disks.free_space("imagefs.available") is None
+    disks.layout = Layout(imagefs_mount_point=str(tmp_path))
+    assert await disks.free_space("imagefs.available") is not None

@@ -29,6 +29,7 @@ ACTING = (
 """Used in `act` mode to stop and start containers and by the default reclaim steps."""
 OPT_IN_RECLAIM = (
     "GET /images/json",
+    "GET /images/{id}/history",
     "GET /system/df",
     "DELETE /images/{id}",
     "DELETE /containers/{id}",

@@ -19,6 +19,8 @@ class ImageEngine(EngineDouble):
     def __init__(self, socket: Path) -> None:
         super().__init__(socket)
         self.image_listing: list[dict[str, Any]] = []
+        self.histories: dict[str, dict[str, str]] = {}
+        """The last history entry by image ID. Any other image is BuildKit's."""
         self.in_use: set[str] = set()
         self.deleted: list[str] = []
         self.has_legacy_usage = True
@@ -141,6 +143,8 @@ class ImageEngine(EngineDouble):
                 {"ID": "busy", "Size": 7, "InUse": True},
             )
             return {"BuildCache": cache}
+        if words[0] == "images" and words[-1] == "history":
+            return [self.histories.get(words[1], {"Comment": "buildkit.dockerfile.v0"})]
         found = super()._lookup(path, words)
         if words[0] == "images":
             for item in self.image_listing:

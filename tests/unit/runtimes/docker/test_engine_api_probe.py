@@ -54,6 +54,7 @@ async def test_proxy_refusals_are_reported_per_endpoint(double: EngineDouble) ->
     assert [name for name, status in by_endpoint.items() if status == 403] == [
         "GET /info",
         "GET /images/{id}/json",
+        "GET /images/{id}/history",
         "GET /images/json",
         "POST /containers/{id}/stop",
         "POST /containers/{id}/start",

@@ -18,6 +18,7 @@ from evictd.responder.builtin.disk_reclaim import Disks
 from evictd.responder.builtin.hold_file import HoldFile
 from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine
 from evictd.runtimes.settings import DeadContainers, LongLogs, ReclaimOptions, UnusedImages
+from evictd_schemas.sources import Sources
 
 NO_THREAD = "no thread can be started"
 
@@ -115,7 +116,7 @@ async def test_state_hold_and_disk_reads_return_none(tmp_path: Path) -> None:
         )
         is None
     )
-    assert await Disks({"nodefs": "/"}, fail_to_start_thread).free_space("nodefs.available") is None
+    assert await Disks(Sources(), fail_to_start_thread).free_space("nodefs.available") is None
 
 
 def empty_host_paths(directory: Path) -> DockerPaths:

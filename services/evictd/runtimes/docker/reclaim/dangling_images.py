@@ -14,10 +14,12 @@ from evictd.runtimes.docker.client import Engine, is_refused
 from evictd.runtimes.docker.models import EngineInfo, ImageSummary
 from evictd.runtimes.docker.reclaim.image_activity import ImageActivity
 from evictd.runtimes.docker.reclaim.image_names import normalize_id, tags_of
+from evictd.runtimes.docker.reclaim.image_origins import Origin
 from evictd.runtimes.docker.reclaim.image_removal import ID_LENGTH, ImageRemover
 from evictd.runtimes.docker.reclaim.image_selection import ImageFacts, KeepReason, summarize_kept
 from evictd.runtimes.docker.reclaim.step import ReclaimItem, ReclaimStep, SlowSummary, list_pruned
 from evictd.runtimes.docker.reclaim.unused_images import UnusedImagesStep
+from evictd.runtimes.storage import DeliberateImage
 from evictd_schemas import Kept
 
 TAGGING_SECONDS = 1.0
@@ -25,9 +27,10 @@ TAGGING_SECONDS = 1.0
 
 
 class DanglingImagesStep(ReclaimStep):
-    """Removes untagged images that no container, build or deployment needs.
+    """Removes the leftovers of builds and pulls that no container, build or deployment needs.
 
-    If `unusedImages` is enabled, the images that it keeps stay too.
+    If `unusedImages` is enabled, the images that it keeps stay too. Its settings then also decide
+    about images that are pinned by digest, which can be pulled again.
     """
 
     runs_to_completion = True
@@ -78,6 +81,19 @@ class DanglingImagesStep(ReclaimStep):
         tagged = await self._tagged.get() if self._unused is None else ()
         return (*_summarize(self._kept), *tagged)
 
+    async def list_deliberate(self) -> tuple[DeliberateImage, ...]:
+        """List the dangling images that stay because they were made on purpose, largest first."""
+        dangling = {image.id for image in await self._engine.dangling_images()}
+        _, unused = await self._activity.survey() if dangling else (None, [])
+        return tuple(
+            DeliberateImage(id=image.id[:ID_LENGTH], origin=str(origin), size=image.size)
+            for image, origin in sorted(unused, key=lambda item: -item[0].size)
+            if image.id in dangling and self._is_kept_on_purpose(origin)
+        )
+
+    def _is_kept_on_purpose(self, origin: Origin | None) -> bool:
+        return origin is not None and (origin is not Origin.PIN or self._unused is None)
+
     async def _select(self, stopped: Collection[str] | None) -> None:
         """Divide the dangling images that have no container into removable and kept ones."""
         self._removable, self._kept, self.problems = [], [], ()
@@ -89,10 +105,12 @@ class DanglingImagesStep(ReclaimStep):
             reasons = {image.id: why for image, why in (await self._unused.select(stopped)).kept}
         self._remover, unused = await self._activity.survey()
         self.problems = tuple(self._remover.problems.values())
-        for image in unused:
+        for image, origin in unused:
             if image.id not in dangling:
                 continue
-            if image.id in reasons or self._activity.is_held(self._remover.details[image.id]):
+            if self._is_kept_on_purpose(origin):
+                self._kept.append((image, KeepReason.DELIBERATE))
+            elif image.id in reasons or self._activity.is_held(self._remover.details[image.id]):
                 self._kept.append((image, reasons.get(image.id, KeepReason.IN_PROGRESS)))
             else:
                 self._removable.append(image)

@@ -19,8 +19,10 @@ from evictd.runtimes.docker.models import (
     ImageSummary,
     parse_timestamp,
 )
+from evictd.runtimes.docker.reclaim.deliberate_images import DeliberateImages
 from evictd.runtimes.docker.reclaim.image_holds import BuildStep, DanglingImage, ImageHolds
 from evictd.runtimes.docker.reclaim.image_names import digests_of, normalize_id, tags_of
+from evictd.runtimes.docker.reclaim.image_origins import Origin
 from evictd.runtimes.docker.reclaim.image_removal import ImageRemover
 from evictd.runtimes.docker.reclaim.image_usage import RECONNECT_SECONDS, SINCE_BEGINNING
 
@@ -35,10 +37,11 @@ is this much later than the image's creation shows that the image had a tag.
 
 
 class ImageActivity:
-    """Knows which dangling images belong to work in progress."""
+    """Knows which dangling images belong to work in progress, and which were made on purpose."""
 
-    def __init__(self, engine: Engine, grace_seconds: float) -> None:
+    def __init__(self, engine: Engine, grace_seconds: float, deliberate: DeliberateImages) -> None:
         self._engine = engine
+        self._deliberate = deliberate
         self._holds = ImageHolds(grace_seconds)
         self._information = EngineInfo()
 
@@ -62,9 +65,10 @@ class ImageActivity:
                     since = event.time_nano + 1
             await anyio.sleep_until(connected_seconds + RECONNECT_SECONDS)
 
-    async def survey(self) -> tuple[ImageRemover, list[ImageSummary]]:
+    async def survey(self) -> tuple[ImageRemover, list[tuple[ImageSummary, Origin | None]]]:
         """Inspect the build steps and untagged images, and list those without a container.
 
+        Each comes with its origin, if it was made on purpose.
         A step's container is removed after its image is stored, so containers are read first.
         Raises `PeerError`.
         """
@@ -79,7 +83,17 @@ class ImageActivity:
         await remover.inspect(image.id for image in untagged)
         self._holds.survey(map(self._describe, remover.details.values()), filter(None, steps), now)
         unused = remover.details.keys() - {normalize_id(item.image_id) for item in containers}
-        return remover, [image for image in untagged if image.id in unused]
+
+        await self._deliberate.load()
+        found = []
+        for summary in (item for item in untagged if item.id in unused):
+            image = remover.details[summary.id]
+            was_tagged = self._holds.is_replaced(self._describe(image))
+            origin = await self._deliberate.find_origin(
+                image, summary, images, self._information, was_tagged=was_tagged
+            )
+            found.append((summary, origin))
+        return remover, found
 
     def is_held(self, image: Image) -> bool:
         """Return whether an image may be needed, by the last survey and the events since."""
@@ -90,9 +104,12 @@ class ImageActivity:
         if event.action == "tag":
             self._holds.note_tag(actor.id)
         elif event.type == "image" and (image := await self._engine.image(actor.id)):
-            if tags_of(image) and "@" not in actor.id:
+            if "@" in actor.id:
+                self._holds.note_untagged_arrival(image.id, seconds)
+                await self._deliberate.note_pin(image.id)
+            elif tags_of(image):
                 self._holds.note_tag(image.id)
-            elif "@" in actor.id or not is_replayed:  # or else it may have been replaced since
+            elif not is_replayed:  # or else it may have been replaced since
                 self._holds.note_untagged_arrival(image.id, seconds)
         elif event.type == "container" and "sha256:" in actor.image:
             if await self._find_step(actor.id, actor.image):

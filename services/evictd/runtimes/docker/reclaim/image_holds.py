@@ -75,7 +75,7 @@ class ImageHolds:
         that is dated far in the future comes from a wrong clock.
         """
         built = [image for image in images if image.is_legacy_built]
-        times = (item.created for item in built if not self._is_replaced(item))
+        times = (item.created for item in built if not self.is_replaced(item))
         newest = max((time for time in times if time < now + HOLD_SECONDS), default=-inf)
         known = (*steps, BuildStep(started=newest, ended=newest))
         self._steps = [step for step in known if self._is_recent(step.ended, now)]
@@ -93,10 +93,11 @@ class ImageHolds:
         return image.is_legacy_built and any(
             image.created <= step.started < limit
             for step in steps
-            if step.ended == inf or not self._is_replaced(image)
+            if step.ended == inf or not self.is_replaced(image)
         )
 
-    def _is_replaced(self, image: DanglingImage) -> bool:
+    def is_replaced(self, image: DanglingImage) -> bool:
+        """Return whether an image is known to have lost a tag."""
         return image.was_tagged or image.id in self._tagged
 
     def _is_recent(self, time: float, now: float) -> bool:

@@ -54,6 +54,7 @@ class KeepReason(StrEnum):
 
     IN_USE = "InUse"
     IN_PROGRESS = "InProgress"
+    DELIBERATE = "Deliberate"
     UNREADABLE = "Unreadable"
     DISABLED = "Disabled"
     KEEP_PATTERN = "KeepPattern"
@@ -72,6 +73,7 @@ EXPLANATIONS = {
         "that a build or deployment may still need (wait, or lower {})",
         "gracePeriod",
     ),
+    KeepReason.DELIBERATE: ("made on purpose without a tag (see `evictd get disk`)", None),
     KeepReason.UNREADABLE: ("that the engine failed to inspect", None),
     KeepReason.DISABLED: ("that no container uses (set {})", "enabled"),
     KeepReason.KEEP_PATTERN: ("listed in {}", "keep"),

@@ -15,7 +15,7 @@ import anyio
 from anyio.lowlevel import checkpoint_if_cancelled
 
 from evictd.core.disk.keep_entries import explain_suspension
-from evictd.core.errors import EvictdError
+from evictd.core.errors import EvictdError, PeerError
 from evictd.core.protocol.orders import (
     BUILD_CACHE,
     DANGLING_IMAGES,
@@ -30,6 +30,7 @@ from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.docker.reclaim.build_cache import BuildCacheStep
 from evictd.runtimes.docker.reclaim.dangling_images import DanglingImagesStep
 from evictd.runtimes.docker.reclaim.dead_containers import DeadContainersStep, ProtectionCheck
+from evictd.runtimes.docker.reclaim.deliberate_images import DeliberateImages
 from evictd.runtimes.docker.reclaim.image_activity import ImageActivity
 from evictd.runtimes.docker.reclaim.image_usage import ImageUsageTracker
 from evictd.runtimes.docker.reclaim.image_usage_file import ImageUsageStore
@@ -39,6 +40,7 @@ from evictd.runtimes.docker.reclaim.step import ReclaimItem, ReclaimStep
 from evictd.runtimes.docker.reclaim.unused_images import UnusedImagesStep
 from evictd.runtimes.interface import ShouldContinue
 from evictd.runtimes.settings import ReclaimOptions
+from evictd.runtimes.storage import DeliberateImage
 from evictd_schemas import Kept, StepOutcome
 
 KEPT_SECONDS = 3.0
@@ -62,6 +64,7 @@ class EngineReclaimer:
         run_blocking: RunBlocking,
         *,
         host_root: Path = Path("/"),
+        pins_file: Path | None = None,
     ) -> None:
         self._engine = engine
         self._check_protection = check_protection
@@ -69,7 +72,8 @@ class EngineReclaimer:
         self._run_blocking = run_blocking
         self._list_untruncated = partial(list_untruncated, engine, host_root, run_blocking)
         self._tracker: ImageUsageTracker | None = None
-        self._activity = ImageActivity(engine, options.dangling_grace_seconds)
+        deliberate = DeliberateImages(engine, pins_file, run_blocking)
+        self._activity = ImageActivity(engine, options.dangling_grace_seconds, deliberate)
         self._running: set[anyio.CancelScope] = set()
         self._reconfigured = asyncio.Event()
         self.options = options
@@ -115,6 +119,13 @@ class EngineReclaimer:
     def steps(self) -> tuple[str, ...]:
         """The names of the enabled disk cleanup steps, such as pruning dangling images."""
         return tuple(self._steps)
+
+    async def list_deliberate_images(self) -> tuple[DeliberateImage, ...] | None:
+        """List the untagged images that `danglingImages` keeps for good; None if that fails."""
+        step = self._steps.get(DANGLING_IMAGES)
+        with suppress(PeerError), anyio.move_on_after(DRY_RUN_KEPT_SECONDS):
+            return await step.list_deliberate() if isinstance(step, DanglingImagesStep) else ()
+        return None
 
     async def track_usage(self) -> None:
         """Follow the engine's events until cancelled, as far as the enabled steps need them."""

@@ -30,7 +30,7 @@ class RetentionReader:
             container=obstacle or "", has_log_rotation=container.host_config.has_log_rotation
         )
 
-    def build_policy(self, summaries: Sequence[ContainerSummary]) -> CleanupPolicy:
+    async def build_policy(self, summaries: Sequence[ContainerSummary]) -> CleanupPolicy:
         """Describe the recorded containers, and forget those that are no longer listed."""
         pods = identify_listed(summaries)
         self._inspected = {key: item for key, item in self._inspected.items() if key in pods}
@@ -38,6 +38,7 @@ class RetentionReader:
             enabled=frozenset(self._reclaimer.steps),
             has_kept_images=bool(self._reclaimer.options.get_keep_list(UNUSED_IMAGES).patterns),
             held_images=_count_held_images(summaries),
+            deliberate_images=await self._reclaimer.list_deliberate_images(),
             retention={
                 pods[key].runtime_name: structs.replace(
                     item,

@@ -13,9 +13,10 @@ from msgspec import structs
 from tests.unit.runtimes.docker.image_engine import CONTAINERD, ImageEngine
 from tests.waiting import until
 
-from evictd.infra.concurrency import in_thread
+from evictd.infra.concurrency import in_thread, inline
 from evictd.runtimes.docker import Engine
 from evictd.runtimes.docker.reclaim.dangling_images import DanglingImagesStep
+from evictd.runtimes.docker.reclaim.deliberate_images import DeliberateImages
 from evictd.runtimes.docker.reclaim.image_activity import ImageActivity
 from evictd.runtimes.docker.reclaim.image_usage import ImageUsageTracker
 from evictd.runtimes.docker.reclaim.image_usage_file import ImageUsageStore
@@ -200,7 +201,8 @@ async def test_image_that_is_wanted_after_its_selection_stays(
 async def test_dangling_image_that_has_just_arrived_is_spared(store: ImageEngine) -> None:
     store.image("superseded", tagged=False, digest=False)
     async with tracking(store, grace_seconds=120) as harness:
-        step = DanglingImagesStep(harness.engine, ImageActivity(harness.engine, 0), harness.step)
+        activity = ImageActivity(harness.engine, 0, DeliberateImages(harness.engine, None, inline))
+        step = DanglingImagesStep(harness.engine, activity, harness.step)
         store.image("by-digest", tagged=False)
         for item in await step.plan(()):
             await step.reclaim(item)
