@@ -102,7 +102,7 @@ services:
   bus-init:
     <<: *service
     labels: *command
-    image: eclipse-mosquitto:2.1.2-alpine
+    image: eclipse-mosquitto:2.1.4-alpine
     restart: "no"
     user: "0:0"
     cap_add: [CHOWN, DAC_OVERRIDE]
@@ -131,7 +131,7 @@ services:
   bus:
     <<: *service
     # Pinned because the defaults of 2.0 and 2.1 differ.
-    image: eclipse-mosquitto:2.1.2-alpine
+    image: eclipse-mosquitto:2.1.4-alpine
     user: "1883:1883"
     # bus-init copies the script from deploy/mosquitto.
     command: ["setpriv", "--nnp", "/bin/sh", "/mosquitto/auth/bus-start.sh"]
@@ -139,7 +139,7 @@ services:
       # The operator's option files, for `docker compose exec bus mosquitto_sub ...`.
       XDG_CONFIG_HOME: /mosquitto/auth/operator
       # Increase when deploy/mosquitto changes, so that an upgrade restarts the broker.
-      CONFIG_REVISION: "7"
+      CONFIG_REVISION: "8"
     tmpfs: ["/tmp"]
     volumes:
       - ./deploy/mosquitto:/mosquitto/config:ro,z
@@ -363,8 +363,8 @@ services:
         echo "$$line; next, run: docker compose run --rm cli status" &&
         echo "state is kept in this project's volumes, which are listed by: docker volume ls" &&
         echo "to connect the MQTT clients, run: docker compose run --rm -T cli client-config -o script | sh" &&
-        echo "to subscribe to a demo node, run: mosquitto_sub -t 'evictd/v1/demo-7/events/#' -F %t" &&
-        echo "to simulate an eviction on it, run: mosquitto_pub -t evictd/v1/demo-7/observation -f examples/messages/memory-pressure.json";
+        echo "to subscribe to a demo node, run: ./sub -t 'evictd/v1/demo-7/events/#' -F %t" &&
+        echo "to simulate an eviction on it, run: ./pub -t evictd/v1/demo-7/observation -f examples/messages/memory-pressure.json";
         exec sleep infinity
     stop_signal: SIGKILL
     depends_on:

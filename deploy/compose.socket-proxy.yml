@@ -6,7 +6,7 @@
 # exec, which are equivalent to root on the host. Workers log any request that a proxy refuses.
 
 x-proxy: &proxy
-  image: wollomatic/socket-proxy:1.10.0
+  image: wollomatic/socket-proxy:1.14.0
   restart: unless-stopped
   user: "0:0"
   read_only: true

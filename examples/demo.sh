@@ -1,8 +1,9 @@
 #!/bin/sh
 # The steps of docs/walkthrough.md that are more than one published file. It needs only
-# mosquitto_pub and mosquitto_sub, and uses only demo nodes.
+# ./pub and ./sub, and uses only demo nodes.
 set -eu
 
+CHECKOUT=$(dirname "$0")/..
 NODE=evictd/v1/demo-try
 case ${1:-}:${2:-} in
 --node:demo-*)
@@ -34,14 +35,14 @@ read_field() { # NAME
 }
 
 watch_events() {
-  mosquitto_sub -t "$NODE/events/#" -v | while read -r topic event; do
+  "$CHECKOUT/sub" -t "$NODE/events/#" -v | while read -r topic event; do
     printf '%s: %s\n' "${topic##*/}" "$(printf '%s\n' "$event" | read_field message)"
   done
 }
 
 # Succeeds if the broker retains a message on the topic. Otherwise the client times out with 27.
 exists() { # TOPIC
-  length=$(mosquitto_sub -t "$1" -C 1 -W 1 -F %l 2>&1) || [ $? = 27 ] || fail "$length"
+  length=$("$CHECKOUT/sub" -t "$1" -C 1 -W 1 -F %l 2>&1) || [ $? = 27 ] || fail "$length"
   case $length in [1-9]*) ;; *) return 1 ;; esac
 }
 
@@ -56,14 +57,14 @@ await_deletion() { # TOPIC SECONDS
 # An empty retained message deletes an object.
 reset() {
   for topic in "$REQUEST" "$SECOND_REQUEST" "$NODE/observation"; do
-    mosquitto_pub -q 1 -t "$topic" -r -n
+    "$CHECKOUT/pub" -q 1 -t "$topic" -r -n
   done
   await_deletion "$NODE/decision" 15
 }
 
 # Prints the topic and UID of the Eviction in which the responder is Active.
 find_eviction() { # RESPONDER
-  mosquitto_sub -t "$NODE/evictions/+/+" -v -W 1 2>/dev/null |
+  "$CHECKOUT/sub" -t "$NODE/evictions/+/+" -v -W 1 2>/dev/null |
     grep -E "\"name\":\"$1\"[^}]*\"state\":\"Active\"" | tail -n 1 | while read -r topic eviction; do
     echo "$topic $(printf '%s\n' "$eviction" | read_field uid)"
   done
@@ -78,8 +79,8 @@ report() { # RESPONDER TIME_FIELD [MORE_JSON]
   [ -n "$found" ] || fail "$1 is not active; name the responder of the latest ResponderActive event, or start the section again"
   topic=${found% *}/responders/$1
   payload="{\"evictionUid\": \"${found#* }\", \"$2\": \"$(date -u +%Y-%m-%dT%H:%M:%SZ)\"${3:-}}"
-  echo "+ mosquitto_pub -t $topic -m '$payload'" >&2
-  mosquitto_pub -q 1 -t "$topic" -m "$payload"
+  echo "+ ./pub -t $topic -m '$payload'" >&2
+  "$CHECKOUT/pub" -q 1 -t "$topic" -m "$payload"
 }
 
 fail() {

@@ -7,8 +7,8 @@
 # responder. NAMESPACE, POD and POD_UID identify the workload. The command is terminated if the
 # responder stops being Active.
 #
-# Options before -- are passed to the Mosquitto clients. None are needed after
-# `evictd client-config`.
+# Options before -- are passed to the Mosquitto clients. None are needed with
+# XDG_CONFIG_HOME=DIRECTORY, after `evictd client-config --folder DIRECTORY`.
 set -u
 : "${NODE:?must be set to the node name}" "${NAME:=acme.io/script}"
 root=evictd/v1/$NODE

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from lab.paths import ROOT
 from lab.timeouts import TIMEOUT_FACTOR
 
 ROLES = ("collector", "evaluator", "evictor", "controller", "responder")
@@ -140,7 +141,7 @@ class WorkerProcesses:
     @property
     def subscribe_command(self) -> list[str]:
         """The `mosquitto_sub` command line, without topic filters."""
-        return ["mosquitto_sub", *self._options()]
+        return self.build_client_command("sub")
 
     @contextmanager
     def started(self, *workers: str) -> Iterator[None]:
@@ -213,7 +214,7 @@ class WorkerProcesses:
         payload = content if isinstance(content, bytes) else json.dumps(content).encode()
         subprocess.run(
             [
-                *("mosquitto_pub", *self._options(), "-q", "1", "-t", topic),
+                *(*self.build_client_command("pub"), "-q", "1", "-t", topic),
                 *(("-s",) if payload else ("-n",)),
                 *(("-r",) if retain else ()),
             ],
@@ -234,11 +235,12 @@ class WorkerProcesses:
         self.assert_running()
         return '"connected"' in self.log("up")
 
-    def _options(self) -> list[str]:
-        """Return Mosquitto client flags; empty if `evictd client-config` supplies them."""
+    def build_client_command(self, name: str) -> list[str]:
+        """Return the command of the Mosquitto client `pub` or `sub`, with this broker's options."""
         if self.broker is None:
-            return []
-        return ["-V", "5", "-h", "127.0.0.1", "-p", self.broker.rpartition(":")[2]]
+            return [str(ROOT / name)]
+        port = self.broker.rpartition(":")[2]
+        return [f"mosquitto_{name}", "-V", "5", "-h", "127.0.0.1", "-p", port]
 
     @contextmanager
     def _attach_logs_on_failure(self) -> Iterator[None]:

@@ -19,7 +19,7 @@ def follow_readme(reader: Reader, *, is_under_up: bool) -> None:
     connect, subscribe = first.splitlines()
 
     with reader.open_terminal("watch") as watcher, reader.open_terminal("publish") as terminal:
-        assert "To undo that" in terminal.run(CONNECT_UNDER_UP if is_under_up else connect)
+        assert "Saved the broker" in terminal.run(CONNECT_UNDER_UP if is_under_up else connect)
         reader.subscribe(watcher, subscribe, "demo-7")
 
         expected: list[str] = []

@@ -83,7 +83,7 @@ class Reader:
         with self.open_terminal("commands") as terminal:
 
             def is_subscribed() -> bool:
-                terminal.run(f"mosquitto_pub -t evictd/v1/{node}/events/tester/Probe -n")
+                terminal.run(f"./pub -t evictd/v1/{node}/events/tester/Probe -n")
                 return "Probe" in watcher.file.read_text()
 
             until("the events are watched", is_subscribed)

@@ -26,7 +26,7 @@ from lab.paths import ROOT
 
 MEMORY_MIB = 1536
 """The stack runs on the virtual host too, and takes about the additional 512 MiB."""
-IMAGES = ("evictd:local", "eclipse-mosquitto:2.1.2-alpine", DockerEngine.image)
+IMAGES = ("evictd:local", "eclipse-mosquitto:2.1.4-alpine", DockerEngine.image)
 BASELINE_IMAGE = "evictd:baseline"
 ARCHIVE_VARIABLE = "BENCHMARK_IMAGES"
 SINGLE = "deploy/compose.single.yml"
@@ -141,9 +141,11 @@ def run_stack(
         if is_single:
             engine.docker(*IN_SINGLE, "wait")
             engine.run("sh", "-c", engine.docker(*IN_SINGLE, "client-config", "-o", "script"))
-        prefix = () if is_single else ("docker", "exec", stack.inspect("bus")["Id"])
+            subscribe: tuple[str, ...] = (str(ROOT / "sub"),)
+        else:
+            subscribe = ("docker", "exec", stack.inspect("bus")["Id"], "mosquitto_sub")
         yield ComposeDeployment(
-            subscribe_command=(*prefix, "mosquitto_sub"),
+            subscribe_command=subscribe,
             environment=engine.environment,
             stack=stack,
         )

@@ -98,16 +98,18 @@ elif [ ! -e "$COPY.is-local" ]; then
   copy_config "$DEFAULT_CONFIG" || true
 fi
 
+# printf is built in, and -U hashes the file in place, so no password shows in a command line.
 passwords=$(mktemp)
 for user in operator health viewer workload; do
   password=$(login "$AUTH/$user.password" 0400 0)
-  mosquitto_passwd -b "$passwords" "$user" "$password"
+  printf '%s:%s\n' "$user" "$password" >>"$passwords"
   options "$user" "$password"
 done
 groups | while read -r user group; do
   password=$(login "$LOGINS/$user" 0440 "$group")
-  mosquitto_passwd -b "$passwords" "$user" "$password"
+  printf '%s:%s\n' "$user" "$password" >>"$passwords"
 done
+mosquitto_passwd -U "$passwords"
 write_file "$AUTH/passwd" 0400 "$BROKER" <"$passwords"
 rules=$(cat /mosquitto/config/acl && echo && { [ ! -e "$LOGINS/acl" ] || cat "$LOGINS/acl"; })
 printf '%s\n' "$rules" | write_file "$AUTH/acl" 0400 "$BROKER"

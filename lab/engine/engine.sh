@@ -58,7 +58,7 @@ TRUSTED=/etc/ssl/certs/ca-certificates.crt
 RELEASE=trixie
 # The name of each stand-in's Dockerfile, by image.
 declare -A STAND_INS=([python:3.15-slim]=python [python:3.12-slim]=earlier-python
-  [eclipse-mosquitto:2.1.2-alpine]=mosquitto [wollomatic/socket-proxy:1.10.0]=socket-proxy)
+  [eclipse-mosquitto:2.1.4-alpine]=mosquitto [wollomatic/socket-proxy:1.14.0]=socket-proxy)
 export DOCKER_HOST=unix://$ENGINE_FOLDER/docker.sock DOCKER_CONFIG=$ENGINE_CACHE/client
 . "$HERE/../common.sh"
 BASE=$ENGINE_CACHE/base-$RELEASE-$RECENT_RELEASE-$PYTHON_VERSION.tar

@@ -1,4 +1,4 @@
-# Stands in for eclipse-mosquitto:2.1.2-alpine where no image registry can be reached: the same user,
+# Stands in for eclipse-mosquitto:2.1.4-alpine where no image registry can be reached: the same user,
 # directories, port and command, with Mosquitto 2.1 from Debian testing. Like the real image, it has no Python.
 FROM evictd-lab-base
 RUN rm -rf /usr/bin/python3* /usr/lib/python3* /opt/python \

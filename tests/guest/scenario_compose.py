@@ -84,8 +84,7 @@ def test_readme_example(host: StockHost, tmp_path: Path) -> None:
     readme = (ROOT / "README.md").read_text()
     assert CONNECT in readme
     subscribe, publish = (
-        re.findall(rf"^{client} .*$", readme, re.MULTILINE)[0]
-        for client in ("mosquitto_sub", "mosquitto_pub")
+        re.findall(rf"^{client} .*$", readme, re.MULTILINE)[0] for client in (r"\./sub", r"\./pub")
     )
     expected = re.findall(r"```console\n(.*?)```", readme, re.DOTALL)[0].split()
     received = tmp_path / "received"

@@ -265,7 +265,7 @@ def run_stock_host(host: StockHost) -> Iterator[StockHost]:
     with ExitStack() as stack:
         host.start()
         _report("the stack is up")
-        command = ("mosquitto_sub", "-t", f"{TOPICS}/{NODE}/#")
+        command = (str(ROOT / "sub"), "-t", f"{TOPICS}/{NODE}/#")
         host.subscriber = stack.enter_context(
             closing(MosquittoSubscriber(command, dict(os.environ)))
         )

@@ -81,7 +81,7 @@ def publish_burst(deployment: Deployment, node: str, messages: list[Any], *flags
     """Publish observations back to back on one connection."""
     topic = f"evictd/v1/{node}/observation"
     subprocess.run(
-        ["mosquitto_pub", *deployment.subscribe_command[1:], "-q", "1", "-l", "-t", topic, *flags],
+        [*deployment.build_client_command("pub"), "-q", "1", "-l", "-t", topic, *flags],
         input="".join(f"{json.dumps(message)}\n" for message in messages),
         text=True,
         env=deployment.environment,

@@ -60,7 +60,7 @@ def run(deployment: Deployment, command: str) -> str:
 def test_readme_is_short_and_puts_the_main_use_first() -> None:
     assert len(re.sub(r"```.*?```", "", README, flags=re.DOTALL).split()) <= 900
     assert README.split("\n\n")[2].startswith("```sh\ndocker compose up")
-    order = ("./test", "mosquitto_pub -t", "](schemas/)", "./install", "5% of memory", "earlyoom")
+    order = ("./test", "./pub -t", "](schemas/)", "./install", "5% of memory", "earlyoom")
     assert sorted(order, key=README.index) == list(order)
 
 
@@ -83,7 +83,7 @@ def test_readme_commands_produce_the_output_shown(deployment: Deployment, tmp_pa
     assert "Stopped (simulated)" in run(deployment, "evictd get workloads --node demo-7")
 
     (payload,) = code_blocks(README, "json")
-    run(deployment, f"mosquitto_pub -t evictd/v1/demo-7/observation -m {shlex.quote(payload)}")
+    run(deployment, f"./pub -t evictd/v1/demo-7/observation -m {shlex.quote(payload)}")
     wait_for_evictions(deployment, 3)
 
 
@@ -94,7 +94,7 @@ def wait_for_evictions(deployment: Deployment, count: int) -> None:
 
 
 def test_log_shows_commands_that_lead_to_an_eviction(deployment: Deployment) -> None:
-    until("the steps are logged", lambda: "mosquitto_pub" in deployment.log("up"))
+    until("the steps are logged", lambda: "./pub" in deployment.log("up"))
     lines = [json.loads(line) for line in deployment.log("up").splitlines() if line.startswith("{")]
     connect, _subscribe, publish = (
         line["text"] for line in lines if line["event"].endswith(", run")
@@ -108,7 +108,7 @@ def test_log_shows_commands_that_lead_to_an_eviction(deployment: Deployment) -> 
 
 
 def test_commands_agree_about_a_simulated_stop(deployment: Deployment) -> None:
-    publish = re.findall(r"^mosquitto_pub .*$", README, re.MULTILINE)[0]
+    publish = re.findall(r"^\./pub .*$", README, re.MULTILINE)[0]
     _publish_all, explain, publish_inline, clean_up = code_blocks(MORE_TO_TRY, "sh")
 
     def ask(command: str) -> str:

@@ -89,11 +89,9 @@ class CloneUser:
         assert code in (0, -signal.SIGKILL), log_path.read_text()
 
     def assert_healthy(self) -> None:
-        """Assert that the workers are healthy and `mosquitto_sub` connects without options."""
+        """Assert that the workers are healthy and `./sub` connects without options."""
         self.check_output(".venv/bin/evictd client-config")
-        status = json.loads(
-            self.check_output("mosquitto_sub -C 1 -W 10 -t evictd/v1/+/workers/all")
-        )
+        status = json.loads(self.check_output("./sub -C 1 -W 10 -t evictd/v1/+/workers/all"))
         assert status["status"] == "ready"
         health = ".venv/bin/evictd health"
         until("evictd is healthy", lambda: not self.run(health, TIMEOUT_SECONDS).returncode)

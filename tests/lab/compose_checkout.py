@@ -113,7 +113,7 @@ def subscribe(stack: ComposeStack, directory: Path) -> Iterator[Events]:
     with (
         received.open("wb") as output,
         subprocess.Popen(
-            [ENGINE_SCRIPT, "inside", "mosquitto_sub", "-v", *topics],
+            [ENGINE_SCRIPT, "inside", ROOT / "sub", "-v", *topics],
             env={**stack.engine.environment, **stack.variables},
             stdout=output,
         ) as subscriber,

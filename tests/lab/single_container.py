@@ -46,7 +46,7 @@ class SingleContainer(ComposeStack):
         self.wait_until_healthy()
 
     def retained(self, topic_filter: str) -> dict[str, Any] | None:
-        text = run_on_host(self, f"mosquitto_sub -C 1 -W 2 -t '{topic_filter}' || true")
+        text = run_on_host(self, f"{ROOT}/sub -C 1 -W 2 -t '{topic_filter}' || true")
         return dict(yaml.safe_load(text)) if text.strip() else None
 
     def configure(self, **settings: Any) -> None:

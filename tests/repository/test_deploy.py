@@ -96,7 +96,7 @@ def test_workers_share_one_image_and_the_broker_is_pinned() -> None:
     assert small["evictd"]["command"][0] == "up"
     for file in (full, small):
         brokers = {file[name]["image"] for name in ("bus", "bus-init")}
-        assert brokers == {"eclipse-mosquitto:2.1.2-alpine"}
+        assert brokers == {"eclipse-mosquitto:2.1.4-alpine"}
         images = {item["image"] for name, item in file.items() if name not in ("bus", "bus-init")}
         assert images == {"${EVICTD_IMAGE:-evictd:local}"}
     assert "\nARG BASE=python:3.15-slim\n" in (ROOT / "Dockerfile").read_text()

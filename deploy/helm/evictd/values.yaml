@@ -35,7 +35,7 @@ resources:
 
 # Each pod has its own broker, which listens only on the pod's loopback address.
 broker:
-  image: eclipse-mosquitto:2.1.2-alpine
+  image: eclipse-mosquitto:2.1.4-alpine
   port: 1883
   resources:
     requests: {cpu: 5m, memory: 16Mi}

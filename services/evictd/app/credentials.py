@@ -99,9 +99,12 @@ def state_directory_of(configuration: Configuration) -> Path:
 
 
 def client_options_directory() -> Path:
-    """Return the directory from which mosquitto_pub and mosquitto_sub read default options."""
+    """Return the directory of the saved options for mosquitto_pub and mosquitto_sub.
+
+    Those clients read its parent for every broker, so no login may be saved there.
+    """
     home = os.environ.get("XDG_CONFIG_HOME")
-    return Path(home) if home else Path.home() / ".config"
+    return (Path(home) if home else Path.home() / ".config") / "evictd"
 
 
 def broker_address(configuration: Configuration) -> Address:

@@ -75,11 +75,18 @@ def list_steps(
     # Commands find the file by themselves, but only through the default state directory.
     connect = _format_connect_command(file if configuration.state_folder else None, broker)
     yield "to connect the MQTT clients, run", connect
-    yield "to subscribe to a demo node, run", f"mosquitto_sub -t '{events}' -F %t"
+    yield "to subscribe to a demo node, run", f"{_format_client('sub')} -t '{events}' -F %t"
     yield (
         "to simulate an eviction on it, run",
-        f"mosquitto_pub -t {topics.OBSERVATION.at(DEMO_NODE)} {payload}",
+        f"{_format_client('pub')} -t {topics.OBSERVATION.at(DEMO_NODE)} {payload}",
     )
+
+
+def _format_client(name: str) -> str:
+    """Return the checkout's wrapper around a Mosquitto client, or else what that wrapper runs."""
+    if Path(name).is_file():
+        return f"./{name}"
+    return f"XDG_CONFIG_HOME=${{XDG_CONFIG_HOME:-~/.config}}/evictd mosquitto_{name}"
 
 
 def _format_connect_command(file: Path | None, broker: str | None) -> str:
@@ -94,6 +101,9 @@ def _format_connect_command(file: Path | None, broker: str | None) -> str:
     words.append("client-config")
     if file is not None:
         words += ["--config", str(file)]
-    if broker is not None:
-        words += ["--broker", re.sub(r"(?s)^(\w+://)?.*@", r"\1USER:PASSWORD@", broker)]
-    return shlex.join(words)
+    if broker is None:
+        return shlex.join(words)
+
+    # Every user of the host can read a command's arguments, but not its environment.
+    url = re.sub(r"(?s)^(\w+://)?.*@", r"\1USER:PASSWORD@", broker)
+    return f"EVICTD_BROKER={shlex.quote(url)} {shlex.join(words)}"

@@ -30,6 +30,7 @@ SCRIPT = """\
 (
   set -eu
   umask 077
+  shared=${{XDG_CONFIG_HOME:-$HOME/.config}}
   directory={directory}
   mkdir -p -- "$directory"
   for client in {protected}; do
@@ -44,13 +45,16 @@ SCRIPT = """\
     rm -f -- "$file"
     printf %s {options} >"$file"
     printf '%s\\n' "$file"
+    old=$shared/$client
+    if [ -f "$old" ] && [ ! "$old" -ef "$file" ] && [ "$(head -n 1 -- "$old")" = {signature} ]; then
+      rm -f -- "$old"
+    fi
   done
   printf {notice} "$directory" >&2
 )"""
 NOTICE = (
-    "Wrote the broker's address and login to the files mosquitto_pub and mosquitto_sub in %s.\n"
-    "These clients now send this login to any broker, even to one that you name with -h.\n"
-    "To undo that, delete both files."
+    "Saved the broker's address and login in %s.\n"
+    "mosquitto_pub and mosquitto_sub use them only if XDG_CONFIG_HOME names that directory."
 )
 
 
@@ -60,7 +64,7 @@ NOTICE = (
 @click.option(
     "--folder",
     type=click.Path(file_okay=False, path_type=Path),
-    help="Directory for mosquitto_pub/sub option files. Default: $XDG_CONFIG_HOME or ~/.config.",
+    help="Directory for mosquitto_pub/sub option files. Default: ~/.config/evictd.",
 )
 @click.option("--force", is_flag=True, help="Overwrite files that evictd did not write.")
 @click.option(
@@ -90,8 +94,8 @@ def client_config_command(
 ) -> None:
     """Print the broker's address and login, or save them for mosquitto_pub and mosquitto_sub.
 
-    By default, writes option files so that those clients need no flags. The files contain a
-    password and only you can read them.
+    By default, writes option files that only you can read. ./pub and ./sub in the checkout run the
+    clients with them.
 
     \b
     In a container the default is --print. To write the files on the host, run one of:
@@ -117,11 +121,18 @@ def client_config_command(
     for path in paths:
         write_private_file(path, text)
         click.echo(str(path))
+    remove_shared_files(directory)
     print_notice(NOTICE % directory)
-    if directory != client_options_directory():
-        print_notice(
-            f"The clients read them only with XDG_CONFIG_HOME={shlex.quote(str(directory))}."
-        )
+
+
+def remove_shared_files(directory: Path) -> None:
+    """Delete the login that earlier releases saved where the clients read it for every broker."""
+    shared = client_options_directory().parent
+    for path in (shared / client for client in CLIENTS):
+        with suppress(OSError):
+            text = path.read_text(encoding="utf-8", errors="replace")
+            if is_own_option_file(text) and not shared.samefile(directory):
+                path.unlink()
 
 
 def save_pem_files(address: Address, directory: Path) -> Address:
@@ -180,7 +191,7 @@ def format_settings(address: Address, output: str) -> str:
 def format_script(address: Address, directory: Path | None, *, force: bool) -> str:
     """Return a POSIX shell script that writes the option files on the host that runs it."""
     return SCRIPT.format(
-        directory=shlex.quote(str(directory)) if directory else "${XDG_CONFIG_HOME:-$HOME/.config}",
+        directory=shlex.quote(str(directory)) if directory else "$shared/evictd",
         protected="" if force else " ".join(CLIENTS),
         clients=" ".join(CLIENTS),
         signature=shlex.quote(OPTION_FILE_SIGNATURE.strip()),

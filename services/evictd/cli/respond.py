@@ -30,7 +30,7 @@ from evictd_schemas.configuration import ConfiguredResponder, Selector
 @config_option
 @click.option("--name", help="Responder name, such as acme.io/drain.")
 @click.option("--node", help="Node to serve, or + for all nodes. Default: the local node.")
-@click.option("--broker", help="Broker, such as mqtt://user:password@127.0.0.1:1883.")
+@click.option("--broker", help="Broker, such as mqtt://127.0.0.1:1883.")
 @click.option(
     "--select",
     "labels",

@@ -96,7 +96,7 @@ class Message:
     def format_command(self) -> str:
         flags = ["-r"] if self.retain else []
         body = ["-m", self.payload.decode()] if self.payload else ["-n"]
-        return shlex.join(["mosquitto_pub", "-t", self.topic, *flags, *body])
+        return shlex.join(["./pub", "-t", self.topic, *flags, *body])
 
 
 async def publish_example(call: Call) -> PublishedExample:
@@ -172,7 +172,7 @@ def _list_evictions(cache: Cache) -> PublishedExample:
     topic = topics.EVICTION.everywhere(TRY_IT_NODE)
     return PublishedExample(
         node=TRY_IT_NODE,
-        command=shlex.join(["mosquitto_sub", "-t", topic, "-F", "%t", "-W", "1"]),
+        command=shlex.join(["./sub", "-t", topic, "-F", "%t", "-W", "1"]),
         result=f"Evictions of this scenario: {', '.join(names) or 'none'}",
     )
 

@@ -75,7 +75,7 @@ def test_compose_files_parse_with_v1_and_v2(
     printed = ComposeStack(engine=docker_engine, variables={}, tool=tool, files=files).compose(
         "config"
     )
-    assert "eclipse-mosquitto:2.1.2-alpine" in printed
+    assert "eclipse-mosquitto:2.1.4-alpine" in printed
 
 
 @pytest.mark.parametrize("files", [FULL, SMALL], ids=" with ".join)
@@ -93,7 +93,7 @@ def test_stack_starts_healthy_without_restarts(
         assert re.search(r"evictd is ready on node \S+ in mode observe; .*dashboard", ready)
         last = r"ready .*dashboard.*; MQTT is at 127.0.0.1:\d+; next, run: docker .* cli status"
         running.until("the last line", lambda: re.search(last, running.compose("logs", "ready")))
-        running.until("the next steps", lambda: "mosquitto_pub" in running.compose("logs", "ready"))
+        running.until("the next steps", lambda: "./pub" in running.compose("logs", "ready"))
         logs = running.compose("logs")
         assert not re.search(r'New client|"connected"|dashboard is ready|lower oom_score', logs)
         assert logs.count("cannot lock memory") <= 1

@@ -95,7 +95,7 @@ def test_hard_eviction_finishes_while_the_engine_hangs(stack: ComposeStack, tmp_
     observation = host_observation(stack)
     [pod] = [pod for pod in observation["pods"] if pod["name"] == "victim"]
     subtopic, message = request(pod, type="Hard", gracePeriodSeconds=1)
-    publish = ["mosquitto_pub", "-q", "1", "-t", f"{TOPICS}/{observation['node']}/{subtopic}"]
+    publish = [str(ROOT / "pub"), "-q", "1", "-t", f"{TOPICS}/{observation['node']}/{subtopic}"]
 
     with subscribe(stack, tmp_path) as events, suspended(engine_process(stack.engine)):
         run_on_host(stack, shlex.join([*publish, "-m", json.dumps(message)]))

@@ -132,6 +132,6 @@ def test_new_file_serves_demo_nodes_and_needs_no_restart(stack: ComposeStack) ->
     stack.compose("restart", *stack.workers)
     run_cli(stack, "wait")
     readme = (ROOT / "README.md").read_text()
-    publish = re.findall(r"^mosquitto_pub .*examples/messages/.*$", readme, re.MULTILINE)[0]
+    publish = re.findall(r"^\./pub .*examples/messages/.*$", readme, re.MULTILINE)[0]
     run_on_host(stack, f"{CONNECT}\n{publish}")
     stack.until("the demo evicts", lambda: "shop/web" in run_cli(stack, "get", "evictions"))

@@ -15,7 +15,7 @@ from lab.observations import NODE, OTHERS, observation
 
 pytestmark = pytest.mark.timeout(180, func_only=True)
 
-IMAGES = ("evictd:local", "eclipse-mosquitto:2.1.2-alpine", "wollomatic/socket-proxy:1.10.0")
+IMAGES = ("evictd:local", "eclipse-mosquitto:2.1.4-alpine", "wollomatic/socket-proxy:1.14.0")
 
 
 @pytest.fixture(scope="module")

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from tests.lab.conftest import until
 
-PROXY_IMAGE = "wollomatic/socket-proxy:1.10.0"
+PROXY_IMAGE = "wollomatic/socket-proxy:1.14.0"
 PROXY = "doctor-proxy"
 VERSIONED = r"(/v1\.[0-9]+)?"
 ALLOWED = "(_ping|version|events|containers/json|containers/[^/]+/json|images/[^/]+/json)"

@@ -243,7 +243,7 @@ def test_rootless_engine_gets_loopback_ports_and_upgrades(operator: Operator) ->
     }
     assert "items" in operator.run("curl -sf http://127.0.0.1:18880/api/v1/nodes")
     operator.run("evictd client-config -o script | sh")
-    assert "ready" in operator.run("mosquitto_sub -C 1 -W 10 -t 'evictd/v1/+/workers/all'")
+    assert "ready" in operator.run(f"{ROOT}/sub -C 1 -W 10 -t 'evictd/v1/+/workers/all'")
     assert "No restore is pending." in operator.run("./install --uninstall")
 
 

@@ -47,7 +47,7 @@ def test_three_publishes_from_the_host_give_three_evictions(
 ) -> None:
     readme = (ROOT / "README.md").read_text()
     assert CONNECT in readme
-    publish = re.findall(r"^mosquitto_pub .*examples/messages/.*$", readme, re.MULTILINE)[0]
+    publish = re.findall(r"^\./pub .*examples/messages/.*$", readme, re.MULTILINE)[0]
     with subscribe(stack, tmp_path) as events:
         for count in (1, 2, 3):
             run_on_host(stack, publish)

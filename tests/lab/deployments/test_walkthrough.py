@@ -63,7 +63,7 @@ def installed(docker_engine, tmp_path):
 def test_readme_output_is_as_shown(request, deployment):
     reader = request.getfixturevalue(deployment)
     with reader.open_terminal("forget") as terminal:  # The README must connect the clients itself.
-        terminal.run('rm "${XDG_CONFIG_HOME:-$HOME/.config}"/mosquitto_?ub')
+        terminal.run('rm "${XDG_CONFIG_HOME:-$HOME/.config}"/evictd/mosquitto_?ub')
     follow_readme(reader, is_under_up=deployment == "up")
 
 

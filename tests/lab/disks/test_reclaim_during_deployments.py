@@ -256,7 +256,9 @@ def test_replaced_images_go_in_the_first_reclaim_after_a_build(
 @pytest.mark.parametrize("store", STORES)
 def test_only_leftovers_are_removed_from_an_old_pile(host: Host, registry: Registry) -> None:
     def commit(name: str, *command: str) -> str:
-        host.docker("run", "--network=none", f"--name={name}", "shell", *command)
+        host.docker("run", "--detach", "--network=none", f"--name={name}", "shell", *command)
+        status = partial(host.docker, "inspect", "--format={{.State.Status}}", name)
+        until("it has exited", lambda: status().strip() == "exited")
         image = host.docker("commit", name).split()[-1]
         host.docker("rm", name)
         return find_id(host, image)
@@ -281,7 +283,8 @@ def test_only_leftovers_are_removed_from_an_old_pile(host: Host, registry: Regis
         for image in leftovers:
             until(f"{image} is removed", lambda: not find_id(host, image), WAIT_SECONDS, 1)  # noqa: B023
         wait_for_removal(host, replace_image(host))
-        node.until("they are listed", lambda: kept[0][:19] in node.call("get", "disk").stdout)
+        listing = node.call("get", "disk", "--output=json").stdout
+    assert all(image[:19] in listing for image in kept)
     assert all(find_id(host, image) for image in (*kept, pinned))
 
 

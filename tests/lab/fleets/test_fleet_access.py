@@ -6,6 +6,7 @@ import pytest
 from tests.lab.fleet import Fleet, create_network, run_center
 
 from evictd.fleet.logins import Login, LoginRole
+from lab.paths import ROOT
 from lab.worker_processes import until
 
 REQUEST = "evictionrequests/acme.io/mover/shop/web"
@@ -73,6 +74,6 @@ def test_read_only_login_gets_an_error_instead_of_a_dropped_request(center: Flee
 def test_client_config_gives_mosquitto_clients_the_ca(center: Fleet) -> None:
     center.evictd("client-config").check_returncode()
     result = center.network.run(
-        "mosquitto_sub", "-C", "1", "-t", min(OWN), env=center.environment()
+        str(ROOT / "sub"), "-C", "1", "-t", min(OWN), env=center.environment()
     )
     assert result.stdout == "1\n", result.stderr

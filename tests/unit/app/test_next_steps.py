@@ -40,7 +40,7 @@ def test_ready_is_logged_once_after_connecting_and_evaluating(events, times_logg
 def test_login_in_the_broker_option_is_not_repeated(password: str) -> None:
     steps = list_steps(Configuration(), None, f"mqtt://ada:{password}@127.0.0.1:1883")
     text = str(list(steps))
-    assert "client-config --broker mqtt://USER:PASSWORD@127.0.0.1:1883" in text
+    assert "EVICTD_BROKER=mqtt://USER:PASSWORD@127.0.0.1:1883 " in text
     assert "secret" not in text
 
 

@@ -1,6 +1,7 @@
 """`evictd client-config` writes Mosquitto option files and prints connection settings."""
 
 import json
+import socket
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -12,6 +13,7 @@ from evictd.app.credentials import CLIENTS, saved_client_address
 from evictd.cli.client_config import client_config_command
 from evictd.core.errors import InputError
 from evictd.infra.bus.address import Address, parse_address
+from lab.paths import ROOT
 
 Run = Callable[..., Result]
 BROKER = "mqtt://ada:secret@10.0.0.5:1884"
@@ -39,11 +41,11 @@ def test_default_directory_follows_xdg(
 ) -> None:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "xdg"))
     assert run("client-config", "--broker", BROKER).exit_code == 0
-    assert (tmp_path / "xdg" / "mosquitto_sub").is_file()
+    assert (tmp_path / "xdg/evictd/mosquitto_sub").is_file()
     monkeypatch.delenv("XDG_CONFIG_HOME")
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
     assert run("client-config", "--broker", BROKER).exit_code == 0
-    assert (tmp_path / "home" / ".config" / "mosquitto_sub").is_file()
+    assert (tmp_path / "home/.config/evictd/mosquitto_sub").is_file()
 
 
 def test_foreign_file_is_overwritten_only_with_force(run: Run, tmp_path: Path) -> None:
@@ -78,10 +80,11 @@ def test_saved_options_provide_the_broker_address(
 ) -> None:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     assert saved_client_address() is None
-    (tmp_path / "mosquitto_pub").write_text("-h elsewhere\n-p 1884\n")
+    (tmp_path / "evictd").mkdir()
+    (tmp_path / "evictd/mosquitto_pub").write_text("-h elsewhere\n-p 1884\n")
     assert saved_client_address() is None, "files without the signature must be ignored"
     signed = "# written by evictd client-config\n-h 10.0.0.5\n-p 1884\n-V 5\n-u ada\n-P s t\n"
-    (tmp_path / "mosquitto_pub").write_text(signed)
+    (tmp_path / "evictd/mosquitto_pub").write_text(signed)
     found = saved_client_address()
     assert found is not None
     assert found == Address(
@@ -155,7 +158,7 @@ def test_script_writes_private_files_and_can_be_repeated(tmp_path: Path) -> None
     home = tmp_path / "my home"
     assert [run_script(home), run_script(home)] == [0, 0]
     for client in CLIENTS:
-        file = home / ".config" / client
+        file = home / ".config/evictd" / client
         assert {"-p 28830", f"-P {PASSWORD}"} <= set(file.read_text().splitlines())
         assert file.stat().st_mode & 0o777 == 0o600
 
@@ -175,7 +178,46 @@ def test_both_ways_to_save_the_login_say_what_it_does(run: Run, tmp_path: Path) 
     scripted = subprocess.run(["sh"], input=script, capture_output=True, text=True, check=True)
 
     for notice in (run(*command).stderr, scripted.stderr):
-        assert f"mosquitto_sub in {tmp_path}." in notice
-        assert "to any broker" in notice
-        assert "delete both files" in notice
+        assert f"login in {tmp_path}." in notice
         assert "secret" not in notice
+
+
+@pytest.mark.parametrize("is_script", [False, True])
+def test_login_of_an_earlier_release_is_deleted_but_not_the_users_own_file(
+    run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_script: bool
+) -> None:
+    shared = tmp_path / ".config"
+    shared.mkdir()
+    (shared / "mosquitto_pub").write_text("# written by evictd client-config\n-P old\n")
+    (shared / "mosquitto_sub").write_text("-h home\n")
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(shared))
+
+    code = run_script(tmp_path) if is_script else run("client-config", "--broker", BROKER).exit_code
+
+    assert code == 0
+    assert {path.name for path in shared.iterdir()} == {"evictd", "mosquitto_sub"}
+
+
+def receive_connect_packet(server: socket.socket, command: list[object], home: Path) -> bytes:
+    variables = {"HOME": str(home), "PATH": "/usr/bin:/bin"}
+    with subprocess.Popen([*map(str, command), "-t", "lamp", "-n"], env=variables) as client:
+        try:
+            server.settimeout(20)
+            with server.accept()[0] as connection:
+                return connection.recv(4096)
+        finally:
+            client.kill()
+
+
+def test_only_the_wrapper_sends_the_login_and_only_to_its_broker(tmp_path: Path) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = server.getsockname()[1]
+        assert run_script(tmp_path, "--broker", f"mqtt://127.0.0.1:{port}") == 0
+        address = ["-h", "127.0.0.1", "-p", port]
+        wrapped = receive_connect_packet(server, [ROOT / "pub"], tmp_path)
+        plain = receive_connect_packet(server, ["mosquitto_pub", *address], tmp_path)
+
+    assert (PASSWORD.encode() in wrapped, PASSWORD.encode() in plain) == (True, False)
+    command = [ROOT / "sub", *map(str, address)]
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert (result.returncode, "use mosquitto_sub" in result.stderr) == (2, True)

@@ -83,7 +83,7 @@ class Host:
     def subscribe(self, topic: str, count: int = 1) -> list[str]:
         """Return the payloads of the next `count` messages."""
         result = subprocess.run(
-            ["mosquitto_sub", "-t", topic, "-C", str(count), "-W", SUBSCRIBE_TIMEOUT_SECONDS],
+            [ROOT / "sub", "-t", topic, "-C", str(count), "-W", SUBSCRIBE_TIMEOUT_SECONDS],
             env=self.environment,
             capture_output=True,
             text=True,
@@ -95,7 +95,7 @@ class Host:
     def publish(self, topic: str, message: object) -> None:
         """Publish with `mosquitto_pub`, using the saved option file."""
         subprocess.run(
-            ["mosquitto_pub", "-t", topic, "-m", json.dumps(message)],
+            [ROOT / "pub", "-t", topic, "-m", json.dumps(message)],
             env=self.environment,
             check=True,
         )
@@ -189,7 +189,7 @@ def test_another_port_is_chosen_if_the_saved_one_is_taken(host: Host) -> None:
         (host.directory / "state" / "broker-record.json").write_text(json.dumps({"port": port}))
         with host.up():
             assert host.evictd("client-config").returncode == 0
-            assert f"-p {port}" not in (host.directory / "config" / "mosquitto_sub").read_text()
+            assert f"-p {port}" not in (host.directory / "config/evictd/mosquitto_sub").read_text()
             assert host.subscribe("evictd/v1/attic/workers/all")
 
 

@@ -82,7 +82,10 @@ def test_saved_options_with_invalid_port_are_ignored(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, port: str
 ) -> None:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
-    (tmp_path / "mosquitto_pub").write_text(f"{OPTION_FILE_SIGNATURE}-h localhost\n-p {port}\n")
+    (tmp_path / "evictd").mkdir(exist_ok=True)
+    (tmp_path / "evictd/mosquitto_pub").write_text(
+        f"{OPTION_FILE_SIGNATURE}-h localhost\n-p {port}\n"
+    )
     assert credentials.saved_client_address() is None
 
 

@@ -169,10 +169,6 @@ function commandBox() {
       button(tryIt.isCopied ? "Copied" : "Copy", "copyCommand", "", { class: "end" }),
     ),
     h("pre", { id: "command", tabindex: 0 }, tryIt.command),
-    note(
-      "To give mosquitto_pub its login, run ", h("code", {}, "evictd client-config"), " once. Under Compose, run ",
-      h("code", {}, "docker compose run --rm -T cli client-config -o script | sh"), ", or for one container ",
-      h("code", {}, "docker exec evictd evictd client-config -o script | sh"), ".",
-    ),
+    note("Run it in the checkout, after saving the broker's login as the README shows. `./pub` and `./sub` run the Mosquitto clients with that login."),
   );
 }
