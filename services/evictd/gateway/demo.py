@@ -124,7 +124,7 @@ async def publish_example(call: Call) -> PublishedExample:
 
 async def build_messages(example: Example, cache: Cache) -> list[Message]:
     """Return an example's messages. Raise `ApiError` for a report if no responder is active."""
-    now = datetime.now(UTC).replace(microsecond=0)
+    now = datetime.now(UTC)
     match example:
         case Example.HEARTBEAT:
             return [_build_report(cache, heartbeatTime=now, message="closing connections")]
