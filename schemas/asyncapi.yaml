@@ -1088,6 +1088,15 @@ components:
         hasOwnEntry:
           type: boolean
           default: false
+        role:
+          type: string
+          default: ''
+        roleEvidence:
+          type: string
+          default: ''
+        product:
+          type: string
+          default: ''
       required:
       - namespace
       - name

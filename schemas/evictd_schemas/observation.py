@@ -283,6 +283,14 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """True if one of its published ports is 53."""
     has_own_entry: bool = False
     """True if an entry under `workloads` names it without a wildcard."""
+    role: str = ""
+    """A container's likely role: `DataStore`, `Broker`, `Proxy`, `Network`, `Job` or `Application`.
+    If it is empty, evictd guesses from `image` and the name.
+    """
+    role_evidence: str = ""
+    """What shows a role other than `Application`: `Image`, `Program`, `Port` or `Name`."""
+    product: str = ""
+    """The server that this evidence points to, such as `postgres`; empty if it is unknown."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

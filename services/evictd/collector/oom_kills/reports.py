@@ -19,10 +19,10 @@ from evictd.core.text.causes import format_amount
 from evictd.core.text.formatting import format_period
 from evictd.core.workloads.classification import Lifetime, classify
 from evictd.core.workloads.identity import service_key
-from evictd.core.workloads.image_roles import needs_protection
 from evictd.core.workloads.kinds import is_replaced
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS, is_critical
+from evictd.core.workloads.roles import needs_protection
 from evictd_schemas import OomKill, Pod
 from evictd_schemas.topics import Role
 

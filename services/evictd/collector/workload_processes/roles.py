@@ -11,13 +11,8 @@ from msgspec import Struct
 from evictd.collector.workload_processes.growth import Member, Scan
 from evictd.collector.workload_processes.postgresql import is_client_backend
 from evictd.collector.workload_processes.procfs import ProcessFiles
-from evictd.core.workloads.processes import (
-    POSTGRESQL_PROGRAMS,
-    REDIS_PREFIXES,
-    SHELLS,
-    ProcessRole,
-    Scope,
-)
+from evictd.core.workloads.processes import POSTGRESQL_PROGRAMS, REDIS_PREFIXES, ProcessRole, Scope
+from evictd.core.workloads.programs import SHELLS
 
 SUPERVISORS = ("supervisord", "honcho")
 """Their children can look like workers: honcho forks itself, and supervisord can share a socket."""

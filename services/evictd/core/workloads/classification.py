@@ -20,11 +20,11 @@ from evictd.core.workloads.identity import (
     list_names,
     matches_workload,
 )
-from evictd.core.workloads.image_roles import guess_role
 from evictd.core.workloads.kinds import Kind, is_build
 from evictd.core.workloads.pods import has_built_in_protection, is_critical
 from evictd.core.workloads.policy import EvictionAction, RestorePolicy, is_restarted
 from evictd.core.workloads.restart_level import has_restart_setting
+from evictd.core.workloads.roles import guess_role
 from evictd_schemas import Pod, Reason
 
 CONTAINER_RUNTIMES = ("docker", "podman")

@@ -13,7 +13,6 @@ from evictd.core.signals.quantities import format_rounded
 from evictd.core.workloads.classification import classify, is_excluded
 from evictd.core.workloads.host_processes import is_host_process, name_process
 from evictd.core.workloads.identity import list_exact_names
-from evictd.core.workloads.image_roles import is_postgresql
 from evictd.core.workloads.kinds import is_build
 from evictd.core.workloads.pods import (
     KUBERNETES_RUNTIME,
@@ -22,6 +21,7 @@ from evictd.core.workloads.pods import (
     is_critical,
 )
 from evictd.core.workloads.policy import RestorePolicy
+from evictd.core.workloads.roles import is_postgresql
 from evictd_schemas import Eviction, Observation, Pod, topics
 from evictd_schemas.processes import WorkloadProcess
 
@@ -35,7 +35,6 @@ EXIT_SECONDS = 5.0
 """How long a process may take to exit after its last signal."""
 POOL_SIZE_ASSUMED = 4
 """Stands for a pool's former size if that was zero or is unknown, so that a few are not a crowd."""
-SHELLS = frozenset({"sh", "ash", "bash", "busybox", "dash", "fish", "ksh", "mksh", "zsh"})
 POSTGRESQL_PROGRAMS = ("postgres", "postmaster")
 REDIS_PREFIXES = ("redis-", "valkey-", "keydb-")
 """After the loss of a save child, these servers refuse all writes."""
@@ -101,7 +100,7 @@ def find_scope(rules: Rules, pod: Pod) -> Scope:
 
     classification = classify(rules, pod)
     if classification.is_automatic and classification.is_protected:
-        has_queries = is_postgresql(pod.image) and not is_excluded(rules, pod)
+        has_queries = is_postgresql(pod) and not is_excluded(rules, pod)
         return Scope.QUERIES if has_queries else Scope.NONE
 
     is_candidate = classification.is_candidate or classification.is_automatic

@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from evictd.core.workloads.kinds import is_build
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.processes import SHELLS
+from evictd.core.workloads.programs import SHELLS
 from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd.doctor.checks.stop_signals import SCRIPT_RUNNERS, LostSignal
 from evictd.doctor.probes.engine_api import Container

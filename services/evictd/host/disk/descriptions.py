@@ -10,8 +10,8 @@ from evictd.core.signals.quantities import format_with_unit
 from evictd.core.text.formatting import format_period
 from evictd.core.workloads.classification import classify
 from evictd.core.workloads.identity import format_workload_key, name_entry
-from evictd.core.workloads.image_roles import needs_protection
 from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.roles import needs_protection
 from evictd.eviction_manager.eligibility import Verdict, eligible_uids
 from evictd.eviction_manager.inputs import PassContext
 from evictd.host.attribution.disk import growth as disk_growth

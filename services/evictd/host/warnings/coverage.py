@@ -12,9 +12,9 @@ from evictd.core.workloads.identity import (
     matches_workload,
     name_entry,
 )
-from evictd.core.workloads.image_roles import is_data_store
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME, has_built_in_protection, is_critical
 from evictd.core.workloads.restart_level import has_restart_level
+from evictd.core.workloads.roles import is_data_store
 from evictd.eviction_manager.inputs import PassContext
 from evictd.host.mode import has_opt_in_reclaim, has_opted_in
 from evictd.host.state import EvictorState

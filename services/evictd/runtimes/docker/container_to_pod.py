@@ -8,6 +8,7 @@ from evictd.core.workloads.classification import Lifetime, find_lifetime
 from evictd.core.workloads.kinds import apply_kind
 from evictd.core.workloads.pods import is_one_off
 from evictd.core.workloads.policy import UNLESS_CAUSE, EvictionAction, RestorePolicy
+from evictd.core.workloads.roles import assign_role
 from evictd.runtimes.cgroup.mounts import normalize_limit
 from evictd.runtimes.docker import naming, protection
 from evictd.runtimes.docker.labels import COMMAND_ROLE, PROTECT, ROLE, LabelSettings, parse_labels
@@ -176,6 +177,7 @@ def build_pod(
         follows_crash=container.restart_count > 0 or bool(unit and unit.follows_crash),
         has_log_rotation=container.host_config.has_log_rotation,
     )
+    result = assign_role(result, container.traits)
     result = apply_kind(apply_settings(result, settings), naming.find_kind(container))
     problems = (*label_settings.problems, _check_webhook_action(result, settings))
     result = structs.replace(

@@ -1,6 +1,6 @@
 """List an engine's containers as workloads."""
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
 from functools import partial
 from math import inf
@@ -18,6 +18,7 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
 from evictd.core.workloads.policy import EvictionAction
 from evictd.core.workloads.restart_level import is_stop_forbidden
+from evictd.core.workloads.roles import correct_frontend
 from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.docker import container_to_pod, naming, protection
@@ -481,6 +482,7 @@ class ContainerDiscovery:
                 problems.append(problem)
                 continue
             pod = _add_namespace_owners(pods[item.container.id], item, containers)
+            pod = correct_frontend(pod, _list_servers(pod, item, containers, pods))
             if item.container.id in context.not_ready:
                 pod = structs.replace(pod, ready=False)
             if item.container.id in context.crash_successors:
@@ -587,6 +589,17 @@ def _add_namespace_owners(
         ),
         attached_to=owners,
     )
+
+
+def _list_servers(
+    pod: Pod, item: NamedContainer, containers: Sequence[NamedContainer], pods: Mapping[str, Pod]
+) -> Iterator[Pod]:
+    """Yield the pod's dependencies, except those whose port it exposes too, as a replica would."""
+    for other in containers:
+        if "/".join(other.name.key) in pod.depends_on:
+            ports = other.container.traits.exposed_ports
+            if ports.isdisjoint(item.container.traits.exposed_ports):
+                yield pods[other.container.id]
 
 
 def _check_name(name: WorkloadName) -> str | None:

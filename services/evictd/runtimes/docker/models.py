@@ -10,6 +10,8 @@ from typing import Any
 
 from msgspec import Struct, field
 
+from evictd.core.workloads.programs import find_program
+from evictd.core.workloads.roles import Traits
 from evictd.runtimes.cgroup.mounts import normalize_limit
 from evictd_schemas import MemoryStatistics
 
@@ -101,6 +103,7 @@ class ContainerConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     stop_signal: str | int | None = None
     healthcheck: HealthCheck | None = None
     attach_stdout: bool | None = None
+    exposed_ports: dict[str, object] | None = None
 
 
 class LogConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
@@ -227,6 +230,8 @@ class ContainerDetails(Struct, frozen=True, kw_only=True, rename="pascal"):
     name: str = ""
     created: str = ""
     image: str = ""
+    path: str = ""
+    args: tuple[str, ...] | None = None
     state: ContainerState = ContainerState()
     config: ContainerConfig = ContainerConfig()
     host_config: HostConfig = HostConfig()
@@ -272,6 +277,18 @@ class ContainerDetails(Struct, frozen=True, kw_only=True, rename="pascal"):
             for binding in bindings or ()
             for number in (port.partition("/")[0], binding.host_port)
         }
+
+    @property
+    def traits(self) -> Traits:
+        """Its program and its TCP ports, from which its role is guessed."""
+        bindings = (self.network_settings and self.network_settings.ports) or {}
+        ports = {*bindings, *(self.config.exposed_ports or ())}
+        numbers = {port: port.removesuffix("/tcp") for port in ports}
+        return Traits(
+            program=find_program((self.path, *(self.args or ()))),
+            exposed_ports=frozenset(numbers.values()),
+            published_ports=frozenset(numbers[port] for port in bindings if bindings[port]),
+        )
 
     @property
     def is_build_step(self) -> bool:

@@ -19,12 +19,6 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.workloads.classification import is_restarted_as_cause
 from evictd.core.workloads.identity import group_by_service, matches_name, name_entry, service_key
-from evictd.core.workloads.image_roles import (
-    find_reload_command,
-    guess_reload_command,
-    guess_role,
-    is_postgresql,
-)
 from evictd.core.workloads.kinds import is_build
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import (
@@ -34,6 +28,12 @@ from evictd.core.workloads.pods import (
     is_critical,
 )
 from evictd.core.workloads.policy import UNLESS_CAUSE
+from evictd.core.workloads.roles import (
+    find_reload_command,
+    guess_reload_command,
+    guess_role,
+    is_postgresql,
+)
 from evictd.views.resources.workloads import memory_used
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration
@@ -172,7 +172,7 @@ def _copy_keys(
 def _guess_keys(
     pods: Sequence[Pod], dependencies: Collection[str], *, evicts_processes: bool
 ) -> tuple[Keys, str]:
-    """Suggest a priority or protection for a service, based on its image, name and dependents.
+    """Suggest a priority or protection for a service, based on its role and dependents.
 
     Returns the keys and the reason, which is empty if nothing special applies.
     """
@@ -183,7 +183,7 @@ def _guess_keys(
             return {"protect": UNLESS_CAUSE}, guess.reason
         # The entry would override the label `evictd.evict-processes=false`.
         is_wanted = evicts_processes and all(pod.evict_processes is None for pod in pods)
-        if is_wanted and is_postgresql(pods[0].image):
+        if is_wanted and is_postgresql(pods[0]):
             return {"protect": True, "evictProcesses": True}, f"{guess.reason}; {BACKEND_COMMENT}"
         return {"protect": True}, guess.reason
     if any(qualified_name(pod) in dependencies for pod in pods):
@@ -193,7 +193,7 @@ def _guess_keys(
 
 def _suggest_reload(pod: Pod, keys: Keys) -> str:
     """Return the end of a proxy's comment. It names a command that was not written."""
-    command = None if "reloadCommand" in keys else guess_reload_command(pod.image, pod.name)
+    command = None if "reloadCommand" in keys else guess_reload_command(pod)
     return f"; without a DNS resolver, add reloadCommand: {command}" if command else ""
 
 

@@ -21,9 +21,9 @@ from evictd.core.text.reclaim_descriptions import INSPECT_ADVICE
 from evictd.core.time import Now
 from evictd.core.usage.history import DAY_SECONDS
 from evictd.core.workloads.identity import service_key
-from evictd.core.workloads.image_roles import needs_protection
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME
+from evictd.core.workloads.roles import needs_protection
 from evictd.eviction_manager.eligibility import is_evictable
 from evictd.eviction_manager.events import build_event
 from evictd.eviction_manager.inputs import PassContext

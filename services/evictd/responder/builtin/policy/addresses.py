@@ -20,9 +20,9 @@ from evictd.core.workloads.addresses import (
     index_addresses,
 )
 from evictd.core.workloads.identity import find_former_name, index_by_name, is_unnamed_job
-from evictd.core.workloads.image_roles import keeps_addresses
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS, pod_reference
+from evictd.core.workloads.roles import keeps_addresses
 from evictd.responder.builtin.policy.stale_proxies import Suspects, suspect
 from evictd_schemas import AddressChange, Pod, PodReference
 

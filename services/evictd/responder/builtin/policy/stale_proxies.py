@@ -13,9 +13,9 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.workloads.identity import index_by_name
-from evictd.core.workloads.image_roles import RELOAD_COMMANDS, name_product
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
+from evictd.core.workloads.roles import find_reload_command
 from evictd_schemas import Pod, PodReference
 from evictd_schemas.outages import StaleProxy
 
@@ -97,6 +97,6 @@ def list_stale(suspects: Iterable[Suspect]) -> tuple[StaleProxy, ...]:
 def _format_command(proxy: Pod) -> str:
     engine = "podman" if proxy.runtime == "podman" else "docker"
     container = proxy.runtime_name or proxy.runtime_id or qualified_name(proxy)
-    if (program := name_product(proxy.image).removesuffix("-unprivileged")) in RELOAD_COMMANDS:
-        return shlex.join((engine, "exec", container, program, "-s", "reload"))
+    if command := find_reload_command(proxy):
+        return shlex.join((engine, "exec", container, *command))
     return shlex.join((engine, "restart", container))

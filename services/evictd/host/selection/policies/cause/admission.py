@@ -15,10 +15,10 @@ from evictd.core.workloads.addresses import list_resolving_networks
 from evictd.core.workloads.classification import classify
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.identity import identify_stopped, service_key
-from evictd.core.workloads.image_roles import keeps_addresses
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import EvictionAction, RestorePolicy
 from evictd.core.workloads.releases import find_application
+from evictd.core.workloads.roles import keeps_addresses
 from evictd.eviction_manager.eligibility import Verdict, VerdictCode, find_exemption
 from evictd.eviction_manager.inputs import PassContext
 from evictd.host.requests.loops import LOOP_EVICTIONS

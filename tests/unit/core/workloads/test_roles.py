@@ -2,7 +2,8 @@
 
 import pytest
 
-from evictd.core.workloads.image_roles import Role, guess_role
+from evictd.core.workloads.known_servers import Role
+from evictd.core.workloads.roles import guess_role
 from evictd_schemas import Pod
 
 
@@ -57,7 +58,7 @@ DIGEST = "sha256:" + "0" * 64
     ],
 )
 def test_server_is_recognized(image: str, expected: str) -> None:
-    assert guess(image).reason == f"runs {expected}"
+    assert guess(image).reason == f"runs {expected} (by its image)"
 
 
 @pytest.mark.parametrize(
