@@ -2241,10 +2241,10 @@ components:
         `Stopping`, `Pressure`, `Headroom`, `Memory`, `Wait`, `Recovery`, `Dependency`,
         `Readiness`,
 
-        `Pacing` or `Unwanted`. `shortage` says why the node has no room for the workload,
-        even if
+        `Pacing`, `Address` or `Unwanted`. `shortage` says why the node has no room
+        for the workload,
 
-        another obstacle comes first; it is empty if there is room.'
+        even if another obstacle comes first; it is empty if there is room.'
       type: object
       properties:
         pod:
@@ -4109,7 +4109,12 @@ components:
         is the
 
         `namespace/name` of the workload whose growth led to the eviction, if that
-        is known.'
+        is known.
+
+        `restartPending` means that a restart had to wait for an address, and follows
+        whatever
+
+        `restore` says.'
       type: object
       properties:
         uid:
@@ -4223,6 +4228,9 @@ components:
         cause:
           type: string
           default: ''
+        restartPending:
+          type: boolean
+          default: false
         epoch:
           type: integer
           default: 0

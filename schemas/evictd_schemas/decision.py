@@ -49,8 +49,8 @@ class AbsentPod(Struct, frozen=True, kw_only=True, rename="camel"):
 
     `obstacle` is `why` without the time that is left. Its `code` is `Operator`, `Runtime`,
     `Stopping`, `Pressure`, `Headroom`, `Memory`, `Wait`, `Recovery`, `Dependency`, `Readiness`,
-    `Pacing` or `Unwanted`. `shortage` says why the node has no room for the workload, even if
-    another obstacle comes first; it is empty if there is room.
+    `Pacing`, `Address` or `Unwanted`. `shortage` says why the node has no room for the workload,
+    even if another obstacle comes first; it is empty if there is room.
     """
 
     pod: PodReference

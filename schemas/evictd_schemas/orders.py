@@ -116,6 +116,8 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
     `attached_to` are as in its pod. `start_error` says why the last start failed. Its stop began at
     `stop_time`, and ended at `time`. Its last `wait` ended at `wait_end_time`. `cause` is the
     `namespace/name` of the workload whose growth led to the eviction, if that is known.
+    `restart_pending` means that a restart had to wait for an address, and follows whatever
+    `restore` says.
     """
 
     uid: str
@@ -144,6 +146,7 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
     wait_end_time: Timestamp | None = None
     runtime: str = ""
     cause: str = ""
+    restart_pending: bool = False
     epoch: int = 0
     rev: int = 0
 

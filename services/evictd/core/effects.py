@@ -85,6 +85,8 @@ class StartResult(StrEnum):
     """The runtime did not respond. No start was attempted, so this is not a workload failure."""
     FAILED = "failed"
     """The runtime attempted the start, and it failed."""
+    DEFERRED = "deferred"
+    """A restart would have taken a stopped workload's address, and is left to the evictor."""
 
 
 class StartOutcome(Struct, frozen=True, kw_only=True):

@@ -5,7 +5,7 @@ every ten seconds.
 """
 
 from evictd.core.time import Now
-from evictd.core.workloads.policy import RestorePolicy, is_auto_restorable
+from evictd.core.workloads.policy import is_restored_automatically
 from evictd.core.workloads.processes import ProcessOutcome
 from evictd.host.state import EvictorState
 
@@ -33,8 +33,7 @@ def next_observation_seconds(state: EvictorState, now: Now) -> float | None:
     times += (
         (workload.due_boot_seconds, INTERVAL_SECONDS)
         for workload in restores.absent.values()
-        if workload.stopped.restore == RestorePolicy.AUTO
-        and is_auto_restorable(workload.stopped.signal)
+        if is_restored_automatically(workload.stopped)
     )
     delays = (
         max(0, round(time - now.boot_seconds, 3)) or interval

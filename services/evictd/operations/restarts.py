@@ -127,7 +127,7 @@ class Replacement:
             self._uid = new.uid
             return new.ready
         for entry in self.cache.objects(topics.STOPPED, self.node):
-            if entry.message.uid == old.uid:
+            if entry.message.uid == old.uid and not entry.message.restart_pending:
                 why, remedy = entry.message.start_error, suggest_restore(qualified_name(old))
                 raise self._build_error(
                     f"did not start again: {why or 'a stop was requested'}; {remedy}"

@@ -18,7 +18,7 @@ from evictd.core.text.restore_outlook import UNSTARTABLE_RUNTIMES, suggest_resto
 from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import OutageCause, OutageFailure
-from evictd.core.workloads.policy import RestorePolicy, is_auto_restorable
+from evictd.core.workloads.policy import is_restored_automatically
 from evictd.core.workloads.restore_waits import is_left_by_operator
 from evictd.host.restore.orders import STILL_STOPPED_SECONDS
 from evictd.host.state.concerns import ConcernKind
@@ -37,6 +37,7 @@ class StopCause(StrEnum):
     REFUSED = "Refused"
     NEEDS_OPERATOR = "NeedsOperator"
     OVERDUE = "Overdue"
+    ADDRESS = "Address"
 
 
 def find_failed_starts(state: NodeState) -> Iterator[Problem]:
@@ -165,6 +166,8 @@ def find_stopped_workloads(state: NodeState) -> Iterator[Problem]:
                 stop, detail=error, remedy=f"correct that; {_suggest_start(name)}"
             )
             yield _make_urgent(stop, StopCause.REFUSED, "failed to start")
+        elif _find_blocker(state, record)[0] == BlockerKind.ADDRESS:
+            yield _make_urgent(stop, StopCause.ADDRESS, "waits for its address")
         elif not is_requested and seconds >= STILL_STOPPED_SECONDS:
             yield _make_urgent(stop, StopCause.OVERDUE, "is still stopped")
         elif not is_requested and needs_operator:
@@ -200,12 +203,18 @@ def find_returned_workloads(state: NodeState) -> Iterator[Problem]:
         )
 
 
+def _find_blocker(state: NodeState, record: Stopped) -> tuple[str, str]:
+    """Return the kind and the description of what a restore waits for; empty if unknown."""
+    restores = state.decision.absent if state.decision else ()
+    blockers = ((item.code, item.why) for item in restores if item.pod.uid == record.uid)
+    return next(blockers, ("", ""))
+
+
 def _describe_stop(state: NodeState, name: str, record: Stopped) -> tuple[Problem, bool]:
     """Return a stop as a routine problem, and whether only an operator can end it."""
     decision, pod = state.decision, identify_stopped(name, record)
-    restores, plans = (decision.absent, decision.restore_plans) if decision else ((), ())
-    blockers = ((item.code, item.why) for item in restores if item.pod.uid == record.uid)
-    blocker, detail = next(blockers, ("", ""))
+    plans = decision.restore_plans if decision else ()
+    blocker, detail = _find_blocker(state, record)
     has_left_files = any(plan.left_files for plan in plans if plan.pod.uid == record.uid)
     remedy, needs_operator = _suggest_start(name), True
     hold = next((item for item in state.holds if is_covered(item.command, pod)), None)
@@ -218,8 +227,13 @@ def _describe_stop(state: NodeState, name: str, record: Stopped) -> tuple[Proble
     elif hold is not None:
         detail = f"a hold pauses its restore {format_hold_expiry(hold.command)}"
         remedy = hold.release
-    elif record.restore != RestorePolicy.AUTO or not is_auto_restorable(record.signal):
+    elif not is_restored_automatically(record):
         detail = record.wait.message if record.wait else "evictd does not start it by itself"
+    elif blocker == BlockerKind.ADDRESS:
+        remedy = (
+            "restore that workload first, or set `resolvesNames: true` if the proxy has a "
+            f"resolver; to start it anyway, run `evictd restore {quote_for_shell(name)}`"
+        )
     elif blocker == BlockerKind.HEADROOM and has_left_files:
         remedy = f"its files remain, so free some space; {INSPECT_ADVICE}"
     elif blocker == BlockerKind.RUNTIME:

@@ -10,7 +10,7 @@ from typing import Final, Literal
 from evictd.core.protocol.annotations import read_annotations
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.workloads.restart_level import RESTART_SIGNAL
-from evictd_schemas import Pod, Reason
+from evictd_schemas import Pod, Reason, Stopped
 
 RESOURCES_FREED_BY_STOP = frozenset({Resource.MEMORY, Resource.PIDS})
 """Resources that stopping a workload frees. A stop under disk pressure only halts growth, which
@@ -34,6 +34,12 @@ def is_freed_by_stop(signal: str | None) -> bool:
 def is_auto_restorable(signal: str | None) -> bool:
     """Whether a workload evicted for this signal may be restored automatically."""
     return signal == RESTART_SIGNAL or resource_of(signal or "") is not None
+
+
+def is_restored_automatically(record: Stopped) -> bool:
+    """Whether evictd starts this stopped workload again without an operator's command."""
+    is_allowed = record.restore == RestorePolicy.AUTO and is_auto_restorable(record.signal)
+    return is_allowed or record.restart_pending
 
 
 def allows_restore(reason: Reason | None) -> bool:

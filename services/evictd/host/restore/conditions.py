@@ -1,11 +1,12 @@
 """The restore check: find everything that keeps a stopped workload from starting.
 
 An automatic restore needs headroom and no pressure, both in memory and in the resource that the
-workload was stopped for. It also needs its `dependencies` and the end of its wait (see `waits`). A
-requested restore needs only that resource above its hard thresholds. `orders` acts on the result.
+workload was stopped for. It also needs its `dependencies` and the end of its wait (see `waits`),
+and must not take another stopped workload's address. A requested restore needs only that resource
+above its hard thresholds. `orders` acts on the result.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 
 from evictd.core.backoff import BACK_OFF_SECONDS_MAX, back_off_seconds
@@ -30,7 +31,7 @@ from evictd.core.workloads.pods import usage_of
 from evictd.core.workloads.policy import RestorePolicy, is_auto_restorable
 from evictd.eviction_manager.inputs import is_hard_threshold
 from evictd.host.restore.context import RestoreContext
-from evictd.host.restore.dependencies import READY_SECONDS, find_dependency_blockers
+from evictd.host.restore.dependencies import READY_SECONDS, depends_on, find_dependency_blockers
 from evictd.host.restore.disks import find_space_blockers, has_left_files
 from evictd.host.restore.headroom import (
     HEADROOM_SIGNALS,
@@ -48,6 +49,8 @@ from evictd_schemas.decision import RestorePlan
 
 PAUSE_SECONDS = 30.0
 """How long a restored workload takes to show its usage: three default sampling intervals."""
+BRIEF_BLOCKERS = (BlockerKind.STOPPING, BlockerKind.READINESS, BlockerKind.PACING)
+"""These end by themselves, so a workload that waits behind one needs no operator."""
 
 
 def check_restores(context: RestoreContext) -> dict[str, list[Blocker]]:
@@ -57,22 +60,62 @@ def check_restores(context: RestoreContext) -> dict[str, list[Blocker]]:
     because the least important were evicted first.
     """
     stopped = context.restores.absent
-    now = context.now.boot_seconds
 
     def sort_key(name: str) -> tuple[bool, datetime, str]:
         return context.overrides.is_requested(name), stopped[name].stopped.time, name
 
+    blockers = {
+        name: _list_blockers(context, name) for name in sorted(stopped, key=sort_key, reverse=True)
+    }
+
+    # The owner of an address hurries if another workload waits for nothing else.
+    waiting = [name for name in context.address_conflicts if not blockers[name]]
+    for name in waiting:  # An owner can wait for another owner, so the list grows.
+        for owner, _ in context.address_conflicts[name]:
+            blockers[owner] = _list_blockers(context, owner, waiting)
+            if owner in context.address_conflicts and not blockers[owner] and owner not in waiting:
+                waiting.append(owner)
+
     return {
-        name: [item for item in _find_blockers(context, name) if item.until_boot_seconds > now]
-        for name in sorted(stopped, key=sort_key, reverse=True)
+        name: [*items, *_find_address_blockers(context, name, blockers)]
+        for name, items in blockers.items()
     }
 
 
-def _find_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
-    """Yield what blocks a restore, longest-lasting first. Some deadlines may have passed."""
+def _list_blockers(
+    context: RestoreContext, name: str, waiting: Sequence[str] = ()
+) -> list[Blocker]:
+    blockers = _find_blockers(context, name, waiting)
+    return [item for item in blockers if item.until_boot_seconds > context.now.boot_seconds]
+
+
+def _find_address_blockers(
+    context: RestoreContext, name: str, blockers: Mapping[str, Sequence[Blocker]]
+) -> Iterator[Blocker]:
+    """Yield the wait for the owners of the addresses that a workload could take."""
+    conflicts = context.address_conflicts.get(name, ())
+    for owner, _ in conflicts:
+        is_imminent = all(item.kind in BRIEF_BLOCKERS for item in blockers[owner])
+        if is_imminent and owner not in context.address_conflicts:
+            yield Blocker(BlockerKind.PACING, f"{owner} starts first, to keep its address")
+            return
+    if conflicts:
+        yield Blocker(BlockerKind.ADDRESS, conflicts[0].describe())
+
+
+def _find_blockers(context: RestoreContext, name: str, waiting: Sequence[str]) -> Iterator[Blocker]:
+    """Yield what blocks a restore, longest-lasting first. Some deadlines may have passed.
+
+    `waiting` names the workloads that could start but for an address, if this is an owner of one.
+    """
     workload = context.restores.absent[name]
     stopped = workload.stopped
     is_automatic = not context.overrides.is_requested(name)
+    is_hurried = bool(waiting) or stopped.restart_pending
+    # A dependency that waits for this workload's address cannot start before it.
+    is_needed_first = any(
+        depends_on(context.restores, name, other) for other in {*waiting} - {name}
+    )
     if context.update.observation.pods is None:
         yield Blocker(BlockerKind.RUNTIME, "the list of running workloads is unavailable")
     yield from _find_commands(context, name)
@@ -89,15 +132,15 @@ def _find_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
         yield from _find_headroom_blockers(context, name)
     yield from find_node_blockers(context, name)
     if is_automatic:
-        until, reason = max(_list_waits(context, name))
+        until, reason = max(_list_waits(context, name, is_hurried=is_hurried))
         yield Blocker(BlockerKind.WAIT, reason, until)
-        yield from _find_recovery_blockers(context, name)
-    yield from find_dependency_blockers(context, name)
+        yield from () if is_hurried else _find_recovery_blockers(context, name)
+    yield from () if is_needed_first else find_dependency_blockers(context, name)
     if is_automatic and not is_disk_stop(stopped):
         yield from _find_headroom_blockers(context, name)
     if is_automatic and relevant_resource(stopped) is not Resource.MEMORY:
         yield from _find_memory_blockers(context, name)
-    yield from _find_pacing_blockers(context, name)
+    yield from _find_pacing_blockers(context, name, is_hurried=is_hurried)
 
 
 def _find_commands(context: RestoreContext, name: str) -> Iterator[Blocker]:
@@ -163,6 +206,8 @@ def _is_relevant(signal: str, stopped: Stopped) -> bool:
 
 
 def _explain_manual_restore(rules: Rules, stopped: Stopped) -> str | None:
+    if stopped.restart_pending:
+        return None
     if not is_auto_restorable(stopped.signal):
         return "manual restore required: it was not stopped for resource pressure"
     if is_disk_stop(stopped) and not rules.profile.stop_one_growing_writer:
@@ -171,7 +216,9 @@ def _explain_manual_restore(rules: Rules, stopped: Stopped) -> str | None:
     return None if is_automatic else f"manual restore required (restore: {stopped.restore})"
 
 
-def _list_waits(context: RestoreContext, name: str) -> Iterator[tuple[float, str]]:
+def _list_waits(
+    context: RestoreContext, name: str, *, is_hurried: bool
+) -> Iterator[tuple[float, str]]:
     """Yield when each wait of an automatic restore ends, and its reason."""
     rules, restores = context.rules, context.restores
     workload = restores.absent[name]
@@ -181,6 +228,8 @@ def _list_waits(context: RestoreContext, name: str) -> Iterator[tuple[float, str
     delay = back_off_seconds(max(workload.failures, workload.stopped.attempts))
     retry = max(workload.not_before_boot_seconds, (workload.failed_boot_seconds or since) + delay)
     yield retry, "backing off after a failed start"
+    if is_hurried:
+        return
     leader = plan and context.pods.get(qualified_name(plan.leader))
     if plan and leader and leader.uid != plan.leader.uid:  # It follows a leader that runs again.
         return
@@ -237,7 +286,9 @@ def is_cause(rules: Rules, restores: RestoreState, name: str) -> bool:
     return plan is not None and plan.is_cause and rules.restores_early(signal)
 
 
-def _find_pacing_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
+def _find_pacing_blockers(
+    context: RestoreContext, name: str, *, is_hurried: bool
+) -> Iterator[Blocker]:
     """Yield the reasons why a restore must wait for the previous one."""
     restores = context.restores
     last = restores.last
@@ -249,7 +300,7 @@ def _find_pacing_blockers(context: RestoreContext, name: str) -> Iterator[Blocke
     attempt = f"a failed start: {error}" if error else "an unsuccessful attempt to restore it"
     yield Blocker(BlockerKind.PACING, f"{pause} after {attempt}", retry)
     is_urgent = context.overrides.is_requested(name) or is_cause(context.rules, restores, name)
-    if last is None or is_urgent or _follows_directly(context, name):
+    if last is None or is_urgent or is_hurried or _follows_directly(context, name):
         return
     if (pod := context.pods.get(last.name)) is not None and not pod.ready:
         reason = f"the previously restored {last.name} is not ready yet"

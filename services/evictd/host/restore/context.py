@@ -8,6 +8,7 @@ from msgspec import Struct
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.holds import find_hold
 from evictd.core.time import Now
+from evictd.core.workloads.address_conflicts import AddressConflict, find_address_conflicts
 from evictd.core.workloads.identity import find_former_name, identify_stopped
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
@@ -61,6 +62,18 @@ class RestoreContext(Struct, frozen=True, kw_only=True, dict=True):
         pods = list(filter(is_active, self.update.observation.pods or ()))
         renamed = {former: pod for pod in pods if (former := find_former_name(pod))}
         return renamed | {qualified_name(pod): pod for pod in pods}
+
+    @cached_property
+    def address_conflicts(self) -> dict[str, list[AddressConflict]]:
+        """The conflicts of each stopped workload, except those that an operator has restored."""
+        records = {name: workload.stopped for name, workload in self.restores.absent.items()}
+        pods = list(filter(is_active, self.update.observation.pods or ()))
+        return {
+            name: conflicts
+            for name, record in records.items()
+            if not self.overrides.is_requested(name)
+            if (conflicts := find_address_conflicts(name, record, records, pods))
+        }
 
     def list_unrecorded(self, seconds: float) -> set[str]:
         """Name the victims that exited within `seconds`, and have no `Stopped` record yet."""

@@ -393,6 +393,9 @@ def _start_next(context: RestoreContext, blockers: dict[str, list[Blocker]]) -> 
     if not (starts := choose_starts(context, blockers)):
         return restores, ()
     name, *overtaken = starts
+    for other, conflicts in context.address_conflicts.items():
+        if any(item.owner == name for item in conflicts):
+            overtaken.append(other)
     for other in overtaken:
         restores = restores.changed(other, overtaken_boot_seconds=now.boot_seconds)
     restores = restores.changed(name, blocker=None, why="")

@@ -52,6 +52,8 @@ class BlockerKind(StrEnum):
     DEPENDENCY = "Dependency"
     READINESS = "Readiness"
     PACING = "Pacing"
+    ADDRESS = "Address"
+    """It would take the address of a workload that cannot start first."""
 
 
 SHORTAGES = (BlockerKind.PRESSURE, BlockerKind.HEADROOM, BlockerKind.MEMORY)

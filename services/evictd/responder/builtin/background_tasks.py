@@ -17,6 +17,7 @@ from anyio.abc import TaskGroup
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, Stop, StopOutcome, StopResult
 from evictd.core.protocol.orders import OrderKind
+from evictd.core.workloads.address_conflicts import find_address_conflicts
 from evictd.core.workloads.identity import refers_to
 from evictd.core.workloads.kinds import BUILD_NAMESPACE
 from evictd.core.workloads.names import qualified_name
@@ -35,6 +36,7 @@ from evictd.responder.builtin.policy.state import (
     LookupResult,
     LookUpWorkload,
     OomKilled,
+    Phase,
     ResponderEffect,
     ResponderInput,
     Start,
@@ -53,6 +55,7 @@ from evictd_schemas import (
     Pod,
     PodReference,
     PodStatistics,
+    Stopped,
     topics,
 )
 
@@ -207,12 +210,14 @@ class RuntimeTasks:
         self._observed: set[tuple[str, str]] = set()
         self._addresses: dict[str, dict[str, str]] = {}
         """By UID. Only the collector notices that a running container has joined a network."""
+        self._pods: Sequence[Pod] = ()
         self._needs_preload = False
         self._preloading = False
 
     def observe(self, pods: Sequence[Pod], tasks: TaskGroup) -> None:
         """Prepare to stop new workloads, and find out why targets of Evictions have vanished."""
         self._executor.observe(pods)
+        self._pods = pods
         self._addresses = {pod.uid: pod.addresses for pod in pods}
         previous, self._observed = self._observed, {(pod.name, pod.uid) for pod in pods}
         self._needs_preload |= not self._observed <= previous
@@ -315,11 +320,30 @@ class RuntimeTasks:
         if (reason := self._check_mode()) is not None:
             return StartOutcome(result=StartResult.REFUSED, why=reason)
         state = self._states.get(key)
-        if state and state.eviction and state.pod and not is_restart_requested(state):
-            record = build_record(state, state.eviction, state.pod, self._context.clock.now())
-            if (wait := await self._restorer.check_wanted(record)) is not None:
+        if state and (record := self._build_record(state)):
+            if not is_restart_requested(state) and (
+                wait := await self._restorer.check_wanted(record)
+            ):
                 return StartOutcome(result=StartResult.UNASKED, why=wait.message, wait=wait)
+            name = qualified_name(effect.pod)
+            if conflicts := find_address_conflicts(name, record, self._list_stopped(), self._pods):
+                return StartOutcome(result=StartResult.DEFERRED, why=conflicts[0].describe())
         return await self._reattacher.start(effect.pod, effect.runtime_id, START_SECONDS)
+
+    def _build_record(self, state: StopState) -> Stopped | None:
+        if state.eviction is None or state.pod is None:
+            return None
+        return build_record(state, state.eviction, state.pod, self._context.clock.now())
+
+    def _list_stopped(self) -> dict[str, Stopped]:
+        """Return the records of the stopped workloads, including those in mid-restart."""
+        restarting = {
+            qualified_name(state.target): record
+            for state in self._states.values()
+            if state.phase is Phase.STARTING and state.target
+            if (record := self._build_record(state))
+        }
+        return self._restorer.index_records() | restarting
 
     async def _query_runtimes(self, effect: LookUpWorkload) -> LookupResult:
         statistics = self.statistics.get(effect.pod.uid)

@@ -91,9 +91,12 @@ class RestoreExecutor:
         if records and now_seconds >= self._reminder_seconds:
             self._remind_of_drain(observation)
 
+    def index_records(self) -> dict[str, Stopped]:
+        """Return the `Stopped` records by `namespace/name`."""
+        return {qualified_name(target): record for _, target, record in self._records()}
+
     def _remind_of_drain(self, observation: Observation) -> None:
-        records = {qualified_name(target): record for _, target, record in self._records()}
-        for effect in remind_of_drain(self._node, records, observation):
+        for effect in remind_of_drain(self._node, self.index_records(), observation):
             if isinstance(effect, Emit):
                 self._publisher.emit(effect.topic, effect.event)
             else:

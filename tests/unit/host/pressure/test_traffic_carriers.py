@@ -193,3 +193,12 @@ def test_hold_keeps_the_remaining_dependents_running_with_their_owner():
     hold = OperatorCommand(verb="Hold", target="shop/proxy")
     host.harness.deliver(CommandUpdate(topic="evictd/v1/edge/wishes/acme.io/me/hold", wish=hold))
     assert host.run(340, 5) == ["one"]
+
+
+def test_pooler_is_not_restarted_at_the_address_of_a_stopped_upstream():
+    front = PROXY | {"addresses": {"shop": "172.18.0.9"}}
+    pooler = {"image": "pgbouncer", "addresses": {"shop": "172.18.0.4"}}
+    host = build_host(pooler, {"front": flat(10)}, {"front": front})
+    stop_web(host, "shop")
+    assert host.run(340, 5) == []
+    assert "would take the address of the stopped shop/web" in read_alarm(host)

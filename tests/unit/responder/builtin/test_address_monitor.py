@@ -341,3 +341,16 @@ async def test_proxy_with_a_command_is_stale_only_while_that_fails(shop: Shop, i
         shop.engine.problem = None
         await shop.begin("api", 5)
         assert responder.list_stale_proxies() == ()
+
+
+@pytest.mark.parametrize(("number", "is_deferred"), [(2, True), (4, False)])
+async def test_restart_waits_for_a_stopped_workload_with_a_lower_address(shop, number, is_deferred):
+    async with shop.run_responder():
+        await shop.begin("front", 7, image="nginx")
+        await shop.evict(await shop.begin("web", number))
+        await shop.evict(await shop.begin("api", 3, action="restart"))
+
+    running = {item.pod.name for item in (await shop.engine.list()).workloads}
+    records = [item.payload for item in shop.received if item.topic.endswith("/stopped/shop/api")]
+    assert ("api" not in running) == is_deferred
+    assert any(b'"restartPending":true' in payload for payload in records) == is_deferred

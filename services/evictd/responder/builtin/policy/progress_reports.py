@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from evictd.core import structs
 from evictd.core.backoff import doubled_seconds
 from evictd.core.compiled_config import Rules
-from evictd.core.effects import Publish, Retract, StartOutcome, StopOutcome, StopResult
+from evictd.core.effects import Publish, Retract, StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.protocol.annotations import read_annotations
 from evictd.core.protocol.constants import (
     CAUSE_DETAIL_LENGTH_MAX,
@@ -231,6 +231,8 @@ def record_stopped(
     stopped = build_record(state, state.eviction, pod, now)
     if failure is not None and failure.wait is not None:
         stopped = structs.replace(stopped, wait=failure.wait)
+    elif failure is not None and failure.result is StartResult.DEFERRED:
+        stopped = structs.replace(stopped, restart_pending=True)
     elif failure is not None:
         stopped = structs.replace(stopped, attempts=1, start_error=describe_start_error(failure))
     topic = topics.STOPPED.at(rules.node, namespace=pod.namespace, name=pod.name)

@@ -11,6 +11,7 @@ from evictd.core import structs
 from evictd.core.backoff import USEFUL_SECONDS
 from evictd.core.protocol.drains import format_names
 from evictd.core.signals.names import PSI_STARVED
+from evictd.core.workloads.address_conflicts import AddressConflict, find_address_conflicts
 from evictd.core.workloads.addresses import list_resolving_networks
 from evictd.core.workloads.classification import classify
 from evictd.core.workloads.host_processes import is_host_process
@@ -27,7 +28,7 @@ from evictd.host.selection.inferred_dependencies import detach_inferred
 from evictd.host.selection.policies.common import Subject
 from evictd.host.selection.relations import EvictionUnit, Relations, find_relations
 from evictd.host.state import EvictorState
-from evictd_schemas import Pod, RankedPod
+from evictd_schemas import Pod, RankedPod, Stopped
 
 CARRIES_TRAFFIC = "`protect: unless-cause` lets it restart if it has grown most"
 
@@ -159,7 +160,20 @@ class Admission:
             return f"{name} is not started while another release of it runs"
         if upstreams := self._list_stopped_upstreams(pod, unit):
             return f"{name} may fail to start without {format_names(upstreams)}"
+        if conflicts := self._find_address_conflicts(pod):
+            return f"{name} would take the address of the stopped {conflicts[0].owner}"
         return ""
+
+    def _find_address_conflicts(self, pod: Pod) -> list[AddressConflict]:
+        records = {name: item.stopped for name, item in self._state.restores.absent.items()}
+        own = Stopped(
+            uid=pod.uid,
+            time=self._context.now.utc,
+            runtime=pod.runtime,
+            service=pod.service,
+            addresses=pod.addresses,
+        )
+        return find_address_conflicts(qualified_name(pod), own, records, self._context.active_pods)
 
     def _must_back_off(self, pod: Pod) -> bool:
         now = self._context.now

@@ -1,0 +1,80 @@
+"""Find the stopped workloads whose requests a start would send to the wrong service.
+
+Docker gives a starting container the lowest free address, which may be that of another stopped
+container. A proxy that has resolved that container's name keeps forwarding to the address.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from evictd.core.workloads.addresses import address_sort_key, list_resolving_networks
+from evictd.core.workloads.identity import identify_stopped, service_key
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_one_off
+from evictd.core.workloads.restore_waits import FOREGROUND_RUN
+from evictd.core.workloads.roles import is_known_to_keep_addresses
+from evictd_schemas import Pod, Stopped
+
+
+class AddressConflict(NamedTuple):
+    """The `proxy` still forwards the requests for the stopped `owner` to an unused address."""
+
+    owner: str
+    proxy: str
+
+    def describe(self) -> str:
+        return f"it would take the address that {self.proxy} has for the stopped {self.owner}"
+
+
+def find_address_conflicts(
+    name: str, record: Stopped, records: Mapping[str, Stopped], pods: Sequence[Pod]
+) -> list[AddressConflict]:
+    """Return the conflicts of starting the workload `namespace/name`, which has this record.
+
+    `records` are those of all stopped workloads, and `pods` are the active ones.
+    """
+    if record.runtime == "podman":  # It assigns a new address each time.
+        return []
+    others = {other: item for other, item in records.items() if other != name and item.addresses}
+    if not others or not record.addresses:
+        return []
+
+    # A late list can still have an instance that has stopped.
+    ended = {record.uid, *(item.uid for item in others.values())}
+    running = [pod for pod in pods if pod.uid not in ended]
+    service = service_key(identify_stopped(name, record))
+    upstreams = {
+        other: item
+        for other, item in others.items()
+        if service_key(identify_stopped(other, item)) != service and _may_be_upstream(item)
+    }
+
+    conflicts = {
+        AddressConflict(owner, qualified_name(proxy))
+        for proxy in filter(is_known_to_keep_addresses, running)
+        for network in list_resolving_networks(proxy, running).intersection(record.addresses)
+        for owner in _list_exposed_owners(record, upstreams, network, running)
+        # A proxy that has started since then has not resolved the owner's name.
+        if proxy.start_time is None or proxy.start_time <= upstreams[owner].time
+    }
+    return sorted(conflicts)
+
+
+def _may_be_upstream(record: Stopped) -> bool:
+    return not is_one_off(record.labels) and record.wait != FOREGROUND_RUN
+
+
+def _list_exposed_owners(
+    record: Stopped, upstreams: Mapping[str, Stopped], network: str, running: Sequence[Pod]
+) -> Iterator[str]:
+    """Yield the upstreams whose unused address the engine would assign before the record's own."""
+    used = {pod.addresses.get(network) for pod in running}
+    own = record.addresses[network]
+    for name, upstream in upstreams.items():
+        address = upstream.addresses.get(network)
+        if address is None or address in used:
+            continue
+        # Of two workloads that have had one address, the proxy knows the earlier.
+        is_first = (address_sort_key(address), upstream.time) < (address_sort_key(own), record.time)
+        if is_first or own in used:
+            yield name
