@@ -10,6 +10,7 @@ from evictd.cli.connection import BusOptions, utc_now
 from evictd.cli.options import qualify
 from evictd.cli.parameter_types import Choice, Command
 from evictd.client import Cache
+from evictd.core.workloads.label_hashes import has_labels
 from evictd.infra.concurrency import in_thread
 from evictd.operations.name_lookup import compose_names, resolve_name
 from evictd.views.disk import inventory as disk_inventory
@@ -206,4 +207,4 @@ def _parse_label_term(text: str) -> Callable[[Mapping[str, str]], bool]:
         return lambda labels: term["absent"] not in labels
     if term["op"] is None:
         return lambda labels: term["key"] in labels
-    return lambda labels: (labels.get(term["key"]) == term["value"]) != (term["op"] == "!=")
+    return lambda labels: has_labels(labels, {term["key"]: term["value"]}) != (term["op"] == "!=")

@@ -12,6 +12,7 @@ from evictd.core.protocol.constants import EVICTD, PRESSURE_REQUESTERS, Policy
 from evictd.core.signals.data_disks import list_mount_points
 from evictd.core.signals.thresholds import Threshold
 from evictd.core.workloads.identity import refers_to
+from evictd.core.workloads.label_hashes import has_labels
 from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd_schemas import Layout, Pod, PodReference, Registration
 
@@ -200,9 +201,7 @@ class Budget(Struct, frozen=True, kw_only=True):
     def covers(self, pod: Pod) -> bool:
         """Whether the budget's namespace and labels select this workload."""
         in_namespace = self.namespace is None or self.namespace == pod.namespace
-        return in_namespace and all(
-            pod.labels.get(label) == value for label, value in self.match_labels.items()
-        )
+        return in_namespace and has_labels(pod.labels, self.match_labels)
 
     def healthy_needed(self, expected: int) -> int:
         """Return how many of the `expected` workloads must remain healthy."""

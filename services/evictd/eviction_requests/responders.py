@@ -28,6 +28,7 @@ from evictd.core.protocol.constants import (
 from evictd.core.protocol.older_releases import read_responder_error
 from evictd.core.text.formatting import abbreviate, sanitize_text
 from evictd.core.time import add_seconds
+from evictd.core.workloads.label_hashes import has_labels
 from evictd.core.workloads.processes import is_workload_process
 from evictd.eviction_requests import targets
 from evictd_schemas import (
@@ -184,7 +185,7 @@ def selects_pod(registration: Registration, pod: Pod) -> bool:
 
     selector = registration.selector
     required_labels = {} if selector is None else selector.match_labels
-    return all(pod.labels.get(label) == value for label, value in required_labels.items())
+    return has_labels(pod.labels, required_labels)
 
 
 def _matching_responders(

@@ -12,7 +12,9 @@ from anyio.abc import TaskGroup
 
 from evictd.core import structs
 from evictd.core.effects import Emit, StartOutcome
+from evictd.core.workloads.classification import CONTAINER_RUNTIMES
 from evictd.core.workloads.identity import identify_stopped, index_by_name
+from evictd.core.workloads.label_hashes import hash_labels
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.restore_waits import Surroundings, find_wait, is_superseded
 from evictd.infra.worker.context import WorkerContext
@@ -22,6 +24,7 @@ from evictd.responder.builtin.outage_monitor import OutageMonitor
 from evictd.responder.builtin.policy import orders
 from evictd.responder.builtin.policy.drain_reminder import REMINDER_DELAY_SECONDS, remind_of_drain
 from evictd.responder.builtin.runtime_executor import NetworkReattacher
+from evictd.runtimes.own_container import FULL_ID
 from evictd_schemas import (
     Moment,
     Observation,
@@ -73,6 +76,7 @@ class RestoreExecutor:
 
     def observe(self, observation: Observation, tasks: TaskGroup | None) -> None:
         """Clear the `Stopped` records of workloads that are running again or have been removed."""
+        self._hash_old_labels()
         records = self._records()
         pods_by_name = index_by_name((observation.pods or ()) if records else ())
         for topic, target, record in records:
@@ -90,6 +94,14 @@ class RestoreExecutor:
         self._reminder_seconds = min(self._reminder_seconds, now_seconds + REMINDER_DELAY_SECONDS)
         if records and now_seconds >= self._reminder_seconds:
             self._remind_of_drain(observation)
+
+    def _hash_old_labels(self) -> None:
+        """Replace the container labels that releases before 0.10.0 stored in clear text."""
+        for topic, _, record in self._records():
+            if record.runtime in CONTAINER_RUNTIMES or FULL_ID.fullmatch(record.runtime_id):
+                labels = hash_labels(record.labels, record.runtime_id)
+                if labels != record.labels:
+                    self._update_record(topic, record, structs.replace(record, labels=labels))
 
     def index_records(self) -> dict[str, Stopped]:
         """Return the `Stopped` records by `namespace/name`."""

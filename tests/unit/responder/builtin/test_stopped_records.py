@@ -5,13 +5,15 @@ from typing import Any
 
 import pytest
 from msgspec import structs
-from tests.unit.responder.builtin.fake_node import NODE, WEB, FakeNode, evict_web, eviction
+from tests.unit.responder.builtin.fake_node import NODE, START, WEB, FakeNode, evict_web, eviction
 
+from evictd.core.compiled_config import Budget
 from evictd.core.effects import OwnedMessage, StopOutcome, StopResult
+from evictd.core.workloads.identity import identify_stopped
 from evictd.infra.bus import Router
 from evictd.infra.journal.interface import MemoryJournal
 from evictd.testing.fake_runtime import FakeRuntime
-from evictd_schemas import Order, OrderStatus, PodReference, topics
+from evictd_schemas import Observation, Order, OrderStatus, Pod, PodReference, topics
 
 pytestmark = pytest.mark.looptime
 
@@ -183,3 +185,22 @@ async def test_overlapping_stop_is_recorded_after_failure_and_eviction_deletion(
         await asyncio.sleep(30)
         assert node.stopped() is not None
         assert responder.states == {}
+
+
+@pytest.mark.parametrize(("runtime", "is_hashed"), [("docker", True), ("systemd", False)])
+async def test_record_of_0_9_0_loses_its_clear_text_but_keeps_its_budget(runtime, is_hashed):
+    node, labels = FakeNode(), {"tier": "S3CRET"}
+    node.runtime.name = runtime
+    async with node.run_responder():
+        web = node.runtime.begin(Pod(namespace="shop", name="web", uid="", labels=labels))
+        node.publish(eviction(web))
+        await asyncio.sleep(10)
+        assert node.stopped().labels == labels
+    async with node.run_responder():
+        observation = Observation(node=NODE, time=START, sequence=1, signals={}, pods=())
+        node.publish(observation, topics.OBSERVATION.at(NODE))
+        await asyncio.sleep(1)
+        record = node.stopped()
+
+    assert (record.labels != labels) == is_hashed
+    assert Budget(name="web", match_labels=labels).covers(identify_stopped("shop/web", record))
