@@ -155,7 +155,7 @@ def test_configuration_example_names_only_files_that_compose_mounts(text: str) -
     assert [path for path in paths if not path.startswith("/etc/evictd/deploy/secrets/")] == []
 
 
-def test_common_configurations_are_whole_files_without_warnings(tmp_path: Path) -> None:
+def test_common_configurations_are_fragments_that_keep_the_protections(tmp_path: Path) -> None:
     page = (MANUAL / "getting-started/common-configurations.md").read_text()
     files = [
         text
@@ -165,9 +165,14 @@ def test_common_configurations_are_whole_files_without_warnings(tmp_path: Path) 
     assert len(files) >= 3
 
     file = tmp_path / "evictd.yaml"
-    for text in files:
-        file.write_text(text)
-        assert {"mode", "workloads"} <= yaml.safe_load(text).keys()
+    written = {"shop/db": {"protect": True}, "shop/app": {"priority": "normal"}}
+    for fragment in map(yaml.safe_load, files):
+        workloads = written | fragment.get("workloads", {})
+        file.write_text(
+            yaml.safe_dump({"mode": "act"} | fragment | {"workloads": workloads}, sort_keys=False)
+        )
+        assert "mode" not in fragment
+        assert workloads["shop/db"] == written["shop/db"]
         assert load(file).warnings == ()
 
 
