@@ -1097,6 +1097,17 @@ components:
         product:
           type: string
           default: ''
+        resolvesNames:
+          type: boolean
+          default: false
+        implicitProtection:
+          type: string
+          default: ''
+        ignoredOptIns:
+          type: array
+          items:
+            type: string
+          default: []
       required:
       - namespace
       - name

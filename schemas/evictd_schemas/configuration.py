@@ -253,6 +253,10 @@ class Workload(Section, frozen=True, kw_only=True):
     evictd stopped returns at another address. On its own, this key does not opt the workload in to
     evictions. Default: none.
     """
+    resolves_names: bool | None = None
+    """Whether this proxy looks up its upstreams' names while it runs, so that no start has to wait
+    for an address. On its own, this key does not opt the workload in to evictions. Default: false.
+    """
     evict_processes: bool | None = None
     """Whether a runaway worker or its helper is ended first, even if the workload is protected or
     is no server. Default: the label's value, or the top-level setting.

@@ -188,6 +188,7 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """
     qos_class: str | None = None
     labels: dict[str, str] = {}
+    """Values of a container's labels that evictd does not read are hashed, as `hmac:KEY:DIGEST`."""
     annotations: dict[str, str] = {}
     group: str | None = None
     depends_on: tuple[str, ...] = ()
@@ -268,7 +269,7 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     restarting: bool = False
     """True if it has exited, and waits for its restart policy to start it again."""
     is_foreground_run: bool = False
-    """True for an unlisted `docker run` with a client attached, whose `restore` is `manual`."""
+    """True for a one-off `docker run`, whose `restore` is `manual`."""
     similar_names: tuple[str, ...] = ()
     """For a Kamal release, the other services whose names begin like those of its versions."""
     restarts_as_cause: bool = False
@@ -291,6 +292,12 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """What shows a role other than `Application`: `Image`, `Program`, `Port` or `Name`."""
     product: str = ""
     """The server that this evidence points to, such as `postgres`; empty if it is unknown."""
+    resolves_names: bool = False
+    """True for a proxy whose entry says that it looks up its upstreams' names while it runs."""
+    implicit_protection: str = ""
+    """`Image` or `AutoRemove` if it is `protected` only by an inherited label, or by `--rm`."""
+    ignored_opt_ins: tuple[str, ...] = ()
+    """The labels that would opt this unlisted container in, if they did not come from its image."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):

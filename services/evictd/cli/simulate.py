@@ -112,7 +112,7 @@ def create_recording_file(file: Path, *, force: bool) -> BinaryIO:
 
 
 def _open_private(path: str, flags: int) -> int:
-    """Restrict the file to its owner: recorded labels and messages may be confidential."""
+    """Restrict the file to its owner: recorded names and messages may be confidential."""
     descriptor = os.open(path, flags, 0o600)
     if Path(path).is_file():
         with suppress(PermissionError):  # another user's file, or a file system without modes

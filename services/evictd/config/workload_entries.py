@@ -14,8 +14,12 @@ from evictd_schemas.configuration import Configuration, Workload
 
 
 def is_auxiliary(workload: Workload) -> bool:
-    """Whether the entry sets only `restartAbove` or `reloadCommand`, which opt no workload in."""
-    kept = Workload(restart_above=workload.restart_above, reload_command=workload.reload_command)
+    """Whether the entry has only `restartAbove` or the keys of a proxy, which opt nothing in."""
+    kept = Workload(
+        restart_above=workload.restart_above,
+        reload_command=workload.reload_command,
+        resolves_names=workload.resolves_names,
+    )
     return workload == kept != Workload()
 
 

@@ -4,7 +4,11 @@ from collections.abc import Sequence
 from enum import StrEnum
 
 from evictd.core.compiled_config import Rules
-from evictd.core.workloads.classification import classify, describe_auto_coverage
+from evictd.core.workloads.classification import (
+    ImplicitProtection,
+    classify,
+    describe_auto_coverage,
+)
 from evictd.core.workloads.pods import is_critical
 from evictd_schemas import Pod, RankedPod
 
@@ -55,6 +59,8 @@ def find_exemption(rules: Rules, pod: Pod) -> tuple[Verdict, str] | None:
 
 
 def _explain_exemption(rules: Rules, pod: Pod) -> str:
+    if pod.implicit_protection == ImplicitProtection.IMAGE:
+        return "protected by a label of its image (opt in with `protect: false`)"
     if pod.protected:
         return pod.protected_reason or "protected by a label or setting"
     if coverage := describe_auto_coverage(rules, pod):

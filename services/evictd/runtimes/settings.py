@@ -187,6 +187,7 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
     restart_above: str | None = None
     evict_processes: bool | None = None
     reload_command: tuple[str, ...] | None = None
+    resolves_names: bool = False
     requests: Resources = {}
     responders: tuple[DeclaredResponder, ...] | None = None
     webhooks: tuple[DeclaredResponder, ...] = ()
@@ -270,6 +271,7 @@ def apply_settings(pod: Pod, settings: WorkloadSettings | None) -> Pod:
         has_own_entry=is_entry and not settings.is_pattern,
         protected=bool(protect),
         restarts_as_cause=is_unless_cause,
+        resolves_names=settings.resolves_names,
         restore=_prefer(settings.restore, pod.restore),
         action=EvictionAction.RESTART if is_unless_cause else _prefer(settings.action, pod.action),
         group=_prefer(settings.group, pod.group),
@@ -376,6 +378,7 @@ def _build_settings(
         evict_processes=workload.evict_processes,
         enable=workload.enable,
         reload_command=workload.reload_command,
+        resolves_names=bool(workload.resolves_names),
         protect=workload.protect,
         restore=workload.restore,
         action=workload.action,

@@ -15,6 +15,16 @@ from lab.paths import ROOT
 pytestmark = pytest.mark.timeout(600, func_only=True)
 
 RECOVERY_SECONDS = 5
+RESTARTED = {"action": "restart"}
+BALLAST = """
+import os, sys, time
+held = []
+while not os.path.exists("/freed"):
+    if len(held) * 5 < int(sys.argv[1]):
+        held.append(bytearray(5 << 20))
+    time.sleep(0.1)
+"""
+"""Grows to argv[1] MiB, and holds that until the file exists."""
 ENGINES = {"installed": {}, "recent": {"ENGINE_CONTAINERD_STORE": "1"}}
 
 
@@ -41,6 +51,36 @@ def test_services_that_yield_return_at_their_addresses(
         assert shop.count_misdirected() == 0
 
 
+def test_leaker_waits_instead_of_taking_the_address_of_a_service_that_yielded(
+    built: ComposeStack, tmp_path: Path
+) -> None:
+    with run_shop(built, tmp_path, ("db", "web", "api"), service_mib=300, api=RESTARTED) as shop:
+        addresses = [shop.address("web"), shop.address("api")]
+        built.engine.docker("exec", "--detach", "shop-db-1", "python3", "-c", BALLAST, "520")
+        shop.host.until("web yields", lambda: not shop.address("web"), seconds=120)
+        built.engine.docker("exec", "--detach", "shop-api-1", "python3", "-c", BALLAST, "400")
+        shop.host.until("api stops", lambda: not shop.address("api"), seconds=120)
+
+        built.engine.docker("exec", "shop-db-1", "touch", "/freed")
+        shop.wait_for_answers()
+        assert [shop.address("web"), shop.address("api")] == addresses, shop.host.read_log()
+        assert shop.count_misdirected() == 0
+
+
+def test_requested_restart_waits_for_a_service_that_was_stopped_on_request(
+    built: ComposeStack, tmp_path: Path
+) -> None:
+    with run_shop(built, tmp_path) as shop:
+        shop.evict("web")
+        built.engine.docker("exec", "--detach", "evictd", "evictd", "request", "api", "--restart")
+        shop.wait_for_notification("shop/api waits for its address")
+        shop.wait_for_answers(web="failed", api="failed")
+
+        shop.restore("web")
+        shop.wait_for_answers()
+        assert shop.count_misdirected() == 0
+
+
 def test_reload_after_a_restart_at_the_address_of_a_finished_job(
     built: ComposeStack, tmp_path: Path
 ) -> None:
@@ -63,7 +103,7 @@ def test_proxy_without_a_command_is_named_until_it_restarts(
         shop.restore("web")
         shop.wait_for_answers(web="failed")
         shop.wait_for_notification("shop/proxy may have an old address of shop/web")
-        assert "`docker restart shop-proxy-1`" in shop.read_notifications()
+        assert "`docker exec shop-proxy-1 nginx -s reload`" in shop.read_notifications()
         shop.host.restart()
         shop.host.until("it is listed", lambda: "StaleProxy" in shop.host.evictd("get", "problems"))
         built.engine.docker("restart", "shop-proxy-1")

@@ -11,7 +11,7 @@ from evictd.core.workloads.addresses import address_sort_key, list_resolving_net
 from evictd.core.workloads.identity import identify_stopped, service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_one_off
-from evictd.core.workloads.restore_waits import FOREGROUND_RUN
+from evictd.core.workloads.restore_waits import WaitCode
 from evictd.core.workloads.roles import is_known_to_keep_addresses
 from evictd_schemas import Pod, Stopped
 
@@ -61,7 +61,8 @@ def find_address_conflicts(
 
 
 def _may_be_upstream(record: Stopped) -> bool:
-    return not is_one_off(record.labels) and record.wait != FOREGROUND_RUN
+    is_foreground_run = record.wait is not None and record.wait.code == WaitCode.FOREGROUND_RUN
+    return not (is_one_off(record.labels) or is_foreground_run)
 
 
 def _list_exposed_owners(

@@ -6,7 +6,7 @@ the workload itself. Holds, failed evictions and dependents restrict an eviction
 """
 
 from collections.abc import Collection
-from enum import Enum, auto
+from enum import Enum, StrEnum, auto
 from fnmatch import fnmatchcase
 
 from msgspec import Struct
@@ -24,7 +24,7 @@ from evictd.core.workloads.kinds import Kind, is_build
 from evictd.core.workloads.pods import has_built_in_protection, is_critical
 from evictd.core.workloads.policy import EvictionAction, RestorePolicy, is_restarted
 from evictd.core.workloads.restart_level import has_restart_setting
-from evictd.core.workloads.roles import guess_role
+from evictd.core.workloads.roles import guess_role, is_data_store
 from evictd_schemas import Pod, Reason
 
 CONTAINER_RUNTIMES = ("docker", "podman")
@@ -64,6 +64,13 @@ class Basis(Enum):
     """`candidates: auto`, which guesses as `evictd init` does."""
     LAST_RESORT = auto()
     """`lastResort`, which applies to whatever is left."""
+
+
+class ImplicitProtection(StrEnum):
+    """The values of `Pod.implicit_protection`. No operator has asked for it, so nothing yields."""
+
+    IMAGE = "Image"
+    AUTO_REMOVE = "AutoRemove"
 
 
 class Classification(Struct, frozen=True):
@@ -181,11 +188,18 @@ def is_protected_from(pod: Pod, requesters: Collection[str], reason: Reason | No
 
 def find_last_resort(rules: Rules, pod: Pod) -> LastResort:
     """Return what `lastResort` does if this pod causes pressure and is not held."""
-    if pod.protected or is_critical(pod) or is_excluded(rules, pod):
+    if rules.last_resort is LastResort.NONE or forbids_steering(pod) or is_excluded(rules, pod):
         return LastResort.NONE
-    if rules.last_resort is LastResort.EVICT and classify(rules, pod).is_protected:
-        return LastResort.STEER
-    return rules.last_resort
+    classification = classify(rules, pod)
+    if is_data_store(pod) and not classification.is_stoppable:
+        return LastResort.NONE
+    return LastResort.STEER if classification.is_protected else rules.last_resort
+
+
+def forbids_steering(pod: Pod) -> bool:
+    """Whether its protection covers its OOM score. That of a `--rm` job only prevents a stop."""
+    is_disposable = pod.implicit_protection == ImplicitProtection.AUTO_REMOVE
+    return is_critical(pod) or (pod.protected and not is_disposable)
 
 
 def is_excluded(rules: Rules, pod: Pod) -> bool:

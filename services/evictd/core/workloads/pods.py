@@ -34,7 +34,7 @@ SOURCE_ANNOTATION = "kubernetes.io/config.source"
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 COMPOSE_SERVICE_LABEL = "com.docker.compose.service"
 COMPOSE_ONE_OFF_LABEL = "com.docker.compose.oneoff"
-COMPOSE_HOOK_LABEL = "com.docker.compose.hook"
+SINGLE_RUN_LABELS = ("com.docker.compose.hook", "com.docker.job.run-id")
 PROTECTED_ANNOTATION = "evictd.io/protected"
 """The annotation that explains why a systemd unit is protected regardless of configuration."""
 KUBERNETES_RUNTIME = "kubernetes"
@@ -87,8 +87,9 @@ def is_critical(pod: Pod) -> bool:
 
 
 def is_one_off(labels: Mapping[str, str]) -> bool:
-    """Whether Compose created a container for `docker compose run`, or for a `pre_start` hook."""
-    return COMPOSE_HOOK_LABEL in labels or labels.get(COMPOSE_ONE_OFF_LABEL, "").lower() == "true"
+    """Whether Compose created a container for `docker compose run`, a hook or a run of a job."""
+    is_command = labels.get(COMPOSE_ONE_OFF_LABEL, "").lower() == "true"
+    return is_command or any(label in labels for label in SINGLE_RUN_LABELS)
 
 
 def has_built_in_protection(pod: Pod) -> bool:

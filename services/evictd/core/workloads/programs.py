@@ -4,7 +4,6 @@ import re
 import shlex
 from collections.abc import Sequence
 from itertools import dropwhile, groupby
-from pathlib import PurePosixPath
 
 SHELLS = frozenset({"sh", "ash", "bash", "busybox", "dash", "fish", "ksh", "mksh", "zsh"})
 WRAPPER = re.compile(r"tini(-static)?|(dumb|docker)-init|catatonit|env|exec|nice|setpriv|do|then")
@@ -25,7 +24,7 @@ def find_program(command: Sequence[str]) -> str:
     for _ in range(NESTING_MAX):
         if not words:
             break
-        program, arguments = PurePosixPath(words[0]).name, words[1:]
+        program, arguments = words[0].rpartition("/")[2], words[1:]
         if program in SHELLS:
             words = _read_shell_arguments(arguments)
         elif program in USER_SWITCHES:

@@ -27,7 +27,7 @@ class WaitCode(StrEnum):
 
 FOREGROUND_RUN = RestoreWait(
     code=WaitCode.FOREGROUND_RUN,
-    message="it was run in the foreground, and another start would repeat its work",
+    message="it was a foreground or one-off run, and another start would repeat its work",
 )
 PROJECT_STOPPED = RestoreWait(
     code=WaitCode.PROJECT_STOPPED,

@@ -301,12 +301,12 @@ def guess_reload_command(pod: Pod) -> str | None:
 
 def is_known_to_keep_addresses(pod: Pod) -> bool:
     """Whether a container runs a proxy that resolves its upstreams' names only once."""
-    product = guess.product if (guess := guess_role(pod)) else ""
+    product = guess.product if not pod.resolves_names and (guess := guess_role(pod)) else ""
     return product.partition("-")[0] in CACHING_PROXIES and product not in FOLLOWING_PROXIES
 
 
 def keeps_addresses(pod: Pod) -> bool:
     """Whether a container is such a proxy, or runs an unknown program and is named like one."""
-    if (guess := guess_role(pod)) is not None and guess.program:
+    if pod.resolves_names or ((guess := guess_role(pod)) is not None and guess.program):
         return is_known_to_keep_addresses(pod)
     return guess_reload_command(pod) is not None

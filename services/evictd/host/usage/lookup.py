@@ -115,7 +115,8 @@ def _find_exemption(rules: Rules, pod: Pod) -> Exemption:
     if classification.is_stoppable:
         return Exemption.NONE
     # Only a protection that the operator has confirmed lets every priority yield.
-    is_confirmed = classification.is_protected and not classification.is_automatic
+    is_implicit = classification.is_automatic or bool(pod.implicit_protection)
+    is_confirmed = classification.is_protected and not is_implicit
     return Exemption.PROTECTED if is_confirmed else Exemption.UNLISTED
 
 

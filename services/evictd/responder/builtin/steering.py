@@ -22,9 +22,10 @@ from evictd.core.events.workers import ProtectionDegraded
 from evictd.core.observations import merge_observation
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.causes import describe_cause
+from evictd.core.workloads.classification import forbids_steering
 from evictd.core.workloads.host_processes import is_host_process, process_pods
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.pods import is_active, is_critical
+from evictd.core.workloads.pods import is_active
 from evictd.infra.kernel_values import read_boot_id
 from evictd.infra.state_file import StateFile
 from evictd.infra.worker.context import WorkerContext
@@ -142,7 +143,7 @@ class Steering:
         return [
             (pod, cause)
             for target, cause in tuple(self._causes.items())
-            if (pod := pods.get(target.uid)) is not None and not (pod.protected or is_critical(pod))
+            if (pod := pods.get(target.uid)) is not None and not forbids_steering(pod)
             if not self._hold_file.find_known_hold(pod, hard=is_host_process(pod))
         ]
 

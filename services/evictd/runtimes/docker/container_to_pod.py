@@ -4,8 +4,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 
 from evictd.core import structs
-from evictd.core.workloads.classification import Lifetime, find_lifetime
+from evictd.core.workloads.classification import ImplicitProtection
 from evictd.core.workloads.kinds import apply_kind
+from evictd.core.workloads.label_hashes import hash_labels
 from evictd.core.workloads.pods import is_one_off
 from evictd.core.workloads.policy import UNLESS_CAUSE, EvictionAction, RestorePolicy
 from evictd.core.workloads.roles import assign_role
@@ -20,6 +21,7 @@ from evictd.runtimes.docker.models import (
     parse_timestamp,
 )
 from evictd.runtimes.docker.naming import Replicas, WorkloadName
+from evictd.runtimes.docker.one_off_runs import limit_restore
 from evictd.runtimes.docker.protection import OwnComponents
 from evictd.runtimes.docker.swarm import SwarmSpec, apply_swarm_spec
 from evictd.runtimes.docker.systemd_units import ContainerUnit
@@ -96,7 +98,7 @@ def identify_container(container: ContainerDetails, name: WorkloadName, replicas
         runtime_name=container.name.removeprefix("/"),
         service=naming.find_service(container, name),
         replica_name=naming.find_replica_name(container, name, replicas),
-        labels=container.labels,
+        labels=hash_labels(container.labels, container.id),
         aliases=naming.list_aliases(container, name),
     )
 
@@ -165,7 +167,7 @@ def build_pod(
         evict_processes=label_settings.evict_processes,
         depends_on=label_settings.depends_on or inferred,
         inferred_dependencies=naming.expand_replicas(inferred, replicas),
-        restore=RestorePolicy.NEVER if is_one_off(container.labels) else label_settings.restore,
+        restore=label_settings.restore or RestorePolicy.AUTO,
         requests=_build_requests(container.host_config),
         addresses=container.dynamic_addresses,
         static_networks=container.static_networks,
@@ -185,6 +187,8 @@ def build_pod(
         depends_on=naming.expand_replicas(result.depends_on, replicas),
         label_problems=limit_problems(filter(None, problems)),
     )
+    result = _note_inherited_labels(result, label_settings, settings)
+
     manager = protection.find_manager(container, name, label_settings.role, components)
     if manager is None and product == PODMAN and protection.is_imageless_infra(container):
         manager = protection.PODMAN_POD
@@ -195,25 +199,34 @@ def build_pod(
     if manager is not None:
         reason = f"managed by {manager}"
         return structs.replace(result, protected=True, managed_by=manager, protected_reason=reason)
-    if container.host_config.auto_remove:  # the stop deletes it
-        result = structs.replace(result, restore=RestorePolicy.NEVER)
-    elif _is_foreground_run(container, result):
-        result = structs.replace(result, restore=RestorePolicy.MANUAL, is_foreground_run=True)
-    opted_in = label_settings.protect is False or (
-        settings is not None and settings.protect is False
-    )
-    allows_stop = result.restart_above or result.evict_processes or result.restarts_as_cause
-    is_owner_protected = result.protected and not allows_stop
-    if container.host_config.auto_remove and not (is_owner_protected or opted_in):
-        return structs.replace(result, protected=True, protected_reason=AUTO_REMOVE_REASON)
+
+    own_settings = find_settings(settings_for, structs.replace(named, aliases=()))
+    result = limit_restore(container, result, label_settings, own_settings)
+    is_opted_in = False in (label_settings.protect, settings and settings.protect)
+    if container.host_config.auto_remove and not is_opted_in:
+        return _protect_auto_remove(result)
     return result
 
 
-def _is_foreground_run(container: ContainerDetails, pod: Pod) -> bool:
-    """Whether it is an unlisted job whose caller sees it fail. Compose attaches to services too."""
-    is_attached = bool(container.config.attach_stdout) and not naming.find_project(pod.labels)
-    is_job = find_lifetime(pod) is not Lifetime.SERVICE
-    return is_attached and is_job and not pod.labelled and pod.restore == RestorePolicy.AUTO
+def _note_inherited_labels(pod: Pod, labels: LabelSettings, entry: WorkloadSettings | None) -> Pod:
+    """Record what the image's labels have, or have not, done to a configured pod."""
+    is_confirmed = entry is not None and (entry.protect or entry.enable is False)
+    if pod.protected and labels.is_protection_inherited and not is_confirmed:
+        return structs.replace(pod, implicit_protection=ImplicitProtection.IMAGE)
+    if pod.labelled or pod.protected:
+        return pod
+    return structs.replace(pod, ignored_opt_ins=labels.ignored_opt_ins)
+
+
+def _protect_auto_remove(pod: Pod) -> Pod:
+    """Keep every setting from stopping a container that the stop would delete."""
+    allows_stop = pod.restart_above or pod.evict_processes or pod.restarts_as_cause
+    if pod.protected and not allows_stop:
+        return pod
+    implicit = pod.implicit_protection if pod.protected else ImplicitProtection.AUTO_REMOVE
+    return structs.replace(
+        pod, protected=True, protected_reason=AUTO_REMOVE_REASON, implicit_protection=implicit
+    )
 
 
 def is_own_command(

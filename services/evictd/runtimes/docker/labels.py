@@ -2,6 +2,9 @@
 
 An invalid label is reported and opts nothing in. If it may have been meant to protect the
 container, the container is protected.
+
+A label with the same value as in the image counts as inherited. An image's author may keep a
+container from being stopped, but only the operator may allow a stop.
 """
 
 import re
@@ -12,8 +15,10 @@ from msgspec import Struct
 
 from evictd.config import seconds_of
 from evictd.config.validation.workloads import DEPENDENCY_NAME
+from evictd.core import structs
 from evictd.core.observations import PRIORITY_MAX
 from evictd.core.workloads.label_values import BOOLEANS, unquote
+from evictd.core.workloads.pods import PRIORITY_SYSTEM_CRITICAL
 from evictd.core.workloads.policy import (
     PRIORITIES,
     UNLESS_CAUSE,
@@ -47,16 +52,8 @@ STOP_GRACE_PERIOD = "evictd.stop-grace-period"
 ROLE = "evictd.role"
 OPT_IN_LABELS = (PRIORITY, PROTECT, ENABLE, ACTION, GROUP, DEPENDS_ON, RESTORE, RESPONDERS)
 KNOWN_LABELS = (*OPT_IN_LABELS, RESTART_ABOVE, EVICT_PROCESSES, STOP_GRACE_PERIOD, ROLE)
-NOT_FROM_IMAGES = (
-    PROTECT,
-    ENABLE,
-    ACTION,
-    RESPONDERS,
-    RESTART_ABOVE,
-    EVICT_PROCESSES,
-    STOP_GRACE_PERIOD,
-)
-"""Labels that are ignored when inherited from an image. Only the operator may set them."""
+DESCRIPTIVE_LABELS = (PRIORITY, GROUP, DEPENDS_ON, RESTORE, ROLE)
+"""These apply even if they are inherited from an image, but then opt nothing in."""
 
 COMMAND_ROLE = "command"
 ROLES = ("broker", "proxy", "evictd", COMMAND_ROLE)
@@ -73,13 +70,17 @@ class LabelSettings(Struct, frozen=True, kw_only=True):
     """Parsed `evictd.*` labels.
 
     `labelled` is True if any of `OPT_IN_LABELS` has a valid value, or `EVICT_PROCESSES` is true.
+    Inherited labels do not count, and `ignored_opt_ins` names those that otherwise would.
+    `is_protection_inherited` means that only the image asks for the protection.
     """
 
     labelled: bool = False
+    ignored_opt_ins: tuple[str, ...] = ()
+    is_protection_inherited: bool = False
     priority: int | None = None
     enable: bool | None = None
     protect: Protect | None = None
-    restore: str = "auto"
+    restore: str | None = None
     action: str = EvictionAction.STOP
     depends_on: tuple[str, ...] | None = None
     group: str | None = None
@@ -94,17 +95,42 @@ class LabelSettings(Struct, frozen=True, kw_only=True):
 def parse_labels(
     labels: Mapping[str, str], image_labels: Mapping[str, str], namespace: str
 ) -> LabelSettings:
-    """Parse all `evictd.*` labels, ignoring those that must not be inherited from the image."""
-    own = {name: value for name, value in labels.items() if value != image_labels.get(name)}
-    parser = _ValueParser(
-        {
-            name: unquote(labels[name])
-            for name in KNOWN_LABELS
-            if name in (own if name in NOT_FROM_IMAGES else labels)
-        }
+    """Parse all `evictd.*` labels. Inherited ones can only describe or protect the container."""
+    inherited = {name: value for name, value in labels.items() if value == image_labels.get(name)}
+    own = {name: value for name, value in labels.items() if name not in inherited}
+    by_operator = _parse_values(own, namespace)
+    if not inherited:
+        return by_operator
+
+    by_image = _parse_values(inherited, namespace)
+    is_critical = (by_image.priority or 0) >= PRIORITY_SYSTEM_CRITICAL
+    descriptions = {
+        name: value
+        for name, value in inherited.items()
+        if name in DESCRIPTIVE_LABELS and not (name == PRIORITY and is_critical)
+    }
+    settings = structs.replace(
+        _parse_values(descriptions | own, namespace),
+        labelled=by_operator.labelled,
+        ignored_opt_ins=tuple(name for name in OPT_IN_LABELS if name in descriptions),
     )
+    if by_image.evict_processes is False and by_operator.evict_processes is None:
+        settings = structs.replace(settings, evict_processes=False)
+
+    if settings.protect is not None or settings.enable is False:
+        return settings
+    # `unless-cause` would allow a restart, so from an image it means `true`.
+    if by_image.protect or is_critical:
+        return structs.replace(settings, protect=True, is_protection_inherited=True)
+    if by_image.enable is False:
+        return structs.replace(settings, enable=False, is_protection_inherited=True)
+    return settings
+
+
+def _parse_values(labels: Mapping[str, str], namespace: str) -> LabelSettings:
+    parser = _ValueParser({name: unquote(labels[name]) for name in KNOWN_LABELS if name in labels})
     misspelt = find_misspelt_protection(
-        {name: value for name, value in own.items() if name not in KNOWN_LABELS}
+        {name: value for name, value in labels.items() if name not in KNOWN_LABELS}
     )
     priority = parser.parse_priority()
     enable = parser.parse_boolean(ENABLE)
@@ -117,7 +143,7 @@ def parse_labels(
         priority=priority,
         enable=enable,
         protect=True if misspelt else protect,
-        restore=parser.parse_choice(RESTORE, RESTORE_POLICIES),
+        restore=parser.parse_choice(RESTORE, RESTORE_POLICIES) if RESTORE in labels else None,
         action=parser.parse_choice(ACTION, tuple(EvictionAction)),
         depends_on=parser.parse_dependencies(namespace),
         group=parser.parse_group(),

@@ -68,6 +68,7 @@ def apply_swarm_spec(
     return structs.replace(
         settings,
         protect=True if is_protected else settings.protect,
+        is_protection_inherited=settings.is_protection_inherited and not is_protected,
         grace_seconds=spec.grace_seconds if own_seconds is None else own_seconds,
         problems=(*settings.problems, problem) if misplaced else settings.problems,
     )

@@ -67,7 +67,7 @@ WORKLOADS_COMMENT = """\
 #   restore: manual    keep it stopped until `evictd restore`
 #   restartAbove: 80%  restart it before it reaches its own memory limit
 # Image builds have priority low, and match "build/*".
-# Suggestions are based on images, names and dependencies only. Review each one."""
+# Suggestions are guesses from images, programs, ports and names. Review each one."""
 
 
 def with_new_file_defaults(base: Loaded) -> Loaded:

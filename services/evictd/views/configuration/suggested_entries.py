@@ -193,7 +193,8 @@ def _guess_keys(
 
 def _suggest_reload(pod: Pod, keys: Keys) -> str:
     """Return the end of a proxy's comment. It names a command that was not written."""
-    command = None if "reloadCommand" in keys else guess_reload_command(pod)
+    is_settled = "reloadCommand" in keys or keys.get("resolvesNames")
+    command = None if is_settled else guess_reload_command(pod)
     return f"; without a DNS resolver, add reloadCommand: {command}" if command else ""
 
 

@@ -66,3 +66,8 @@ def list_ignored_settings(
         if pod.restart_above and _explain_ignored_restart(pod, decision):
             yield f"{qualified_name(pod)}: {describe_restart(pod, decision)}"
         yield from (f"{qualified_name(pod)}: {text}" for text in pod.label_problems)
+        for label in pod.ignored_opt_ins:
+            yield (
+                f"{qualified_name(pod)}: label {label} has the value of its image, and so does not "
+                "opt it in; add an entry with `evictd init --update`"
+            )

@@ -14,7 +14,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.workloads.classification import is_restarted_as_cause
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, is_active
-from evictd.core.workloads.policy import RestorePolicy, is_auto_restorable
+from evictd.core.workloads.policy import is_restored_automatically
 from evictd.core.workloads.restart_level import describe_stop_signal
 from evictd.eviction_manager.eligibility import VerdictCode
 from evictd.views.disk.usage import WRITES_COLUMN, format_disk_usage, format_write_rates
@@ -45,7 +45,7 @@ RESTORE_AUTOMATIC, RESTORE_MANUAL = "when there is enough headroom", "only manua
 
 
 def is_restored_manually(stopped: Stopped) -> bool:
-    return not is_auto_restorable(stopped.signal) or stopped.restore != RestorePolicy.AUTO
+    return not is_restored_automatically(stopped)
 
 
 def describe_restore(stopped: Stopped, state: PendingRestore | None, now: datetime) -> str:

@@ -66,13 +66,19 @@ def test_hold_covers_it():
 
 
 @pytest.mark.parametrize(
-    ("name", "fields"), [("app", POSTGRESQL), ("app", {"image": "nginx"}), ("db", {}), ("vpn", {})]
+    ("name", "fields", "steered"),
+    [
+        ("app", POSTGRESQL, []),
+        ("app", {"image": "nginx"}, ["app"]),
+        ("db", {}, []),
+        ("vpn", {}, ["vpn"]),
+    ],
 )
-def test_what_init_would_protect_is_only_steered_and_gets_no_more_room(name, fields):
+def test_what_init_would_protect_is_at_most_steered_and_gets_no_more_room(name, fields, steered):
     host = build_host(fields, "lastResort: evict", name=name, other={"labelled": True})
     assert host.run(340, 5) == []
     decision = host.harness.state.decision
-    assert [cause.pod.name for cause in decision.steered] == [name]
+    assert [cause.pod.name for cause in decision.steered] == steered
     assert "opt it in" not in decision.reason
 
 

@@ -97,6 +97,7 @@ def test_address_that_a_running_workload_has_taken_is_not_at_risk():
         ({"labels": {"com.docker.compose.oneoff": "True"}}, {}, {}),
         ({}, {"runtime": "podman"}, {}),
         ({}, {}, at(9, "back")),
+        ({}, {}, {"resolves_names": True}),
         ({}, {}, {"image": "traefik"}),
         ({}, {}, {"image": "jc21/nginx-proxy-manager"}),
     ],

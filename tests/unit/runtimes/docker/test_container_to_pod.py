@@ -34,7 +34,7 @@ def test_near_miss_protects_and_is_reported(label: dict[str, str]) -> None:
     (problem,) = parsed.problems
     assert parsed.protect
     assert "did you mean evictd." in problem
-    assert not parse_labels(label, label, "shop").protect, "an image cannot protect its containers"
+    assert parse_labels(label, label, "shop").is_protection_inherited
 
 
 @pytest.mark.parametrize(
@@ -217,8 +217,6 @@ async def test_enable_label_opts_in_or_protects(
 @pytest.mark.parametrize(
     ("label", "value"),
     [
-        ("evictd.protect", "true"),
-        ("evictd.enable", "false"),
         ("evictd.action", "restart"),
         ("evictd.responders", "acme.io/drain"),
     ],

@@ -198,12 +198,12 @@ async def test_release_counts_while_it_runs_whenever_it_was_started(host, platfo
 
 @pytest.mark.parametrize("exception", [None, "detached", "policy", "entry", "label", "compose"])
 async def test_foreground_run_is_not_repeated(host, exception):
-    labels = {"evictd_priority": "low"} if exception == "label" else {}
+    labels = {"evictd_restore": "auto"} if exception == "label" else {}
     container = host.run("job") if exception == "compose" else host.add("1", "job", **labels)
     details, policy = host.inspections[container], "on-failure" if exception == "policy" else "no"
     details["Config"]["AttachStdout"] = exception != "detached"
     details["HostConfig"] = {"RestartPolicy": {"Name": policy}}
-    settings = "workloads: {job: {}}" if exception == "entry" else "{}"
+    settings = "workloads: {job: {restore: auto}}" if exception == "entry" else "{}"
     (pod,) = (await list_pods(host, settings)).values()
     outlook, text = describe_outlook(
         pod, Reason(signal="memory.available"), is_stopped_by_evictd=True

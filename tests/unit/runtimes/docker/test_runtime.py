@@ -130,20 +130,6 @@ async def test_compose_one_off_is_never_restored(
     assert found.pod.restore == "never"
 
 
-async def test_protect_label_inherited_from_image_is_ignored(
-    double: EngineDouble, docker: DockerRuntime
-) -> None:
-    double.add("1", "web", evictd_protect="true")
-    double.images["sha256:1"] = {"Config": {"Labels": {"evictd.protect": "true"}}}
-    (inherited,) = (await docker.list()).workloads
-    assert not inherited.pod.protected
-    double.images["sha256:1"] = {"Config": {"Labels": None}}
-    fresh = DockerRuntime(Engine(double.address))
-    (own,) = (await fresh.list()).workloads
-    await fresh.close()
-    assert own.pod.protected
-
-
 async def test_reloaded_protection_overrides_the_last_listing(double: EngineDouble) -> None:
     double.add("1", "web")
     settings: dict[str, WorkloadSettings] = {}

@@ -47,6 +47,12 @@ class CauseCarriesTraffic(Struct, frozen=True):
     cause: Cause
 
 
+class ProtectionIsImplicit(Struct, frozen=True):
+    """Only its image or `--rm` protects the cause, and neither may cost another workload."""
+
+    cause: Cause
+
+
 class StarvationPersisted(Struct, frozen=True):
     """An earlier stop did not help the starved workload, so none follows `until` then."""
 
@@ -73,6 +79,7 @@ type Restraint = (
     | YieldingDidNotHelp
     | EnoughHaveYielded
     | CauseCarriesTraffic
+    | ProtectionIsImplicit
     | StarvationPersisted
     | StarvedIsRefilling
     | NoCandidateStarves

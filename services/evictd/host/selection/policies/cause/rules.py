@@ -53,6 +53,7 @@ from evictd.host.selection.policies.cause.restraints import (
     EnoughHaveYielded,
     GrowthEnded,
     ListIsLate,
+    ProtectionIsImplicit,
     Restraint,
     YieldingDidNotHelp,
 )
@@ -177,6 +178,8 @@ class MakeRoom(Struct, frozen=True, kw_only=True):
         cause = publish_cause(heaviest)
         if _carries_traffic(heaviest):
             return StopNothing(CauseCarriesTraffic(cause), above_median)
+        if _is_protected_implicitly(heaviest):
+            return StopNothing(ProtectionIsImplicit(cause), above_median)
         if (until := breach.find_futility_end(heaviest.pod)) is not None:
             return StopNothing(YieldingDidNotHelp(cause, until), above_median)
         stops_left = YIELDING_MAX - _count_yielding(breach)
@@ -282,11 +285,18 @@ def find_priority(cause: GrowingConsumer) -> int:
 
 def choose_exempt_cause(situation: Situation) -> GrowingConsumer:
     """Return the heaviest exempt cause to which something may yield, or else the heaviest."""
-    return min(situation.exempt_causes, key=_carries_traffic)
+    return min(
+        situation.exempt_causes,
+        key=lambda cause: _carries_traffic(cause) or _is_protected_implicitly(cause),
+    )
 
 
 def _carries_traffic(cause: GrowingConsumer) -> bool:
     return cause.exemption is Exemption.TRAFFIC_CARRIER
+
+
+def _is_protected_implicitly(cause: GrowingConsumer) -> bool:
+    return cause.pod is not None and bool(cause.pod.implicit_protection)
 
 
 def _count_yielding(breach: Breach) -> int:

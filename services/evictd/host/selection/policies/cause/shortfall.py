@@ -147,7 +147,11 @@ def _add_restraint(shortfall: Shortfall, reason: restraints.Restraint) -> Shortf
         case restraints.YieldingDidNotHelp(cause, until):
             consumer = f"{shortfall.consumer}; {wording.describe_futility(until)}"
             return structs.replace(shortfall, rule=Rule.EXEMPT, cause=cause, consumer=consumer)
-        case restraints.EnoughHaveYielded(cause) | restraints.CauseCarriesTraffic(cause):
+        case (
+            restraints.EnoughHaveYielded(cause)
+            | restraints.CauseCarriesTraffic(cause)
+            | restraints.ProtectionIsImplicit(cause)
+        ):
             return structs.replace(shortfall, rule=Rule.EXEMPT, cause=cause)
         case restraints.StarvationPersisted():  # `EvictionDidNotHelp` has reported this.
             return structs.replace(shortfall, rule=Rule.STARVED, is_delayed=True)

@@ -80,6 +80,9 @@ def _describe_restraint(  # noqa: C901 - one sentence for each reason
             return (
                 f"{describe_cause(signal, cause)}, and nothing yields to a proxy, DNS server or VPN"
             )
+        case restraints.ProtectionIsImplicit(cause):
+            growth = describe_cause(signal, cause)
+            return f"{growth}, and nothing yields to what only its image or --rm protects"
         case restraints.StarvationPersisted(until):
             return f"{starved}; {describe_futility(until)}"
         case restraints.StarvedIsRefilling(victim):
