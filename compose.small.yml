@@ -249,6 +249,7 @@ services:
         line=$$(evictd wait 2>/dev/null) &&
         echo "$$line; next, run: docker compose -f compose.small.yml run --rm cli status" &&
         echo "state is kept in this project's volumes, which are listed by: docker volume ls" &&
+        echo "for a link to the dashboard, run: docker compose -f compose.small.yml run --rm cli sign-in" &&
         echo "to connect the MQTT clients, run: docker compose -f compose.small.yml run --rm -T cli client-config -o script | sh" &&
         echo "to subscribe to a demo node, run: ./sub -t 'evictd/v1/demo-7/events/#' -F %t" &&
         echo "to simulate an eviction on it, run: ./pub -t evictd/v1/demo-7/observation -f examples/messages/memory-pressure.json";

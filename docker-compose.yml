@@ -5,8 +5,7 @@
 #   docker compose --profile demo up -d    also run a simulated node
 #   docker compose run --rm cli [COMMAND]  run any evictd command (default: status)
 #   docker compose exec bus mosquitto_sub -v -t 'evictd/v1/#'      print all messages
-#
-# The dashboard is at http://127.0.0.1:18880/.
+#   docker compose run --rm cli sign-in                            print a link to the dashboard
 # Every variable is optional; see docs/deployments/the-compose-stack.md.
 # Use the Compose plugin. docker-compose 1.29 also starts the stack, but on Docker 26 and later it
 # cannot change a running one; see the same page.
@@ -362,6 +361,7 @@ services:
         line=$$(evictd wait 2>/dev/null) &&
         echo "$$line; next, run: docker compose run --rm cli status" &&
         echo "state is kept in this project's volumes, which are listed by: docker volume ls" &&
+        echo "for a link to the dashboard, run: docker compose run --rm cli sign-in" &&
         echo "to connect the MQTT clients, run: docker compose run --rm -T cli client-config -o script | sh" &&
         echo "to subscribe to a demo node, run: ./sub -t 'evictd/v1/demo-7/events/#' -F %t" &&
         echo "to simulate an eviction on it, run: ./pub -t evictd/v1/demo-7/observation -f examples/messages/memory-pressure.json";

@@ -1,6 +1,6 @@
 """Load the local gateway like N open dashboards: `python -m benchmarks.dashboards N`.
 
-Each one follows the stream and fetches every node that changes.
+Each one follows the stream and fetches every node that changes. The gateway needs `TOKEN`.
 """
 
 import asyncio
@@ -9,10 +9,13 @@ import sys
 
 from aiohttp import ClientSession
 
+TOKEN = "benchmark-token"  # noqa: S105 - of a gateway on loopback
+HEADERS = {"Authorization": f"Bearer {TOKEN}"}
+
 
 async def follow() -> None:
     async with (
-        ClientSession("http://127.0.0.1:18880", raise_for_status=True) as session,
+        ClientSession("http://127.0.0.1:18880", headers=HEADERS, raise_for_status=True) as session,
         session.get("/api/v1/stream", timeout=None) as stream,
     ):
         async for line in stream.content:

@@ -13,6 +13,7 @@ from typing import Any
 
 import yaml
 
+from benchmarks.dashboards import TOKEN
 from benchmarks.sandbox import enter_sandbox
 from benchmarks.workloads import (
     HEALTH_CHECK,
@@ -99,7 +100,7 @@ def run_evictd(
     settings = {
         **SETTINGS,
         "sources": {"runtimes": launcher.settings},
-        "gateway": {"enabled": has_gateway},
+        "gateway": {"enabled": has_gateway, "token": TOKEN},
         **(_build_process_settings(is_baseline=is_baseline) if options.evict_processes else {}),
         **overrides,
         **options.settings,

@@ -28,6 +28,7 @@ import msgspec
 import yaml
 from aiohttp import ClientError, ClientSession
 
+from benchmarks.dashboards import HEADERS, TOKEN
 from benchmarks.deployment import run_in_background
 from benchmarks.process_usage import read_cpu_seconds, read_memory_mib
 from evictd.fleet.directory import FleetDirectory
@@ -141,7 +142,7 @@ async def measure(
     # Whole intervals keep the nodes' samples evenly spread.
     join_seconds = math.ceil(len(logins) / JOINS_PER_INTERVAL) * INTERVAL_SECONDS
     async with (
-        ClientSession(url, raise_for_status=True) as session,
+        ClientSession(url, headers=HEADERS, raise_for_status=True) as session,
         anyio.create_task_group() as nodes,
     ):
         for number, login in enumerate(logins):
@@ -213,7 +214,7 @@ def run_fleet(directory: Path, nodes: int, messages: Messages, seconds: float) -
         file.writelines(f"{rule}\n" for login in logins for rule in login.access_rules())
     evictd = WorkerProcesses(
         directory=directory,
-        settings={**settings, "gateway": {"listen": listen}},
+        settings={**settings, "gateway": {"listen": listen, "token": TOKEN}},
         broker=settings["broker"],
         node=settings["node"],
     )

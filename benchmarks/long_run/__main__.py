@@ -33,7 +33,6 @@ SETTINGS = {
     "workloads": {f"{PROJECT}/*": {}},
 }
 """The memory threshold leaves room for the browser."""
-DASHBOARD = "http://127.0.0.1:18880/"
 WIDTHS = (1280, 390)
 COLUMNS = ("minute", "RSS MiB", "broker MiB", "CPU %", "threads", "files")
 
@@ -79,12 +78,12 @@ def read_status(process: Path, field: str) -> int:
     return int((process / "status").read_text().partition(f"{field}:")[2].split()[0])
 
 
-def take_screenshots(logs: Path) -> None:
+def take_screenshots(engine: DockerEngine, logs: Path) -> None:
     with sync_playwright() as playwright:
         page = playwright.chromium.launch(executable_path=shutil.which("chromium")).new_page()
         for width in WIDTHS:
             page.set_viewport_size({"width": width, "height": 800})
-            page.goto(DASHBOARD)
+            page.goto(engine.docker(*IN_SINGLE, "sign-in").strip())
             page.get_by_text("Last 24 hours").wait_for()
             page.screenshot(path=logs / f"dashboard-{width}.png", full_page=True)
 
@@ -121,7 +120,7 @@ def main() -> None:
             measure(engine, host, options)
             (logs / "notifications.txt").write_text("".join(f"{item}\n" for item in sent))
             print(f"notifications: {len(sent)}")
-            take_screenshots(logs)
+            take_screenshots(engine, logs)
 
 
 if __name__ == "__main__":

@@ -26,22 +26,18 @@ class Gateway(Section, frozen=True, kw_only=True):
     Default true.
     """
     listen: str = "127.0.0.1:18880"
-    """The IP address and port to listen on. Any address but loopback requires a token. Default
-    `127.0.0.1:18880`.
-    """
+    """The IP address and port to listen on. Default `127.0.0.1:18880`."""
     token: str | None = None
-    """The bearer token, such as the output of `openssl rand -hex 24`. Default: none, which
-    allows only reads from this host.
+    """The bearer token, such as the output of `openssl rand -hex 24`. Default: a generated one,
+    which allows only reads and writes to demo nodes.
     """
     token_file: str | None = None
     """A file that contains the token, instead of `token`. Default: none."""
     require_token: bool = False
-    """If true, reads from this host need the token too. Set it behind a reverse proxy. Default
-    false.
-    """
+    """Ignored, since the token is always required. Default false."""
     allow_writes: bool = False
-    """If true, the token also allows request, withdraw, hold and restore on real nodes. Default
-    false.
+    """If true, a configured token also allows request, withdraw, hold and restore on real nodes.
+    Default false.
     """
     allowed_hosts: tuple[str, ...] = ()
     """The DNS names that clients may use besides `localhost` and this host's name. Default:

@@ -5,11 +5,20 @@ import re
 from contextlib import closing
 from http.client import HTTPConnection
 from typing import Any
+from urllib.request import Request, urlopen
 
 from tests.integration.deployment import TIMEOUT_SECONDS, Deployment, until
 
 TOKEN = "test-token"  # noqa: S105
 GATEWAY = {"listen": "127.0.0.1:0", "token": TOKEN}
+
+
+def fetch(port: int, path: str) -> str:
+    """Return the body of a successful GET request with the token."""
+    headers = {"Authorization": f"Bearer {TOKEN}"}
+    request = Request(f"http://127.0.0.1:{port}{path}", headers=headers)
+    with urlopen(request, timeout=TIMEOUT_SECONDS) as response:  # noqa: S310 - on loopback
+        return str(response.read().decode())
 
 
 class Api:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from tests.integration.deployment import LOCAL_NODE, Deployment, until
 from tests.integration.fake_cgroups import Workload, create_cgroups
+from tests.integration.gateway_api import TOKEN
 
 from lab.ports import free_port
 
@@ -42,7 +43,7 @@ def run_monitored_node(directory: Path, **sections: object) -> Iterator[Monitore
             "candidates": "all",
             "evictionHard": {"memory.available": "200Mi"},
             "sources": cgroups.sources,
-            "gateway": {"listen": f"127.0.0.1:{port}"},
+            "gateway": {"listen": f"127.0.0.1:{port}", "token": TOKEN},
             **sections,
         }
         with Deployment(directory=directory, settings=settings).running("up") as deployment:

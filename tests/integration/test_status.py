@@ -3,9 +3,9 @@
 import json
 import socket
 from pathlib import Path
-from urllib.request import urlopen
 
 from tests.integration.deployment import Deployment, until
+from tests.integration.gateway_api import fetch
 from tests.integration.monitored_node import run_monitored_node
 from tests.sockets import short_path
 
@@ -53,10 +53,6 @@ def test_every_surface_shows_an_urgent_problem_until_it_ends(tmp_path: Path) -> 
     with run_monitored_node(tmp_path) as node:
         deployment = node.deployment
 
-        def fetch(path: str) -> str:
-            with urlopen(f"http://127.0.0.1:{node.port}{path}") as response:
-                return str(response.read().decode())
-
         def check() -> int:
             return deployment.ends("status", "--check").returncode
 
@@ -66,12 +62,12 @@ def test_every_surface_shows_an_urgent_problem_until_it_ends(tmp_path: Path) -> 
         until("the check fails", lambda: check() == 1)
 
         problem = json.loads(deployment.call("status", "-o", "json").stdout)["problems"][0]
-        (summary,) = json.loads(fetch("/api/v1/nodes"))["items"]
+        (summary,) = json.loads(fetch(node.port, "/api/v1/nodes"))["items"]
         rows = json.loads(deployment.call("get", "problems", "-o", "json").stdout)
         assert problem["message"] == "pods/job stays stopped"
         assert rows[0] == {"node": summary["node"], **problem}
         assert summary["problems"][0] == problem
-        assert 'evictd_problem{code="Stopped"' in fetch("/metrics")
+        assert 'evictd_problem{code="Stopped"' in fetch(node.port, "/metrics")
         for command in (
             ("doctor",),
             ("describe", "problems"),

@@ -2,11 +2,11 @@
 
 import json
 from array import array
-from urllib.request import urlopen
 
 import pytest
 from msgspec import structs
 from tests.integration.deployment import until
+from tests.integration.gateway_api import fetch
 from tests.integration.monitored_node import run_monitored_node, run_webhook
 
 from evictd.core.usage import history as usage_history
@@ -58,8 +58,7 @@ def test_saved_history_reveals_a_leak_in_every_place(tmp_path):
         restart(deployment, add_six_hours_of_growth)
         until("the notification arrives", lambda: messages, seconds=100)
         status = deployment.ends("status").stdout
-        with urlopen(f"http://127.0.0.1:{node.port}/metrics") as response:
-            metrics = response.read().decode()
+        metrics = fetch(node.port, "/metrics")
         assert node.workload.is_running
 
     assert [item["title"] for item in messages] == ["pods/job may be leaking memory (edge-7)"]

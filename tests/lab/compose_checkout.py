@@ -94,6 +94,13 @@ def run_on_host(stack: ComposeStack, script: str) -> str:
     return stack.engine.run(*command, directory=stack.checkout, variables=stack.variables)
 
 
+def call_gateway(stack: ComposeStack, token: str, path: str) -> str:
+    """Return the body of a GET request from the engine's host; empty if there is no answer."""
+    curl = (str(ENGINE_SCRIPT), "inside", "curl", "-s", "--noproxy", "*")
+    url = f"http://127.0.0.1:18880{path}"
+    return stack.attempt(*curl, "--oauth2-bearer", token.strip(), url).stdout
+
+
 def run_cli(stack: ComposeStack, *arguments: str) -> str:
     return stack.compose("run", "--rm", "-T", "cli", *arguments)
 

@@ -49,7 +49,12 @@ def evictd() -> Iterator[WorkerProcesses]:
 
 
 def visit(page: Page, evictd: WorkerProcesses, route: str = "node=host-1") -> None:
-    page.goto(f"http://{evictd.settings['gateway']['listen']}/#{route}")
+    """Open a route, with a sign-in link unless the browser has a session."""
+    url = f"http://{evictd.settings['gateway']['listen']}/#"
+    if not page.context.cookies():
+        url = evictd.call("sign-in").stdout.strip() + "&"
+    page.goto(url + route)
+    until("the browser is signed in", page.context.cookies)
 
 
 def observe(

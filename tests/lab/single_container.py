@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from tests.lab.compose_checkout import OWNER, run_on_host
+from tests.lab.compose_checkout import OWNER, call_gateway, run_on_host
 
 from lab.compose_stack import ComposeStack
 from lab.paths import ROOT
@@ -37,6 +37,9 @@ class SingleContainer(ComposeStack):
 
     def evictd(self, *arguments: str) -> str:
         return str(self.engine.docker("exec", "evictd", "evictd", *arguments, seconds=120))
+
+    def call_gateway(self, path: str) -> str:
+        return call_gateway(self, self.evictd("sign-in", "--token"), path)
 
     def wait_until_healthy(self) -> None:
         self.evictd("wait", "--timeout=110s")

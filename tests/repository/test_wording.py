@@ -13,6 +13,7 @@ READERS = {
     "core/protocol/older_releases.py": "evictd's earlier releases",
     "doctor/checks/broker.py": "the broker's refusals",
     "eviction_requests/kubernetes_default_responder.py": "the upstream message format",
+    "runtimes/docker/reclaim/image_origins.py": "the engine's comment on an import",
     "runtimes/kubernetes/runtime.py": "the API server's refusals",
 }
 """The modules that search sentences, and whose sentences those are."""

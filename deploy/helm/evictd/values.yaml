@@ -19,6 +19,10 @@ taintKey: evictd.io/pressure
 # Lets `exec` responders run. Grants pods/exec, which permits any command in any pod of the cluster.
 allowExec: false
 
+# The name of a Secret whose key `token` is the token of the dashboard, the API and the metrics.
+# If empty, each pod generates its own.
+tokenSecret: ""
+
 kubelet:
   # For IPv6, use "https://[$(HOST_IP)]:10250". If empty, the kubelet is read through the API
   # server, which needs the much broader permission nodes/proxy.

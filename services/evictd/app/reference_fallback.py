@@ -186,8 +186,8 @@ def _turn_off(usable: UsableConfig, *keys: str) -> UsableConfig:
     if "bridge" in keys:
         usable = _with_settings(usable, bridge=Bridge())
     if "gateway" in keys:
-        # Without the token it does not listen, but still sends notifications.
-        usable = _with_settings(usable, gateway=Gateway(require_token=True))
+        # It listens on loopback with a generated token, and still sends notifications.
+        usable = _with_settings(usable, gateway=Gateway())
     return replace(usable, omitted=(*usable.omitted, *keys))
 
 

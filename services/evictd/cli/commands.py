@@ -100,6 +100,7 @@ GROUPS = {
         "health": Subcommand(module="health", summary="Exit 0 if the worker is healthy."),
         "config": Subcommand(module="config", summary="Check or show the configuration."),
         "client-config": Subcommand(module="client_config", summary="Set up an MQTT client."),
+        "sign-in": Subcommand(module="sign_in", summary="Print a link to the dashboard."),
         "notify": Subcommand(module="integrations", summary="Test the notification URLs."),
         "home-assistant": Subcommand(
             module="integrations", summary="Remove evictd's devices from Home Assistant."
@@ -134,6 +135,7 @@ EVERYDAY = ("status", "doctor", "init", "reload", "rank", "report", "get")
 """The commands that the help lists first, instead of in their groups."""
 COMMON = (
     "up",
+    "sign-in",
     "client-config",
     "config",
     "explain",

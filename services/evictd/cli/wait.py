@@ -197,4 +197,4 @@ def _describe(gateway: Gateway) -> str:
     address = parse_listen_address(gateway.published or gateway.listen)
     if not address.port:
         return "; `docker compose ps` shows the dashboard's port" if gateway.published else ""
-    return f"; the dashboard is at {format_url(address)}"
+    return f"; the dashboard is at {format_url(address)} (sign in with `evictd sign-in`)"

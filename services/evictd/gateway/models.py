@@ -368,10 +368,9 @@ class UsageQuery(Input, frozen=True, kw_only=True):
 
 
 class Session(Output, frozen=True, kw_only=True):
-    """Whether the client has a session, and whether a token and `allowWrites` are configured."""
+    """Whether the client has a session, and whether it may write to real nodes."""
 
     signed_in: bool
-    has_token: bool
     allow_writes: bool
 
 

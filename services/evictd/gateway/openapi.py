@@ -14,8 +14,8 @@ from evictd.gateway.routing import JSON, Access, Call, Route
 
 SECURITY: Mapping[Access, list[dict[str, list[str]]]] = {
     Access.PUBLIC: [],
-    Access.READ: [{"token": []}, {}],
-    Access.WRITE: [{"token": []}],
+    Access.LOGIN: [{"token": []}],
+    Access.PRIVATE: [{"token": []}],
 }
 PATH_EXAMPLES = {"node": "demo-1", "namespace": "shop", "name": "web"}
 
@@ -27,7 +27,7 @@ def build_openapi_route(routes: Sequence[Route]) -> Route:
     async def get_document(_call: Call) -> web.Response:
         return web.Response(body=encode(), content_type=JSON)
 
-    return Route("GET", "/openapi.json", get_document, JSON, access=Access.PUBLIC)
+    return Route("GET", "/openapi.json", get_document, JSON)
 
 
 def build_document(routes: Sequence[Route]) -> dict[str, Any]:

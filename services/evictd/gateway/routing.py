@@ -33,8 +33,9 @@ class Access(Enum):
     STATIC = auto()
     """The dashboard's files. They load under any host name, so that they can explain a refusal."""
     PUBLIC = auto()
-    READ = auto()
-    WRITE = auto()
+    LOGIN = auto()
+    """Needs the token or a sign-in code. A session cannot renew itself."""
+    PRIVATE = auto()
 
 
 class ApiError(Exception):
@@ -82,7 +83,7 @@ class Route:
     _: KW_ONLY
     body: type[Input] | None = None
     query: type[Input] | None = None
-    access: Access = Access.READ
+    access: Access = Access.PRIVATE
     status: HTTPStatus = HTTPStatus.OK
 
 

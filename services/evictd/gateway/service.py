@@ -30,7 +30,6 @@ from evictd.gateway.openapi import build_openapi_route
 from evictd.gateway.routing import Route
 from evictd.gateway.server import open_listener, serve
 from evictd.gateway.session_api import SessionApi
-from evictd.gateway.sessions import SESSIONS_FILE
 from evictd.gateway.state import GatewayState
 from evictd.gateway.static_files import load_static_routes
 from evictd.gateway.stream import Stream
@@ -120,7 +119,7 @@ class Gateway:
     async def _listen(self) -> None:
         settings = self.state.configuration.gateway
         policy = await in_thread(
-            partial(load_policy, settings, self.state.local_node, self._directory / SESSIONS_FILE)
+            partial(load_policy, settings, self.state.local_node, self._directory)
         )
         await policy.sessions.load()
         api = [*self._routes, *SessionApi(policy).routes]
@@ -133,9 +132,12 @@ class Gateway:
             self.url, self._status = format_url(shown), GatewayStatus(serving=True)
             report = log.debug if is_startup_quiet() else log.info
             if shown.port:
-                report("the dashboard is ready", url=self.url)
+                report("the dashboard is ready", url=self.url, sign_in="evictd sign-in")
             else:
-                report("the dashboard is ready; `docker compose ps` shows its port")
+                report(
+                    "the dashboard is ready; `docker compose ps` shows its port",
+                    sign_in="evictd sign-in",
+                )
             await serve(app, listener, self._stream.is_streaming)
 
     async def _load_history(self) -> None:

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 import msgspec
 from aiohttp import web
 
+from evictd.app.gateway_token import allows_writes
 from evictd.gateway.access import AccessPolicy
 from evictd.gateway.models import NewSession, Output, Session
 from evictd.gateway.routing import JSON, Access, Call, Route
@@ -19,7 +20,7 @@ class SessionApi:
         self._policy = policy
         self.routes = (
             Route("GET", PATH, self.get_session, Session),
-            Route("POST", PATH, self.create_session, NewSession, access=Access.WRITE),
+            Route("POST", PATH, self.create_session, NewSession, access=Access.LOGIN),
             Route("DELETE", PATH, self.delete_session, Session),
         )
 
@@ -29,8 +30,7 @@ class SessionApi:
         return _respond(self._describe(call, is_signed_in=is_signed_in), {})
 
     async def create_session(self, call: Call) -> web.Response:
-        """Exchange the token for a session cookie that lasts 30 days."""
-        self._policy.check_token(call.request)
+        """Exchange the token or a sign-in code for a session cookie that lasts 30 days."""
         cookie, csrf_token = await self._policy.sessions.open(call.request)
         return _respond(NewSession(csrf_token=csrf_token), {"Set-Cookie": cookie})
 
@@ -42,8 +42,7 @@ class SessionApi:
     def _describe(self, call: Call, *, is_signed_in: bool) -> Session:
         return Session(
             signed_in=is_signed_in,
-            has_token=self._policy.token is not None,
-            allow_writes=call.state.configuration.gateway.allow_writes,
+            allow_writes=allows_writes(call.state.configuration.gateway),
         )
 
 

@@ -15,6 +15,7 @@ from pathlib import Path
 import msgspec
 from aiohttp import web
 
+from evictd.app.gateway_token import CODE_SECONDS
 from evictd.core.bounded import drop_oldest
 from evictd.gateway.routing import ApiError
 from evictd.infra.concurrency import in_thread
@@ -30,10 +31,10 @@ FILE_SECONDS = 5.0
 
 
 class Sessions:
-    """The open sessions. A `file` of None keeps them in memory only."""
+    """The open sessions and the used sign-in codes. A `file` of None stores nothing."""
 
-    def __init__(self, token: str | None, file: Path | None) -> None:
-        self._key = secrets.token_bytes() if token is None else token.encode()
+    def __init__(self, token: str, file: Path | None) -> None:
+        self._key = token.encode()
         self._file = StateFile(file, in_thread)
         self._expiry_times: dict[str, float] = {}
 
@@ -51,6 +52,15 @@ class Sessions:
         if not (given.isascii() and hmac.compare_digest(given, expected)):
             message = f"missing or wrong {CSRF_HEADER} header; sign in again"
             raise ApiError(HTTPStatus.FORBIDDEN, message, CSRF_HEADER)
+
+    def use_code(self, code: str) -> bool:
+        """Return whether a sign-in code is used for the first time. `open` stores that."""
+        now, key = time.time(), self._sign("code", code)
+        self._expiry_times = {name: end for name, end in self._expiry_times.items() if end > now}
+        if key in self._expiry_times:
+            return False
+        self._expiry_times[key] = now + CODE_SECONDS
+        return True
 
     async def open(self, request: web.Request) -> tuple[str, str]:
         """Replace the request's session. Return the `Set-Cookie` header and the CSRF token."""

@@ -4,6 +4,7 @@ from datetime import UTC, datetime
 from functools import partial
 from http import HTTPStatus
 
+from evictd.app.gateway_token import allows_writes
 from evictd.core.compiled_config import Mode
 from evictd.core.protocol.constants import RequestType
 from evictd.core.protocol.holds import CommandVerb
@@ -20,7 +21,7 @@ from evictd.gateway.models import (
     Removed,
 )
 from evictd.gateway.read_api import check_readiness
-from evictd.gateway.routing import NODE_PATH, Access, ApiError, Call, Route, field_errors
+from evictd.gateway.routing import NODE_PATH, ApiError, Call, Route, field_errors
 from evictd.infra.broker.acl import GATEWAY
 from evictd.operations.eviction_requests import (
     RequestOptions,
@@ -131,8 +132,8 @@ async def create_restore(call: Call) -> CommandResult:
 async def _get_writable_node(call: Call) -> str:
     # Only a complete cache can distinguish a demo node from a real host with such a name.
     await check_readiness(call)
-    if not (call.state.configuration.gateway.allow_writes or call.state.is_demo(call.node)):
-        message = "writes to real nodes are disabled; set gateway.allowWrites to true"
+    if not (allows_writes(call.state.configuration.gateway) or call.state.is_demo(call.node)):
+        message = "writes to real nodes are disabled; set gateway.token and gateway.allowWrites"
         raise ApiError(HTTPStatus.FORBIDDEN, message, "node")
     return call.node
 
@@ -171,8 +172,8 @@ async def _send(call: Call, command: AddressedCommand) -> CommandResult:
     )
 
 
-_post = partial(Route, "POST", access=Access.WRITE, status=HTTPStatus.ACCEPTED)
-_delete = partial(Route, "DELETE", access=Access.WRITE)
+_post = partial(Route, "POST", status=HTTPStatus.ACCEPTED)
+_delete = partial(Route, "DELETE")
 ROUTES = (
     _post(f"{NODE_PATH}/requests", create_request, AcceptedRequest, body=NewRequest),
     _delete(NODE_PATH + "/requests/{namespace}/{name}", withdraw_request, Removed),

@@ -316,9 +316,10 @@ def test_token_prompt_and_gateway_shutdown(page: Page, expected_errors: list[str
     expected_errors += ["401", "net::ERR_"]
     with (
         tempfile.TemporaryDirectory() as directory,
-        run_evictd(Path(directory), token=TOKEN, published="0.0.0.0:18880") as evictd,
+        run_evictd(Path(directory), token=TOKEN) as evictd,
     ):
-        visit(page, evictd, "")
+        page.goto(f"http://{evictd.settings['gateway']['listen']}/")
+        expect(page.get_by_role("main")).to_contain_text("evictd sign-in")
         sign_in(page, "wrong")
         expect(page.get_by_role("main")).to_contain_text("The token was not accepted")
         sign_in(page)
@@ -326,6 +327,21 @@ def test_token_prompt_and_gateway_shutdown(page: Page, expected_errors: list[str
         page.reload()
         expect(panel(page, "Signals")).to_be_visible()
     expect(page.get_by_role("alert")).to_contain_text("Stale data")
+
+
+def test_sign_in_link_works_once(
+    page: Page, evictd: WorkerProcesses, expected_errors: list[str]
+) -> None:
+    expected_errors.append("401")
+    link = evictd.call("sign-in").stdout.strip()
+    page.goto(link)
+    expect(panel(page, "Signals")).to_be_visible()
+    assert "code" not in page.url
+
+    click(page, "Sign out")
+    expect(page.get_by_role("heading", name="Sign in")).to_be_visible()
+    page.goto(link)
+    expect(page.get_by_role("main")).to_contain_text("expired or was already used")
 
 
 def test_table_of_a_thousand_nodes(page: Page, evictd: WorkerProcesses) -> None:

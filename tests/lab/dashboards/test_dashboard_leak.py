@@ -30,7 +30,6 @@ __all__ = ["expected_errors", "forbid_blocking_calls", "page"]
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600, func_only=True)]
 
 NODE = "web-1"
-URL = "http://127.0.0.1:18880/"
 HEADROOM_MIB = 750
 """What the database leaves available, which lasts for about 80 s of the leak."""
 SETTLING_TIME = timedelta(seconds=40)
@@ -76,7 +75,7 @@ def test_leak_is_forecast_evicted_and_restored(
     page: Page, stack: ComposeStack, tmp_path: Path
 ) -> None:
     engine, protected = stack.engine, {"evictd.protect": "true"}
-    page.goto(URL)
+    page.goto(run_cli(stack, "sign-in").strip())
     workloads, forecast = panel(page, "Workloads"), panel(page, "Forecast")
     expect(workloads).to_contain_text("evictd's own containers")
     database_mib = max(10, read_available_mib(page) - HEADROOM_MIB - 160)

@@ -90,7 +90,7 @@ def browser(
 def test_log_flood_leads_the_page_until_it_is_truncated(
     page: Page, project: SingleContainer
 ) -> None:
-    page.goto("http://127.0.0.1:18880/")
+    page.goto(project.evictd("sign-in").strip())
     items = panel(page, "Disk usage").locator(".disk-items tbody tr")
     first_chart = page.locator("[data-chart]").first
     expect(items.filter(has_text=re.compile("Writable layer of .*old-job"))).to_be_visible(

@@ -20,7 +20,7 @@ from tests.lab.browser import (
     panel,
     sign_in,
 )
-from tests.lab.dashboard import is_listening
+from tests.lab.dashboard import is_listening, visit
 from tests.lab.projects import act_mode_settings, compose_project, service
 
 from lab.docker_engine import DockerEngine
@@ -86,7 +86,6 @@ def run_site(docker_engine: DockerEngine) -> Iterator[Site]:
     gateway = {
         "listen": f"127.0.0.1:{port}",
         "token": TOKEN,
-        "requireToken": True,
         "allowWrites": True,
     }
     settings = act_mode_settings(docker_engine, 50, gateway=gateway, broker=f"owned:{free_port()}")
@@ -177,17 +176,16 @@ def test_evict_and_restore_without_candidates(
     services = {"web": service(docker_engine, 1)}
     with (
         tempfile.TemporaryDirectory() as directory,
-        Node(directory=Path(directory), settings=settings).run_single_process(),
+        Node(directory=Path(directory), settings=settings).run_single_process() as node,
         compose_project(docker_engine, "plain", tmp_path, services) as compose,
     ):
         compose("up", "--detach")
         until("the gateway listens", lambda: is_listening(port))
-        page.goto(f"http://127.0.0.1:{port}/")
+        visit(page, node, "")
         expect(page.locator("main > header")).to_contain_text("act mode, no candidates")
         usage = panel(page, "Memory by workload")
         usage.get_by_role("button", name="plain/web").click()
         usage.get_by_role("button", name="Evict plain/web").click()
-        sign_in(page)
         click(page, "Evict now")
         click(page, "Restore plain/web")
         click(page, "Restore now")
@@ -214,7 +212,7 @@ def test_one_login_serves_every_tab(page: Page, site: Site, expected_errors: lis
 
     click(other, "Sign out")
     for tab in (other, page):
-        expect(tab.get_by_role("heading", name="Token required")).to_be_visible()
+        expect(tab.get_by_role("heading", name="Sign in")).to_be_visible()
 
 
 @pytest.mark.parametrize("prefix", ["bare", "portless"])

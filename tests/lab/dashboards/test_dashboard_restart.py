@@ -21,9 +21,8 @@ from tests.lab.browser import (
     forbid_blocking_calls,
     page,
     panel,
-    sign_in,
 )
-from tests.lab.dashboard import is_listening
+from tests.lab.dashboard import is_listening, visit
 from tests.lab.projects import act_mode_settings, compose_project, service
 
 from lab.docker_engine import DockerEngine
@@ -91,7 +90,7 @@ def node(docker_engine: DockerEngine) -> Iterator[Node]:
 @pytest.fixture
 def phone(page: Page, node: Node) -> Page:
     page.set_viewport_size({"width": PHONE, "height": 844})
-    page.goto(f"http://{node.settings['gateway']['listen']}/")
+    visit(page, node, "")
     return page
 
 
@@ -138,7 +137,6 @@ def test_restart_during_a_leak_brings_the_service_back(
         assert int(ask(docker_engine, "shop-api-1")) > 1
 
         forecast.get_by_role("button", name="Restart shop/api").click()
-        sign_in(phone)
         expect(dialog).to_contain_text("evictd stops shop/api and starts it again at once.")
         look(phone, "restart-dialog")
         click(phone, "Restart now")
@@ -162,7 +160,6 @@ def test_dialogs_say_what_follows(
     with compose_project(docker_engine, "blog", tmp_path, services) as compose:
         compose("up", "--detach")
         click(phone, "Restart blog/web")
-        sign_in(phone)
         expect(dialog).to_contain_text("evictd stops blog/web and starts it again at once.")
         click(phone, "Cancel")
         if directory := os.environ.get("SCREENSHOT_DIRECTORY"):

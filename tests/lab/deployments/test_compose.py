@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.lab.compose_checkout import call_gateway, run_cli
 
 from lab.compose_stack import (
     COMPOSE,
@@ -37,7 +38,8 @@ pytestmark = pytest.mark.timeout(180, func_only=True)
 FETCH_NODES = """if True:
     import http.client, sys
     connection = http.client.HTTPConnection(sys.argv[1], timeout=20)
-    connection.request("GET", "/api/v1/nodes", headers={"Host": "localhost"})
+    headers = {"Host": "localhost", "Authorization": f"Bearer {sys.argv[2]}"}
+    connection.request("GET", "/api/v1/nodes", headers=headers)
     print(connection.getresponse().status, end="")"""
 
 
@@ -88,7 +90,7 @@ def test_stack_starts_healthy_without_restarts(
         assert set(states) == {"bus", "oom-guard", "ready", *running.workers, *ONE_SHOT}
         assert all(states[service].startswith("Exited (0)") for service in ONE_SHOT)
         assert not any(running.inspect(service)["RestartCount"] for service in running.workers)
-        assert_only_the_host_can_read(running)
+        assert_reads_need_the_token(running)
         ready = running.compose("logs", "startup-check")
         assert re.search(r"evictd is ready on node \S+ in mode observe; .*dashboard", ready)
         last = r"ready .*dashboard.*; MQTT is at 127.0.0.1:\d+; next, run: docker .* cli status"
@@ -119,17 +121,16 @@ def test_first_up_builds_the_image_without_errors(
         stack.attempt("docker", "rmi", "evictd:first")
 
 
-def assert_only_the_host_can_read(running: ComposeStack) -> None:
-    """Call the API without a token, from the host and from another container."""
+def assert_reads_need_the_token(running: ComposeStack) -> None:
+    """Call the API without and with the generated token."""
     service = running.workers[-1]
     address = running.compose("port", service, "18880").strip()
     assert address.startswith("127.0.0.1:")
     on_host = (str(ENGINE_SCRIPT), "inside", sys.executable, "-c")
-    running.until(
-        "the API answers", lambda: running.attempt(*on_host, FETCH_NODES, address).stdout == "200"
-    )
-    in_container = ("run", "--rm", "-T", "--entrypoint=python3", "cli", "-c")
-    assert running.compose(*in_container, FETCH_NODES, f"{service}:18880").strip() == "401"
+    fetch = (*on_host, FETCH_NODES, address)
+    running.until("the API answers", lambda: running.attempt(*fetch, "").stdout == "401")
+    token = run_cli(running, "sign-in", "--token").strip()
+    assert running.attempt(*fetch, token).stdout == "200"
 
 
 def test_up_fails_on_a_typo_that_the_dashboard_reports(
@@ -140,16 +141,17 @@ def test_up_fails_on_a_typo_that_the_dashboard_reports(
     shutil.copy(ROOT / FULL[0], tmp_path)
     (tmp_path / "deploy/evictd.local.yaml").write_text("mdoe: act\n")
     stack = replace(system, checkout=tmp_path)
-    on_host = (str(ENGINE_SCRIPT), "inside", "curl", "-s", "--noproxy", "*")
     try:
         started = stack.attempt(*stack.command, "up", "-d", "--no-build")
         assert started.returncode
         assert "config-check" in started.stderr.splitlines()[-1]
         report = stack.compose("logs", "config-check")
         assert re.search(r"mdoe: unknown key.*workers cannot start", report, re.DOTALL)
+        stack.until("the gateway is up", lambda: call_gateway(stack, "", "/healthz"))
+        token = run_cli(stack, "sign-in", "--token")
         stack.until(
             "the dashboard names the typo",
-            lambda: "mdoe" in stack.attempt(*on_host, "http://127.0.0.1:18880/api/v1/nodes").stdout,
+            lambda: "mdoe" in call_gateway(stack, token, "/api/v1/nodes"),
         )
     finally:
         stack.compose("down", "--volumes", "--timeout", "0")

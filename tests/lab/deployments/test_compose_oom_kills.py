@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 from tests.lab.compose_checkout import (
+    call_gateway,
     default_settings,
     host_observation,
     run_cli,
-    run_on_host,
     run_stack,
     start_workload,
     subscribe,
@@ -90,10 +90,10 @@ def test_kills_are_explained_everywhere(stack: ComposeStack, tmp_path: Path) -> 
 
     stack.until("it is notified", lambda: re.search(patterns[-1], read_inbox()), seconds=120)
     assert [len(re.findall(pattern, read_inbox())) for pattern in patterns] == [1, 1, 1]
-    url = f"http://127.0.0.1:18880/api/v1/nodes/{host_observation(stack)['node']}"
-    read = f"import urllib.request as r; print(r.urlopen('{url}').read())"
+    path = f"/api/v1/nodes/{host_observation(stack)['node']}"
+    detail = call_gateway(stack, run_cli(stack, "sign-in", "--token"), path)
     status, report = run_cli(stack, "status"), run_cli(stack, "report")
-    for shown in (status, report, run_on_host(stack, f'no_proxy=* python3 -c "{read}"')):
+    for shown in (status, report, detail):
         assert [text for text in expected if text not in shown] == []
     assert f"{APP} (5 times" in status
     assert f"{APP} (5 times" in report

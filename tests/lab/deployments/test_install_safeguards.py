@@ -241,7 +241,8 @@ def test_rootless_engine_gets_loopback_ports_and_upgrades(operator: Operator) ->
     assert json.loads(operator.inspect("{{json .HostConfig.PortBindings}}")) == {
         f"{port}/tcp": [{"HostIp": "127.0.0.1", "HostPort": port}] for port in ("18830", "18880")
     }
-    assert "items" in operator.run("curl -sf http://127.0.0.1:18880/api/v1/nodes")
+    curl = 'curl -sf --oauth2-bearer "$(evictd sign-in --token)"'
+    assert "items" in operator.run(f"{curl} http://127.0.0.1:18880/api/v1/nodes")
     operator.run("evictd client-config -o script | sh")
     assert "ready" in operator.run(f"{ROOT}/sub -C 1 -W 10 -t 'evictd/v1/+/workers/all'")
     assert "No restore is pending." in operator.run("./install --uninstall")

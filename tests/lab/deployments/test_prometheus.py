@@ -7,9 +7,9 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from urllib.parse import urlencode
-from urllib.request import urlopen
 
 import pytest
+from tests.integration.gateway_api import TOKEN, fetch
 from tests.integration.monitored_node import run_monitored_node
 
 from evictd.gateway.metrics.counters import COUNTERS
@@ -20,11 +20,6 @@ from lab.worker_processes import until
 ROOT = Path(__file__).parents[3]
 RULES = ROOT / "deploy/prometheus/alerts.yml"
 DASHBOARD = ROOT / "deploy/grafana/evictd.json"
-
-
-def fetch(port, path):
-    with urlopen(f"http://127.0.0.1:{port}{path}", timeout=30) as response:
-        return response.read().decode()
 
 
 def promtool(*arguments, text=None):
@@ -39,6 +34,7 @@ def run_prometheus(directory, target_port):
     """Yield a function that returns the values of a PromQL query."""
     port, log = free_port(), directory / "prometheus.log"
     job = {"job_name": "evictd", "static_configs": [{"targets": [f"127.0.0.1:{target_port}"]}]}
+    job["authorization"] = {"credentials": TOKEN}
     intervals = {"scrape_interval": "1s", "evaluation_interval": "1s"}
     (directory / "prometheus.yml").write_text(
         json.dumps({"global": intervals, "rule_files": [str(RULES)], "scrape_configs": [job]})

@@ -135,7 +135,7 @@ def test_has_the_protection_and_measurements_of_the_default_stack(shop: SingleCo
 
     viewer = shop.evictd("client-config", "--login=viewer", "-o", "url").strip()
     assert viewer.startswith("mqtt://viewer:")
-    assert "shop" in run_on_host(shop, "curl -sf http://127.0.0.1:18880/api/v1/nodes/$(hostname)")
+    assert "shop" in shop.call_gateway(f"/api/v1/nodes/{run_on_host(shop, 'hostname').strip()}")
 
 
 def test_docker_run_creates_the_same_container(shop: SingleContainer) -> None:
@@ -166,7 +166,7 @@ def test_serves_the_host_and_other_containers_on_a_compose_network(shop: SingleC
         del service["network_mode"]
         service.update(yaml.safe_load(find_example(MANUAL, "ports:")))
     wait_until_observed(shop, "app")
-    run_on_host(shop, "curl -sf http://127.0.0.1:18880/api/v1/nodes")
+    assert "items" in shop.call_gateway("/api/v1/nodes")
     url = shop.evictd("client-config", "-o", "url").strip().replace("127.0.0.1", "evictd")
     client = ("run", "--rm", "--network=shop_default", "evictd:local", "get", "workloads")
     assert "app" in shop.engine.docker(*client, f"--broker={url}")

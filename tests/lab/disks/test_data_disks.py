@@ -183,9 +183,9 @@ def test_database_is_named_in_time_and_stopped_only_with_a_threshold(
         low = f"routine:     running low on disk space at {disk.path}"
         shop.until("status says so", lambda: low in shop.evictd("status"))
         assert f"bind mount {disk.path} (shop/db-1 and others)" in list_disks(shop)
-        metrics = run_on_host(shop, "curl -s --noproxy '*' http://127.0.0.1:18880/metrics")
+        metrics = shop.call_gateway("/metrics")
         assert re.search(r"evictd_signal_available_bytes\{.*Data%2E1.available", metrics)
-        page.goto("http://127.0.0.1:18880/")
+        page.goto(shop.evictd("sign-in").strip())
         expect(panel(page, "Disk usage")).to_contain_text(f"What uses the disk at {disk.path}")
         health = panel(page, "Health")
         expect(health).to_contain_text(f"Needs attentionUrgent: The disk at {disk.path} is full")

@@ -258,7 +258,7 @@ def test_only_leftovers_are_removed_from_an_old_pile(host: Host, registry: Regis
     def commit(name: str, *command: str) -> str:
         host.docker("run", "--detach", "--network=none", f"--name={name}", "shell", *command)
         status = partial(host.docker, "inspect", "--format={{.State.Status}}", name)
-        until("it has exited", lambda: status().strip() == "exited")
+        until("it has exited", lambda: status().strip() in ("exited", "stopped"))
         image = host.docker("commit", name).split()[-1]
         host.docker("rm", name)
         return find_id(host, image)

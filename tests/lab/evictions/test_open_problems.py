@@ -6,7 +6,7 @@ If `SCREENSHOT_DIRECTORY` is set, the dashboard is saved there.
 import json
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +14,7 @@ import pytest
 import yaml
 from playwright.sync_api import expect
 from tests.lab.browser import check_layout, forbid_blocking_calls, launch_beside_engine, panel
-from tests.lab.compose_checkout import run_cli, run_stack
+from tests.lab.compose_checkout import call_gateway, run_cli, run_stack
 from tests.lab.notification_receiver import CONTAINER_RECEIVER
 from tests.lab.projects import compose_project
 from tests.lab.single_container import run_single_container
@@ -26,11 +26,6 @@ __all__ = ["forbid_blocking_calls"]
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900, func_only=True)]
 
-DASHBOARD = "http://127.0.0.1:18880/"
-FETCH = """
-import sys, urllib.request as request
-print(request.build_opener(request.ProxyHandler({})).open(sys.argv[1]).read().decode())
-"""
 PROGRAM = """
 import os, signal, sys, time
 signal.signal(signal.SIGTERM, lambda *_: os._exit(1))
@@ -56,8 +51,12 @@ class Host:
     evictd: Callable[..., str]
     services: tuple[str, ...] = ("evictd",)
 
+    @cached_property
+    def token(self) -> str:
+        return self.evictd("sign-in", "--token")
+
     def list_urgent(self) -> dict[str, str]:
-        text = self.stack.engine.inside("python3", "-c", FETCH, f"{DASHBOARD}api/v1/nodes")
+        text = call_gateway(self.stack, self.token, "/api/v1/nodes")
         problems = (item for node in json.loads(text)["items"] for item in node["problems"])
         return {item["subject"]: item["code"] for item in problems if item["severity"] == "urgent"}
 
@@ -169,7 +168,7 @@ def test_crash_kill_and_prune_are_open_problems_until_they_are_resolved(
         host.evictd("status", "--check")
     with launch_beside_engine(engine, tmp_path) as browser:
         page = browser.new_page()
-        page.goto(DASHBOARD)
+        page.goto(host.evictd("sign-in").strip())
         for title in titles:
             expect(page.get_by_text(title).first).to_be_visible()
         expect(panel(page, "Health")).not_to_contain_text("Healthy")

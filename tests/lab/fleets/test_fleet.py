@@ -61,7 +61,9 @@ def has_converged(fleet: Fleet, node: FleetNode) -> bool:
 
 
 def fetch_nodes(fleet: Fleet) -> str:
-    return fleet.network.run("curl", "-s", "--noproxy", "*", "127.0.0.1:18880/api/v1/nodes").stdout
+    token = fleet.evictd("sign-in", "--token").stdout.strip()
+    curl = ("curl", "-s", "--noproxy", "*", "-H", f"Authorization: Bearer {token}")
+    return fleet.network.run(*curl, "127.0.0.1:18880/api/v1/nodes").stdout
 
 
 def test_central_requester_and_responder_evict_on_one_node(fleet: Fleet) -> None:

@@ -135,6 +135,13 @@ def test_exec_needs_its_option(control_plane: ControlPlane) -> None:
         control_plane.run("helm", "template", CHART, "-f-", stdin=values)
 
 
+def test_token_comes_from_a_secret(control_plane: ControlPlane) -> None:
+    rendered = control_plane.run("helm", "template", CHART, "--set=tokenSecret=dashboard")
+    assert 'secret: {secretName: "dashboard"}' in rendered
+    assert "{tokenFile: /etc/evictd-token/token}" in rendered
+    assert "mountPath: /etc/evictd-token," in rendered
+
+
 def test_invalid_taint_key_is_refused(control_plane: ControlPlane) -> None:
     with pytest.raises(AssertionError, match="taintKey: expected a key"):
         control_plane.run("helm", "template", CHART, "--set=taintKey=acme.io/full:NoSchedule")

@@ -139,11 +139,11 @@ def test_integration_is_off_rather_than_anonymous(host, key, section, content):
 
 
 @with_damage
-def test_gateway_does_not_listen_without_its_settings(host, content):
+def test_gateway_falls_back_to_loopback_and_a_generated_token(host, content):
     host.refer("GATEWAY", content)
     configuration, _ = host.start()
-    with pytest.raises(InputError, match="no token"):
-        load_token(configuration.gateway)
+    assert load_token(configuration.gateway) is None
+    assert configuration.gateway.listen == "127.0.0.1:18880"
 
 
 @with_damage

@@ -13,8 +13,6 @@ NO_ENGINE = "sources: {runtimes: {docker: {enabled: false}}}\nnode: edge\n"
     [
         ("gateway: {tokenFile: DIR/missing}", "gateway.tokenFile: cannot read"),
         ("gateway: {tokenFile: DIR/empty}", "must have 8 to 512"),
-        ("gateway: {listen: '0.0.0.0:18880'}", "requires a token"),
-        ("gateway: {requireToken: true}", "no token is set"),
         ("notifications: {urls: ['json://127.0.0.1:9']}", "Apprise is not installed"),
         ("brokerTls: {ca: missing}\nbroker: mqtts://127.0.0.1:9", "brokerTls.ca cannot be read"),
         ("bridge: {broker: 'mqtts://127.0.0.1:9', tls: {ca: empty}}", "bridge.tls.ca is not a"),
@@ -32,7 +30,10 @@ def test_check_fails_if_a_worker_could_not_start(run, tmp_path, monkeypatch, tex
     assert run("config", "check", file, "--node", "other").exit_code == 0
 
 
-def test_disabled_gateway_needs_nothing(run, tmp_path):
+@pytest.mark.parametrize(
+    "settings", ["{enabled: false, tokenFile: missing}", "{requireToken: true, listen: ':0'}"]
+)
+def test_gateway_needs_no_configured_token(run, tmp_path, settings):
     file = tmp_path / "evictd.yaml"
-    file.write_text(NO_ENGINE + "gateway: {enabled: false, requireToken: true}")
+    file.write_text(NO_ENGINE + f"gateway: {settings}")
     assert run("config", "check", file).exit_code == 0

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +13,7 @@ from aiohttp import ClientSession
 from tests.unit.views.bus import MIB, NODE, FakeBus, pod
 from tests.waiting import until
 
+from evictd.app.gateway_token import read_generated_token
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.gateway.service import Gateway
 from evictd.infra.clock import SystemClock
@@ -25,6 +27,8 @@ from evictd_schemas.configuration import Configuration
 
 TOKEN = "test-token"  # noqa: S105
 BEARER = {"Authorization": f"Bearer {TOKEN}"}
+NO_TOKEN = {"Authorization": ""}
+"""Replaces the header that the client of a `RunningGateway` sends by default."""
 NODE_URL = f"/api/v1/nodes/{NODE}"
 
 
@@ -75,7 +79,9 @@ async def start_gateway(tmp_path: Path) -> AsyncIterator[StartGateway]:
 
         stack.push_async_callback(stop)
         await until(lambda: worker.url and NODE in worker.state.nodes)
-        http = await stack.enter_async_context(ClientSession(worker.url))
+        token = section.token or await in_thread(partial(read_generated_token, tmp_path))
+        headers = {"Authorization": f"Bearer {token}"}
+        http = await stack.enter_async_context(ClientSession(worker.url, headers=headers))
         return RunningGateway(worker, bus, http, stop)
 
     async with AsyncExitStack() as stack:

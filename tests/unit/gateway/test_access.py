@@ -1,6 +1,5 @@
 """The token, Host and Origin checks."""
 
-from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -14,20 +13,13 @@ from evictd.gateway.routing import Access, ApiError
 from evictd_schemas.integrations import Gateway
 
 LOOPBACK = Gateway(token="test-token", allowed_hosts=("NAS.lan",))  # noqa: S106
-EXPOSED = Gateway(token=LOOPBACK.token, listen=":18880")
-CONTAINER = Gateway(listen=":18880", published="127.0.0.1:18880")
-ROUTER = "172.18.0.1"
 
 
-def find_fault(
-    settings: Gateway, access: Access = Access.READ, peer: str = "127.0.0.1", **headers: str
-) -> str | None:
+def find_fault(access: Access = Access.PRIVATE, **headers: str) -> str | None:
     """Return the header for which a request is refused, or None if it is allowed."""
-    policy = replace(load_policy(settings, "edge-7"), host_addresses=frozenset({ROUTER}))
-    transport = Mock(get_extra_info={"peername": (peer, 1), "sockname": ("172.18.0.5", 1)}.get)
-    request = make_mocked_request(
-        "GET", "/", {"Host": "localhost:18880", **headers}, transport=transport
-    )
+    policy = load_policy(LOOPBACK, "edge-7", Path("/nonexistent"))
+    defaults = {"Host": "localhost:18880", "Authorization": "Bearer test-token"}
+    request = make_mocked_request("GET", "/", defaults | headers, loop=Mock())
     try:
         policy.check(request, access)
     except ApiError as error:
@@ -45,41 +37,42 @@ def find_fault(
         ({"Origin": "null"}, "Origin"),
         ({"Host": "localhost.example.com"}, "Host"),
         ({"Host": ""}, "Host"),
-        ({"Host": "nas.lan"}, "Authorization"),
         ({"Host": "nas.lan", "Authorization": "bearer test-token"}, None),
-        ({"X-Forwarded-For": "192.0.2.1"}, "Authorization"),
     ],
 )
-def test_reads_on_loopback(headers: dict[str, str], fault: str | None) -> None:
-    assert find_fault(LOOPBACK, **headers) == fault
+def test_host_and_origin(headers: dict[str, str], fault: str | None) -> None:
+    assert find_fault(**headers) == fault
 
 
 @pytest.mark.parametrize("header", ["", "Bearer ", "Bearer wrong", "Bearer é", "Basic test-token"])
-def test_writes_and_exposed_reads_need_the_token(header: str) -> None:
-    assert find_fault(Gateway(), Access.WRITE, Authorization=header) == "Authorization"
-    assert find_fault(LOOPBACK, Access.WRITE, Authorization=header) == "Authorization"
-    assert find_fault(EXPOSED, Authorization=header) == "Authorization"
-    assert find_fault(EXPOSED, Access.PUBLIC, Authorization=header) is None
+def test_wrong_token_is_refused(header: str) -> None:
+    assert find_fault(Authorization=header) == "Authorization"
+    assert find_fault(Access.LOGIN, Authorization=header) == "Authorization"
+    assert find_fault(Access.PUBLIC, Authorization=header) is None
 
 
-def test_container_trusts_its_host_but_not_other_containers() -> None:
-    assert find_fault(CONTAINER, peer=ROUTER) is None
-    assert find_fault(CONTAINER, peer="172.18.0.9") == "Authorization"
+def test_generated_token_is_private_and_lasts(tmp_path: Path) -> None:
+    first, second = (load_policy(Gateway(), "edge-7", tmp_path).token for _ in range(2))
+    file = tmp_path / "gateway-token"
+    assert first == second == file.read_text().strip()
+    assert file.stat().st_mode & 0o777 == 0o600
+
+    file.write_bytes(b"\xff")
+    assert load_policy(Gateway(), "edge-7", tmp_path).token == file.read_text().strip() != first
 
 
-@pytest.mark.parametrize("settings", [Gateway(listen="[::]:80"), Gateway(published=":80")])
-def test_exposure_without_a_token_is_refused(settings: Gateway) -> None:
-    with pytest.raises(InputError, match=r"set gateway\.token"):
-        load_policy(settings, "edge-7")
+def test_token_that_cannot_be_stored_still_protects(tmp_path: Path) -> None:
+    (tmp_path / "file").touch()
+    assert len(load_policy(Gateway(), "edge-7", tmp_path / "file/state").token) == 48
 
 
 def test_token_file(tmp_path: Path) -> None:
     file = tmp_path / "token"
     file.write_text("\ufefftest-token\r\n")
-    assert load_policy(Gateway(token_file=str(file)), "edge-7").token == LOOPBACK.token
+    assert load_policy(Gateway(token_file=str(file)), "edge-7", tmp_path).token == LOOPBACK.token
     file.write_text("\n")
     with pytest.raises(InputError, match=r"gateway\.tokenFile"):
-        load_policy(Gateway(token_file=str(file)), "edge-7")
+        load_policy(Gateway(token_file=str(file)), "edge-7", tmp_path)
 
 
 @pytest.mark.parametrize("listen", ["18880", "off", "nas:80", "::1:80", "127.0.0.1:65536"])

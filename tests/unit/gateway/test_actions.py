@@ -3,7 +3,14 @@
 from typing import Any
 
 import pytest
-from tests.unit.gateway.conftest import BEARER, NODE_URL, TOKEN, RunningGateway, StartGateway
+from tests.unit.gateway.conftest import (
+    BEARER,
+    NO_TOKEN,
+    NODE_URL,
+    TOKEN,
+    RunningGateway,
+    StartGateway,
+)
 from tests.unit.views.bus import FORECAST, MIB, NODE, WEB, ago, pod
 
 from evictd_schemas import topics
@@ -83,7 +90,7 @@ async def test_older_node_is_not_asked_to_restart(gateway: RunningGateway) -> No
 
 @pytest.mark.parametrize(
     ("headers", "allow_writes", "expected"),
-    [({}, True, 401), (BEARER, False, 403), (BEARER, True, 202)],
+    [(NO_TOKEN, True, 401), (BEARER, False, 403), (BEARER, True, 202)],
 )
 async def test_restart_needs_the_rights_of_an_eviction(
     start_gateway: StartGateway, headers: dict[str, str], allow_writes: bool, expected: int

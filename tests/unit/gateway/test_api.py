@@ -8,7 +8,14 @@ from uuid import uuid4
 import msgspec
 import pytest
 from structlog.testing import capture_logs
-from tests.unit.gateway.conftest import BEARER, NODE_URL, TOKEN, RunningGateway, StartGateway
+from tests.unit.gateway.conftest import (
+    BEARER,
+    NO_TOKEN,
+    NODE_URL,
+    TOKEN,
+    RunningGateway,
+    StartGateway,
+)
 from tests.unit.infra.failing_disk import fail_reads
 from tests.unit.views.bus import EVICTED, EVICTION, FORECAST, MIB, NODE, WEB, ago, pod
 from tests.waiting import until
@@ -170,7 +177,7 @@ async def test_real_nodes_are_read_only_by_default(start_gateway: StartGateway, 
         ("POST", "restores", {"workload": "web"}),
     ):
         url = f"/api/v1/nodes/{node}/{path}"
-        assert (await gateway.call(url, method, json=body))[0] == 401
+        assert (await gateway.call(url, method, json=body, headers=NO_TOKEN))[0] == 401
         assert (await gateway.call(url, method, json=body, headers=BEARER))[0] == 403
 
 

@@ -1,12 +1,18 @@
-"""Browser sessions, their CSRF protection, and `requireToken`."""
+"""Browser sessions, their CSRF protection, the generated token, and sign-in links."""
 
 import pytest
-from tests.unit.gateway.conftest import BEARER, NODE_URL, TOKEN, RunningGateway, StartGateway
+from tests.unit.gateway.conftest import (
+    BEARER,
+    NO_TOKEN,
+    NODE_URL,
+    TOKEN,
+    RunningGateway,
+    StartGateway,
+)
+from tests.unit.views.bus import NODE
 
-from evictd.core.errors import InputError
+from evictd.app import gateway_token
 from evictd.gateway import sessions
-from evictd.gateway.access import load_policy
-from evictd_schemas.integrations import Gateway
 
 SESSION_URL = "/api/v1/session"
 HOST = {"Host": "localhost:18880"}
@@ -17,18 +23,58 @@ async def sign_in(gateway: RunningGateway) -> tuple[dict[str, str], dict[str, st
     async with gateway.http.post(SESSION_URL, headers=BEARER | HOST) as response:
         cookie, _, attributes = response.headers["Set-Cookie"].partition(";")
         assert "HttpOnly; SameSite=Strict" in attributes
-        headers = HOST | {"Cookie": cookie}
+        headers = HOST | NO_TOKEN | {"Cookie": cookie}
         return headers, headers | {"X-CSRF-Token": (await response.json())["csrfToken"]}
 
 
-async def test_require_token_covers_local_reads(start_gateway: StartGateway) -> None:
-    gateway = await start_gateway(token=TOKEN, require_token=True)
-    for path in (NODE_URL, f"{NODE_URL}/usage", "/api/v1/stream", "/metrics", SESSION_URL):
-        assert (await gateway.call(path))[0] == 401
-    assert (await gateway.call(NODE_URL, headers=BEARER))[0] == 200
-    assert (await gateway.call("/healthz"))[0] == 200
-    with pytest.raises(InputError, match=r"gateway\.requireToken"):
-        load_policy(Gateway(require_token=True), "edge-7")
+@pytest.mark.parametrize("settings", [{}, {"token": TOKEN}, {"require_token": False}])
+async def test_every_route_but_the_health_checks_needs_the_token(
+    start_gateway: StartGateway, settings: dict[str, object]
+) -> None:
+    gateway = await start_gateway(**settings)
+    calls = [(route.method, route.path) for route in gateway.worker._routes]
+    calls += [
+        ("GET", "/openapi.json"),
+        *((verb, SESSION_URL) for verb in ("GET", "POST", "DELETE")),
+    ]
+
+    allowed = set()
+    for method, path in calls:
+        url = path.format(node=NODE, namespace="shop", name="web")
+        if (await gateway.call(url, method, headers=NO_TOKEN))[0] != 401:
+            allowed.add(path)
+
+    assert allowed == {"/healthz", "/readyz"}
+    assert (await gateway.call(NODE_URL))[0] == 200
+
+
+async def test_generated_token_allows_no_write_to_a_real_node(start_gateway: StartGateway) -> None:
+    gateway = await start_gateway(allow_writes=True)
+    status, body = await gateway.call(f"{NODE_URL}/holds", "DELETE")
+    assert (status, "gateway.token" in body["message"]) == (403, True)
+    assert not (await gateway.call(SESSION_URL))[1]["allowWrites"]
+
+
+async def try_code(gateway: RunningGateway, code: str, method: str = "POST") -> int:
+    status, _ = await gateway.call(SESSION_URL, method, headers={"Authorization": f"Bearer {code}"})
+    return status
+
+
+async def test_code_signs_in_once_even_across_a_restart(start_gateway: StartGateway) -> None:
+    gateway, code = await start_gateway(token=TOKEN), gateway_token.create_code(TOKEN)
+    assert await try_code(gateway, code, "GET") == 401, "a code is no token"
+    assert [await try_code(gateway, code) for _ in range(2)] == [200, 401]
+    assert await try_code(await start_gateway(token=TOKEN), code) == 401
+
+
+async def test_expired_altered_and_foreign_codes_are_refused(
+    gateway: RunningGateway, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    foreign = gateway_token.create_code("another-token")
+    monkeypatch.setattr(gateway_token, "CODE_SECONDS", -1)
+    expired = gateway_token.create_code(TOKEN)
+    for code in (foreign, expired, f"9{expired}", "..", "1.2.3"):
+        assert await try_code(gateway, code) == 401
 
 
 async def test_write_needs_the_csrf_token_of_its_session(gateway: RunningGateway) -> None:
@@ -49,9 +95,9 @@ async def test_write_needs_the_csrf_token_of_its_session(gateway: RunningGateway
 
 async def test_session_lasts_until_logout_or_a_new_token(start_gateway: StartGateway) -> None:
     cookie, complete = await sign_in(await start_gateway(token=TOKEN))
-    changed = await start_gateway(token=f"new-{TOKEN}", require_token=True)
+    changed = await start_gateway(token=f"new-{TOKEN}")
     assert (await changed.call(NODE_URL, headers=cookie))[0] == 401
-    restarted = await start_gateway(token=TOKEN, require_token=True)
+    restarted = await start_gateway(token=TOKEN)
     assert (await restarted.call(NODE_URL, headers=cookie))[0] == 200
     await restarted.call(SESSION_URL, "DELETE", headers=complete)
     assert (await restarted.call(NODE_URL, headers=cookie))[0] == 401
@@ -60,7 +106,7 @@ async def test_session_lasts_until_logout_or_a_new_token(start_gateway: StartGat
 async def test_session_expires(gateway: RunningGateway, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sessions, "SESSION_SECONDS", -1)
     cookie, _ = await sign_in(gateway)
-    assert not (await gateway.call(SESSION_URL, headers=cookie))[1]["signedIn"]
+    assert (await gateway.call(SESSION_URL, headers=cookie))[0] == 401
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 import pytest
 from aiohttp import ClientPayloadError, ClientResponse
-from tests.unit.gateway.conftest import NODE_URL, RunningGateway
+from tests.unit.gateway.conftest import NODE_URL, TOKEN, RunningGateway
 from tests.unit.views.bus import NODE, ago
 from tests.waiting import until
 
@@ -117,7 +117,8 @@ async def test_stream_that_accepts_no_data_is_closed(
         client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1)
         client.setblocking(False)
         await loop.sock_connect(client, ("127.0.0.1", urlsplit(gateway.worker.url).port))
-        await loop.sock_sendall(client, f"GET {URL} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+        headers = f"Host: localhost\r\nAuthorization: Bearer {TOKEN}"
+        await loop.sock_sendall(client, f"GET {URL} HTTP/1.1\r\n{headers}\r\n\r\n".encode())
         await until(lambda: clients)
         emit(gateway, "large", "x" * 10_000)
         await until(lambda: not clients)

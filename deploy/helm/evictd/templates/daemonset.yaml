@@ -40,6 +40,10 @@ spec:
               value: mqtt://127.0.0.1:{{ .Values.broker.port }}
             - name: EVICTD_SOURCES
               value: {{ include "evictd.sources" . | quote }}
+            {{- if .Values.tokenSecret }}
+            - name: EVICTD_GATEWAY
+              value: "{tokenFile: /etc/evictd-token/token}"
+            {{- end }}
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
           # Only readiness depends on the kubelet, API server and broker: a restart fixes none of them.
           startupProbe:
@@ -63,6 +67,9 @@ spec:
             - {name: state, mountPath: /var/lib/evictd}
             - {name: run, mountPath: /run/evictd}
             - {name: tmp, mountPath: /tmp}
+            {{- if .Values.tokenSecret }}
+            - {name: token, mountPath: /etc/evictd-token, readOnly: true}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
         - name: broker
           image: {{ .Values.broker.image | quote }}
@@ -87,4 +94,8 @@ spec:
           emptyDir: {medium: Memory, sizeLimit: 1Mi}
         - name: tmp # in memory, because the kubelet enforces no disk limit on a critical pod
           emptyDir: {medium: Memory, sizeLimit: {{ .Values.tmpSizeLimit | default "32Mi" | quote }}}
+        {{- with .Values.tokenSecret }}
+        - name: token
+          secret: {secretName: {{ quote . }}}
+        {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}

@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from evictd.collector.disk_usage import Scan
 from evictd.collector.inventory.accounting import LISTED_BYTES_MIN, DiskConsumer, Survey, deduct
-from evictd.collector.inventory.remedies import add_remedy, describe_deliberate_images
+from evictd.collector.inventory.remedies import add_remedy
 from evictd.collector.sources import disk
 from evictd.collector.sources.disk import DiskUsage
 from evictd.collector.sources.host_paths import Location
@@ -97,8 +97,6 @@ class Surveyor:
                     "set sources.fileSystems.imagefs"
                 )
             self._add_images(storage)
-            if deliberate := describe_deliberate_images(storage):
-                notes.append(deliberate)
         if self._scan.hidden:
             notes.append("deleted files that are still open are not visible without CAP_SYS_PTRACE")
         for name in sorted(self._idle):

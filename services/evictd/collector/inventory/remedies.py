@@ -1,5 +1,6 @@
 """Say what frees each kind of item. Whatever reclaim would keep is only ever inspected."""
 
+from collections.abc import Sequence
 from enum import StrEnum
 
 from evictd.core import structs
@@ -13,9 +14,9 @@ from evictd.core.protocol.orders import (
 )
 from evictd.core.signals.names import IMAGEFS_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.text.formatting import quote_for_shell
+from evictd.core.text.formatting import abbreviate, quote_for_shell
 from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
-from evictd.runtimes.storage import CleanupPolicy, EngineStorage, Retention
+from evictd.runtimes.storage import CleanupPolicy, DeliberateImage, EngineStorage, Retention
 from evictd_schemas import DiskItem
 
 TEXT_LOGS = ("-json.log", "/ctr.log")
@@ -76,6 +77,8 @@ def _choose_for_images(engine: str, policy: CleanupPolicy) -> tuple[str, str]:
     remedy = "enable reclaim.unusedImages for old releases"
     if UNUSED_IMAGES in policy.enabled:
         remedy = "reclaim.unusedImages is enabled, and its events say what it keeps and why"
+    if policy.deliberate_images:
+        remedy = f"{_list_deliberate(policy.deliberate_images)}; {remedy}"
     if policy.held_images:
         held = (
             f"exited containers hold {policy.held_images} of them, which no image cleanup removes; "
@@ -90,20 +93,13 @@ def _choose_for_images(engine: str, policy: CleanupPolicy) -> tuple[str, str]:
     return f"{remedy}; check which are needed", engine and f"{engine} image ls"
 
 
-def describe_deliberate_images(storage: EngineStorage) -> str | None:
-    """Name the untagged images that reclaim keeps, or return None if there are none."""
-    if not (images := storage.cleanup.deliberate_images):
-        return None
+def _list_deliberate(images: Sequence[DeliberateImage]) -> str:
     names = [
         f"{image.id} ({image.origin}, {format_rounded(IMAGEFS_AVAILABLE, image.size)})"
-        for image in images[:LISTED_IMAGES_MAX]
+        for image in images
     ]
-    if omitted := len(images) - len(names):
-        names.append(f"{omitted} smaller ones")
-    return (
-        f"cleanup keeps these untagged images, which were made on purpose: {', '.join(names)}; "
-        f"`{storage.product} rmi ID` deletes one"
-    )
+    listed = abbreviate(names, LISTED_IMAGES_MAX)
+    return f"cleanup keeps untagged images that were made on purpose: {listed}"
 
 
 def _choose_for_build_cache(engine: str, policy: CleanupPolicy) -> tuple[str, str]:

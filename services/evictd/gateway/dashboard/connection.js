@@ -47,8 +47,6 @@ export function refusalExplanation({ refusedHeader, connectionError }) {
     h("h1", {}, title),
     h("p", {}, remedy),
     h("pre", {}, example),
-    h("p", {}, "Behind a proxy, also set ", h("code", {}, "gateway.token"), " and ", h("code", {}, "gateway.requireToken: true"),
-      ". Otherwise its requests may look local, and local reads need no token."),
     note(`The gateway answered: ${connectionError}.`),
   );
 }

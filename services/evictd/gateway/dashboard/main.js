@@ -10,7 +10,7 @@ import { h, recoverFocus, update } from "./dom.js";
 import { openIncident } from "./incident.js";
 import { nodePage } from "./node-page.js";
 import { nodeTable, nodeTableLink } from "./node-table.js";
-import { askToSignIn, sessionButton, signIn, signInPage, signOut } from "./session.js";
+import { askToSignIn, followSignInLink, sessionButton, signIn, signInPage, signOut } from "./session.js";
 import {
   connect, currentTime, disconnect, notifications, reload, selectedNode, setState, state,
 } from "./store.js";
@@ -115,6 +115,7 @@ window.addEventListener("storage", () => {
 });
 
 window.addEventListener("hashchange", () => {
+  followSignInLink();
   closeDialog();
   changeQuery({ rankingSignal: "", chartedWorkload: "" });
   render();
@@ -132,4 +133,6 @@ notifications.addEventListener("change", scheduleRender);
 document.addEventListener("toggle", scheduleRender, { capture: true });
 trackCursor((cursor) => setState({ cursor }));
 setInterval(scheduleRender, 1000); // Advances ages and deadlines.
-if (!document.hidden) connect();
+followSignInLink().then(() => {
+  if (!document.hidden && state.connection === "connecting") connect();
+});

@@ -1,4 +1,4 @@
-// Sign in and out. The gateway exchanges the token for a session that all tabs share.
+// Sign in and out. The gateway exchanges the token, or the code of a sign-in link, for a session that all tabs share.
 
 import { getCsrfToken, remove, request, setCsrfToken } from "./api.js";
 import { button, note } from "./components.js";
@@ -11,7 +11,7 @@ let pending = null;
 
 /** Return whether the gateway accepts writes to a node from a user who has the token. */
 export function canWrite({ demo }) {
-  return state.session.hasToken && (state.session.allowWrites || demo);
+  return state.session.allowWrites || Boolean(demo);
 }
 
 export function isSignedIn() {
@@ -20,22 +20,25 @@ export function isSignedIn() {
 
 export function sessionButton() {
   if (isSignedIn()) return button("Sign out", "signOut", "");
-  return state.session.hasToken && button("Sign in", "askToSignIn", "");
+  return state.connection !== "unauthorized" && button("Sign in", "askToSignIn", "");
 }
 
 /** Ask for the token in a dialog, and call `next` once it is accepted. */
 export function askToSignIn(next) {
   setState({ signInError: "" });
-  pending = { next, dialog: openDialog("Token required", () => h("form", { class: "stack" }, formFields())) };
+  pending = { next, dialog: openDialog("Sign in", () => h("form", { class: "stack" }, formFields())) };
 }
 
 export function signInPage() {
-  return h("form", { class: "panel stack sign-in" }, h("h1", {}, "Token required"), formFields());
+  return h("form", { class: "panel stack sign-in" }, h("h1", {}, "Sign in"), formFields());
 }
 
 function formFields() {
   return [
-    note("Enter the value of ", h("code", {}, "gateway.token"), ". This browser stays signed in for 30 days."),
+    note(
+      "On the host, run `evictd sign-in`, or under Compose `docker compose run --rm cli sign-in`, and open the link that it prints. ",
+      "Or enter the token. This browser stays signed in for 30 days.",
+    ),
     state.signInError !== "" && errorNotice(state.signInError),
     h("input", {
       name: "token",
@@ -51,13 +54,23 @@ function formFields() {
   ];
 }
 
-export async function signIn(token) {
+/** Sign in if the address has a code, and remove that from the history. */
+export async function followSignInLink() {
+  const route = new URLSearchParams(location.hash.slice(1));
+  const code = route.get("code");
+  if (code === null) return;
+  route.delete("code");
+  history.replaceState(null, "", `#${route}`);
+  await signIn(code, "The link has expired or was already used. Ask for a new one.");
+}
+
+export async function signIn(token, refusal = "The token was not accepted.") {
   try {
     const headers = { Authorization: `Bearer ${token}` };
     setCsrfToken((await request("session", null, { method: "POST", headers })).csrfToken);
   } catch (error) {
     const isWrong = error.code === "WrongToken";
-    return setState({ signInError: isWrong ? "The token was not accepted." : error.message });
+    return setState({ signInError: isWrong ? refusal : error.message });
   }
   try {
     setState({ session: await request("session"), signInError: "" });

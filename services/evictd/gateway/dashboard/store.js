@@ -20,7 +20,7 @@ export const state = {
   connectionError: "",
   /** The header for which the gateway refuses the page: "Host" or "Origin". */
   refusedHeader: null,
-  session: { signedIn: false, hasToken: false, allowWrites: false },
+  session: { signedIn: false, allowWrites: false },
   signInError: "",
   /** The open dialog: `{title, build}`, where `build(now)` returns its content. */
   dialog: null,

@@ -7,10 +7,11 @@ import pytest
 from tests.unit.runtimes.docker.reclaim.steps import run_step
 from tests.waiting import until
 
-from evictd.collector.inventory.remedies import describe_deliberate_images
+from evictd.collector.inventory.remedies import add_remedy
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.docker.reclaim import dangling_images
 from evictd.runtimes.settings import ReclaimOptions, UnusedImages
+from evictd_schemas import DiskItem
 
 LAYERS = {"RootFS": {"Layers": ["sha256:1"]}}
 SHELL_COMMAND = {"Config": {"Cmd": ["/bin/sh", "-c", "npm start"]}}
@@ -29,10 +30,13 @@ def connect(store, tmp_path, monkeypatch):
 
 
 async def clean_up(docker):
-    """Run the step, and return what `get disk` says about the images that it keeps."""
+    """Run the step, and return what `get disk` says about images."""
     try:
         assert (await run_step(docker, "danglingImages")).error is None
-        return describe_deliberate_images(await docker.list_storage()) or ""
+        images = DiskItem(kind="Images", used_bytes=1)
+        item = add_remedy(images, "docker", storage=await docker.list_storage())
+        assert not ("on purpose" in item.remedy and "prune" in item.command)
+        return item.remedy
     finally:
         await docker.close()
 
@@ -61,7 +65,7 @@ async def test_origin_decides(store, connect, *, has_parent, history, details, o
     note = await clean_up(connect())
 
     assert store.deleted == ([] if origin else [image])
-    assert (f"{image} ({origin}, " in note) if origin else not note
+    assert (f"{image} ({origin}, " in note) if origin else ("on purpose" not in note)
 
 
 async def test_possible_commit_stays_if_a_proxy_hides_its_history(store, connect):

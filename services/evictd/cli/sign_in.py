@@ -1,0 +1,52 @@
+"""`evictd sign-in`: a link that opens the dashboard."""
+
+from pathlib import Path
+
+import click
+
+from evictd.app import gateway_token
+from evictd.app.credentials import state_directory_of
+from evictd.cli.config_loading import load_client_config
+from evictd.cli.options import config_option
+from evictd.cli.output import print_notice
+from evictd.config.listen_address import format_url, parse_listen_address
+from evictd.core.errors import HostError, InputError
+from evictd.views.reports.history import find_journal
+from evictd_schemas.configuration import Configuration
+from evictd_schemas.topics import Role
+
+
+@click.command("sign-in")
+@config_option
+@click.option("--token", "prints_token", is_flag=True, help="Print the token, for API clients.")
+def sign_in_command(*, file: Path | None, prints_token: bool) -> None:
+    """Print a link that signs a browser in to the dashboard.
+
+    The link works once, within 5 minutes. Behind a tunnel or a proxy, replace its address.
+    """
+    configuration = load_client_config(file, None)
+    settings = configuration.gateway
+    token = find_token(configuration)
+    if prints_token:
+        click.echo(token)
+        return
+
+    address = parse_listen_address(settings.published or settings.listen)
+    click.echo(f"{format_url(address)}#code={gateway_token.create_code(token)}")
+    if not address.port:
+        print_notice("Replace the port with the one that `docker compose ps` or the log shows.")
+
+
+def find_token(configuration: Configuration) -> str:
+    """Return the configured token, or else the one that the gateway has generated."""
+    if not configuration.gateway.enabled:
+        raise InputError("there is no dashboard, because gateway.enabled is false")
+
+    directory = find_journal(state_directory_of(configuration), Role.GATEWAY).parent
+    configured = gateway_token.load_token(configuration.gateway)
+    if token := configured or gateway_token.read_generated_token(directory):
+        return token
+    raise HostError(
+        f"cannot read the gateway's token in {directory}; start evictd, and run this command as "
+        "its user or with sudo, or else set gateway.token"
+    )

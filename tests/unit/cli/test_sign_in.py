@@ -1,0 +1,40 @@
+"""`evictd sign-in` prints a link to the dashboard, or the token."""
+
+import pytest
+
+from evictd.app.gateway_token import generate_token, is_code_valid
+from evictd.core.errors import HostError
+
+
+@pytest.fixture(autouse=True)
+def state_directory(run, tmp_path, monkeypatch):
+    """Follows `run`, which sets another one."""
+    monkeypatch.setenv("EVICTD_STATEFOLDER", str(tmp_path))
+
+
+@pytest.mark.parametrize("is_compose", [False, True])
+def test_link_has_a_code_but_not_the_token(run, tmp_path, monkeypatch, is_compose):
+    directory = tmp_path / "volumes/gateway" if is_compose else tmp_path
+    if is_compose:
+        monkeypatch.setenv("EVICTD_WORKER_STATE", str(directory.parent))
+        monkeypatch.setenv("EVICTD_GATEWAY", "{listen: ':80', published: '127.0.0.1:18880'}")
+    token = generate_token(directory)
+
+    url, _, code = run("sign-in").stdout.strip().partition("#code=")
+
+    assert url == "http://127.0.0.1:18880/"
+    assert is_code_valid(token, code)
+    assert token not in code
+    assert run("sign-in", "--token").stdout == f"{token}\n"
+
+
+def test_configured_token_wins(run, tmp_path, monkeypatch):
+    generate_token(tmp_path)
+    monkeypatch.setenv("EVICTD_GATEWAY", "{token: configured}")
+    assert run("sign-in", "--token").stdout == "configured\n"
+
+
+def test_missing_token_names_the_place_and_the_remedy(run, tmp_path):
+    error = run("sign-in").exception
+    assert isinstance(error, HostError)
+    assert f"{tmp_path}; start evictd" in str(error)
