@@ -29,6 +29,8 @@ COPIED_PATHS = (
     "docs",
     "examples/messages",
     "lab",
+    "pub",
+    "sub",
     "tests",
 )
 """Repository paths copied into the guest. All other dependencies are in the image."""

@@ -93,7 +93,10 @@ def test_readme_example(host: StockHost, tmp_path: Path) -> None:
         return re.findall(r"^evictd/.*$", received.read_text(), re.MULTILINE)
 
     command = ("sh", "-c", f"exec stdbuf -oL {subscribe} --debug")
-    with received.open("wb") as output, subprocess.Popen(command, stdout=output) as subscriber:
+    with (
+        received.open("wb") as output,
+        subprocess.Popen(command, cwd=host.checkout, stdout=output) as subscriber,
+    ):
         try:
             host.until("the client has subscribed", lambda: "SUBACK" in received.read_text())
             host.shell(publish)

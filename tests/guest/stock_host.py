@@ -60,7 +60,8 @@ class StockHost:
         """Start evictd in act mode, and save its login for the MQTT clients."""
         for directory in ("deploy", "examples"):
             shutil.copytree(ROOT / directory, self.checkout / directory)
-        shutil.copy(ROOT / FULL[0], self.checkout)
+        for name in (FULL[0], "pub", "sub"):
+            shutil.copy(ROOT / name, self.checkout)
         self.configure()
         self.shell(f"docker compose up -d; {CONNECT}")
 

@@ -45,6 +45,11 @@ RESPONDERS = [
 Events = Callable[[str], list[dict[str, Any]]]
 
 
+def copy_clients(checkout: Path) -> None:
+    for name in ("pub", "sub"):
+        shutil.copy(ROOT / name, checkout)
+
+
 @contextmanager
 def run_stack(
     docker_engine: Any, tmp_path_factory: pytest.TempPathFactory, **settings: Any
@@ -65,6 +70,7 @@ def run_stack(
     for path in (checkout, *checkout.rglob("*")):
         path.chmod(0o700 if path.is_dir() else 0o600)
         os.chown(path, OWNER, OWNER)
+    copy_clients(checkout)
     with system.up():
         run_on_host(system, CONNECT)
         yield system

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.lab.compose_checkout import CONNECT, OWNER, run_cli, run_on_host
+from tests.lab.compose_checkout import CONNECT, OWNER, copy_clients, run_cli, run_on_host
 
 from lab.compose_stack import FULL, ComposeStack, build_stack
 from lab.paths import ROOT
@@ -112,6 +112,7 @@ def test_malformed_keep_entry_fails_config_check_but_not_up(stack: ComposeStack)
 
 def test_new_file_serves_demo_nodes_and_needs_no_restart(stack: ComposeStack) -> None:
     shutil.copytree(ROOT / "examples/messages", stack.checkout / "examples/messages")
+    copy_clients(stack.checkout)
     variables = {
         **stack.variables,
         "COMPOSE_PROJECT_NAME": stack.project,

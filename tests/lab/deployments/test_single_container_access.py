@@ -89,7 +89,7 @@ def test_joins_a_fleet_under_a_new_name_and_restores_what_it_stopped_before(
         host.until("the node reports", lambda: "edge-1" in fleet.evictd("get", "nodes").stdout)
 
         assert list_nodes(host) == {former_name, "edge-1"}
-        remove = REMOVE_NODE.strip().replace("edge-1", former_name)
+        remove = REMOVE_NODE.strip().replace("edge-1", former_name).replace("./", f"{ROOT}/")
         run_on_host(host, f"{CONNECT}\n{remove} || [ $? = 27 ]")  # 27 is the timeout of -W.
         assert list_nodes(host) == {"edge-1"}
         host.restart()

@@ -259,7 +259,10 @@ def test_only_leftovers_are_removed_from_an_old_pile(host: Host, registry: Regis
         host.docker("run", "--detach", "--network=none", f"--name={name}", "shell", *command)
         status = partial(host.docker, "inspect", "--format={{.State.Status}}", name)
         until("it has exited", lambda: status().strip() in ("exited", "stopped"))
-        image = host.docker("commit", name).split()[-1]
+        # Podman 4.3 refuses the empty body that `docker commit` sends.
+        curl = ("curl", "-sf", "--noproxy", "*", "--unix-socket", str(host.socket), "--json", "{}")
+        reply = subprocess.check_output([*curl, f"http://engine/commit?container={name}"])
+        image = json.loads(reply)["Id"]
         host.docker("rm", name)
         return find_id(host, image)
 
