@@ -117,8 +117,6 @@ class WorkloadPaths(Struct, frozen=True, kw_only=True):
     log_file: str | None = None
     mounts: tuple[WritableMount, ...] = ()
     parts: tuple[WorkloadPaths, ...] = ()
-    data_root: str | None = None
-    """The engine's directory, which also has the logs whose `log_file` is not reported."""
 
 
 class Workload(Struct, frozen=True, kw_only=True):
@@ -153,7 +151,7 @@ class Listing(Struct, frozen=True, kw_only=True):
     unread_labels: Diagnosis | None = None
     """Why some labels cannot be read, as on a Swarm worker node. It is also among `problems`."""
     data_root: str | None = None
-    """The host's directory with the engine's data."""
+    """The host's directory with the engine's data, and with any logs that have no `log_file`."""
 
 
 class ChangeKind(StrEnum):

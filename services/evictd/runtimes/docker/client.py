@@ -21,7 +21,6 @@ from evictd.core.errors import PeerError
 from evictd.core.workloads.pods import UNKNOWN_GRACE_SECONDS_MAX
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.infra.slow_read import SlowRead
-from evictd.runtimes.docker.image_history import HistoryEntry, ImageCommand, LastStep
 from evictd.runtimes.docker.models import (
     CacheRecord,
     ContainerDetails,
@@ -30,6 +29,7 @@ from evictd.runtimes.docker.models import (
     DiskUsage,
     EngineEvent,
     EngineInfo,
+    HistoryEntry,
     Image,
     ImageSummary,
     PruneResult,
@@ -166,18 +166,11 @@ class Engine:
 
         return await self._fetch_optional(f"image {image_id[:19]}", INSPECT_SECONDS, Image, request)
 
-    async def last_image_step(self, image_id: str) -> LastStep:
-        """Read how an image's top layer was made."""
-
-        async def fetch[M](endpoint: str, model: type[M]) -> M:
-            request = partial(self._query_json, f"images/{image_id}/{endpoint}")
-            return await self._fetch(f"image {image_id[:19]}", IMAGES_SECONDS, model, request)
-
-        history = await fetch("history", tuple[HistoryEntry, ...])
-        config = (await fetch("json", ImageCommand)).config
-        last = history[0] if history else HistoryEntry()
-        command = " ".join((config and config.cmd) or ())
-        return LastStep(created_by=last.created_by, comment=last.comment, command=command)
+    async def image_history(self, image_id: str) -> tuple[HistoryEntry, ...]:
+        """List the steps that made an image, newest first."""
+        request = partial(self._query_json, f"images/{image_id}/history")
+        operation = f"history of image {image_id[:19]}"
+        return await self._fetch(operation, IMAGES_SECONDS, tuple[HistoryEntry, ...], request)
 
     async def task(self, task_id: str) -> SwarmTask | None:
         """Inspect a Swarm task, or return None if it does not exist. Fails on a worker node."""

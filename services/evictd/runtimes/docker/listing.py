@@ -378,6 +378,7 @@ class ContainerDiscovery:
             problems=(*sorted(errors.values()), *listing.problems),
             unread_labels=listing.unread_labels,
             unread=frozenset(unread) if errors else None,
+            data_root=information.docker_root_dir or None,
         )
 
     async def find_unit(self, container: ContainerDetails) -> ContainerUnit | None:
@@ -494,7 +495,6 @@ class ContainerDiscovery:
                 self._paths.proc,
                 self._cgroup_search,
             )
-            paths = structs.replace(paths, data_root=context.information.docker_root_dir or None)
             workloads.append(Workload(pod=pod, whereabouts=paths))
             problems += (f"{qualified_name(pod)}: {text}" for text in pod.label_problems)
             if item.container.id in context.swarm and not is_stop_forbidden(pod):

@@ -393,9 +393,17 @@ class SwarmService(Struct, frozen=True, kw_only=True, rename="pascal"):
 
 
 class ImageConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """The labels with which an image was built."""
+    """The labels with which an image was built, and its default command."""
 
     labels: dict[str, str] | None = None
+    cmd: tuple[str, ...] | None = None
+
+
+class HistoryEntry(Struct, frozen=True, kw_only=True, rename="pascal"):
+    """An entry of `GET /images/{id}/history`."""
+
+    created_by: str = ""
+    comment: str = ""
 
 
 class ImageMetadata(Struct, frozen=True, kw_only=True, rename="pascal"):

@@ -145,9 +145,7 @@ class DockerRuntime:
 
     async def list(self) -> Listing:
         """List all running containers as workloads."""
-        listing = await self._discovery.list()
-        data_root = (await self._cache.information()).docker_root_dir
-        return structs.replace(listing, data_root=data_root or None)
+        return await self._discovery.list()
 
     def drop_cached_settings(self) -> None:
         """Apply the configuration again before the next listing, lookup or direct stop."""

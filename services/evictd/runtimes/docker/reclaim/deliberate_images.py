@@ -12,8 +12,7 @@ from evictd.core.errors import PeerError
 from evictd.infra.concurrency import RunBlocking
 from evictd.infra.state_file import StateFile
 from evictd.runtimes.docker.client import Engine
-from evictd.runtimes.docker.image_history import LastStep
-from evictd.runtimes.docker.models import EngineInfo, Image, ImageSummary
+from evictd.runtimes.docker.models import EngineInfo, HistoryEntry, Image, ImageSummary
 from evictd.runtimes.docker.reclaim.image_names import digests_of
 from evictd.runtimes.docker.reclaim.image_origins import Origin, find_local_origin, has_successor
 from evictd.runtimes.docker.reclaim.image_uses import IMAGES_MAX
@@ -30,7 +29,7 @@ class DeliberateImages:
         self._engine = engine
         self._file = StateFile(file, run_blocking)
         self._pins: dict[str, None] = {}
-        self._last_steps: dict[str, LastStep] = {}
+        self._last_steps: dict[str, HistoryEntry] = {}
 
     async def load(self) -> None:
         """Add the pins that an earlier or another process has seen."""
@@ -66,10 +65,10 @@ class DeliberateImages:
             return None if has_successor(summary, listed) else Origin.PIN
         return find_local_origin(image, await self._read_last_step(image))
 
-    async def _read_last_step(self, image: Image) -> LastStep:
+    async def _read_last_step(self, image: Image) -> HistoryEntry:
         """Return an image's last step, or only its comment if the engine hides its history."""
         if image.id not in self._last_steps:
             with suppress(PeerError):
-                step = await self._engine.last_image_step(image.id)
-                store_recent(self._last_steps, image.id, step, IMAGES_MAX)
-        return self._last_steps.get(image.id, LastStep(comment=image.comment))
+                if history := await self._engine.image_history(image.id):
+                    store_recent(self._last_steps, image.id, history[0], IMAGES_MAX)
+        return self._last_steps.get(image.id, HistoryEntry(comment=image.comment))

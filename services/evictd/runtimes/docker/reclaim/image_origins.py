@@ -7,8 +7,7 @@ import re
 from collections.abc import Iterable
 from enum import StrEnum
 
-from evictd.runtimes.docker.image_history import LastStep
-from evictd.runtimes.docker.models import Image, ImageSummary
+from evictd.runtimes.docker.models import HistoryEntry, Image, ImageSummary
 from evictd.runtimes.docker.reclaim.image_names import digests_of, repository_of, tags_of
 
 BUILDKIT_COMMENT = "buildkit."
@@ -36,7 +35,7 @@ def has_successor(image: ImageSummary, images: Iterable[ImageSummary]) -> bool:
     )
 
 
-def find_local_origin(image: Image, last: LastStep) -> Origin | None:
+def find_local_origin(image: Image, last: HistoryEntry) -> Origin | None:
     """Return whether an image is a commit or an import, or None if a builder made it.
 
     An image that may be a commit counts as one.
@@ -53,5 +52,6 @@ def find_local_origin(image: Image, last: LastStep) -> Origin | None:
         return Origin.IMPORT if is_import else None
 
     # A commit records its container's command, which can look like a `RUN` step.
-    is_run_step = RUN_STEP.match(last.created_by) and last.created_by != last.command
+    command = " ".join((image.config and image.config.cmd) or ())
+    is_run_step = RUN_STEP.match(last.created_by) and last.created_by != command
     return None if is_run_step or METADATA_STEP in last.created_by else Origin.COMMIT
