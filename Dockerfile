@@ -1,6 +1,6 @@
 # One image for every worker; the command says which one runs.
 #
-# BASE may be any Debian-based image with Python 3.14 or later and its venv module.
+# BASE may be any Debian-based image with Python 3.15 or later and its venv module.
 ARG BASE=python:3.15-slim
 
 FROM ${BASE} AS build

@@ -3,9 +3,9 @@
 
 log() { printf '%s\n' "$*" >&2; }
 
-die() { # MESSAGE
+die() { # MESSAGE; also prints `alternative`, if the script has set it
   log "evictd: $1"
-  log "evictd: with Docker nothing has to be installed: docker compose up"
+  [ -z "${alternative:-}" ] || log "evictd: $alternative"
   exit 1
 }
 
@@ -46,21 +46,21 @@ mosquitto_here() {
 }
 
 is_supported_python() { # INTERPRETER
-  "$1" -c 'import sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null
+  "$1" -c 'import sys; sys.exit(sys.version_info < (3, 15))' 2>/dev/null
 }
 
 # Sets `python` to the first interpreter that is supported.
 find_python() {
-  for python in "${PYTHON:-python3}" python3.15 python3.14; do
+  for python in "${PYTHON:-python3}" python3.15; do
     is_supported_python "$python" && return
   done
   return 1
 }
 
 ensure_python() {
-  find_python || has python3 || packages python3 python3-venv
-  find_python || die "Python 3.14 or later was not found; install it, and name it as in PYTHON=/opt/python/bin/python3
-evictd: see docs/deployments/installation.md"
+  find_python || die "Python 3.15 or later was not found. Set PYTHON to its path, or install it:
+  sudo apt-get install pipx
+  sudo UV_PYTHON_BIN_DIR=/usr/local/bin pipx run uv python install --install-dir /opt/python 3.15"
   # Each interpreter has its own package, such as python3-venv or python3.15-venv.
   if ! "$python" -c 'import ensurepip, venv' 2>/dev/null; then
     packages "$(basename "$python")-venv"

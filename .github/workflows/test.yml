@@ -1,5 +1,4 @@
-# Runs the stages of .ci/run that need no root, and checks the image on its real base. The README's
-# test command runs on both supported versions of Python. The image has the newer one.
+# Runs the stages of .ci/run that need no root, and checks the image on its real base.
 name: test
 
 on:
@@ -28,23 +27,20 @@ jobs:
       - run: .ci/lint
 
   test:
-    name: ${{ matrix.command }} (Python ${{ matrix.python }})
+    name: ${{ matrix.command }}
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - {command: .ci/coverage ./test, python: "3.14"}
-          - {command: ./test, python: "3.15"}
-          - {command: ./test integration, python: "3.15"}
+        command: [.ci/coverage ./test, ./test integration]
     steps:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: actions/setup-python@v7
         with:
-          python-version: ${{ matrix.python }}
+          python-version-file: .python-version
       # ./test installs system packages only when it runs as root.
       - name: Install Mosquitto
         run: |

@@ -22,6 +22,11 @@ LINTERS = [
 ]
 PREPARATION = ["engine.sh packages", "engine.sh base"]
 SMOKE_TEST = "test tests/lab/deployments/test_smoke.py --durations=4"
+MEASURED_TESTS = [
+    "test all --cov=services --cov=schemas --cov-report=",
+    "coverage report --show-missing --skip-covered",
+    "coverage report --format=total",
+]
 RECORDER = """#!/bin/sh
 call=$(echo "${0##*/}" "$@")
 echo "$call" >>calls
@@ -33,14 +38,13 @@ echo "$call" >>calls
 def checkout(tmp_path: Path) -> Path:
     """The two scripts, among programs that only record their calls."""
     shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
-    programs = [f".venv/bin/{name}" for name in ("ruff", "mypy", "lint-imports", "mkdocs")]
+    tools = ("ruff", "mypy", "lint-imports", "mkdocs", "coverage")
+    programs = [f".venv/bin/{name}" for name in tools]
     files = dict.fromkeys(
         [*programs, ".ci/tool", ".ci/shellcheck", "test", "lab/engine/engine.sh"], RECORDER
     )
     files["lab/common.sh"] = "install_missing() { :; }"
-    files["deploy/environment.sh"] = (
-        'virtual_environment() { :; }; pip_install() { :; }; log() { echo "$*" >&2; }'
-    )
+    files["deploy/environment.sh"] = 'virtual_environment() { :; }; log() { echo "$*" >&2; }'
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
@@ -50,7 +54,7 @@ def checkout(tmp_path: Path) -> Path:
 
 def run(checkout: Path, *arguments: str, failing: str = "") -> subprocess.CompletedProcess[str]:
     command = [checkout / ".ci/run", *arguments]
-    environment = {**os.environ, "FAILING": failing, "PYTEST_PLUGINS": ""}
+    environment = {**os.environ, "FAILING": failing}
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
 
 
@@ -62,7 +66,7 @@ def read_calls(checkout: Path) -> list[str]:
     ("arguments", "tests"),
     [
         ([], ["test", "test integration", SMOKE_TEST]),
-        (["full"], ["test all", "test lab -q --durations=10"]),
+        (["full"], [*MEASURED_TESTS, "test lab -q --durations=10"]),
     ],
 )
 def test_each_stage_runs_once(checkout: Path, arguments: list[str], tests: list[str]) -> None:
@@ -105,15 +109,6 @@ def test_unknown_arguments_start_nothing(checkout: Path, arguments: list[str]) -
     assert not (checkout / "calls").exists()
 
 
-def test_one_stage_of_the_full_run_reports_coverage(checkout: Path) -> None:
-    script = (
-        '#!/bin/sh\n[ "$PYTEST_PLUGINS" != tests.coverage_report ] || echo test "$@" >>measured'
-    )
-    (checkout / "test").write_text(script)
-    assert run(checkout, "full").returncode == 0
-    assert (checkout / "measured").read_text().splitlines() == ["test all"]
-
-
 def test_shellcheck_finds_scripts_by_their_suffix_or_first_line(checkout: Path) -> None:
     scripts = {
         "new.sh": "true",
@@ -137,15 +132,15 @@ def test_shellcheck_finds_scripts_by_their_suffix_or_first_line(checkout: Path) 
 
 def test_workflow_runs_the_stages_that_need_no_engine() -> None:
     jobs = yaml.safe_load((ROOT / ".github/workflows/test.yml").read_text())["jobs"]
-    commands = {entry["command"] for entry in jobs["test"]["strategy"]["matrix"]["include"]}
-    assert commands == {"./test", ".ci/coverage ./test", "./test integration"}
+    commands = jobs["test"]["strategy"]["matrix"]["command"]
+    assert commands == [".ci/coverage ./test", "./test integration"]
     assert {"run": ".ci/lint"} in jobs["lint"]["steps"]
 
 
 def test_workflow_tests_the_image_and_its_python() -> None:
     jobs = yaml.safe_load((ROOT / ".github/workflows/test.yml").read_text())["jobs"]
     [version] = re.findall(r"\nARG BASE=python:([\d.]+)", (ROOT / "Dockerfile").read_text())
-    assert {"command": "./test", "python": version} in jobs["test"]["strategy"]["matrix"]["include"]
+    assert (ROOT / ".python-version").read_text().strip() == version
     assert jobs["deployments"]["steps"][-3:] == [
         {"run": f".ci/deployments {step}"} for step in ("build", "stack", "single")
     ]

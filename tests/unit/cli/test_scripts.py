@@ -1,13 +1,15 @@
 """The `./up` and `./test` scripts are POSIX shell and report missing dependencies."""
 
 import os
+import runpy
 import shutil
 import subprocess
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+
+from evictd.infra.broker import apparmor
 
 ROOT = Path(__file__).parents[3]
 SCRIPTS = ("up", "test", "deploy/environment.sh")
@@ -67,12 +69,11 @@ def test_missing_package_without_root_prints_install_instructions(
     assert result.returncode == 1
     assert result.stderr.splitlines() == [
         "evictd: missing: mosquitto; as root: apt-get install -y --no-install-recommends mosquitto",
-        "evictd: with Docker nothing has to be installed: docker compose up",
     ]
 
 
-def test_missing_apt_suggests_docker(sh: Script) -> None:
-    result = sh("packages mosquitto", id="echo 0")
+def test_missing_apt_suggests_the_alternative(sh: Script) -> None:
+    result = sh("alternative='docker compose up'; packages mosquitto", id="echo 0")
     assert result.returncode == 1
     assert "there is no apt-get" in result.stderr
     assert "docker compose up" in result.stderr
@@ -102,23 +103,29 @@ def test_installed_packages_are_skipped(sh: Script) -> None:
 def test_old_python_is_skipped(sh: Script) -> None:
     old = {"python3": "exit 1", "python3.15": "exit 1"}
     assert sh("find_python", **old).returncode == 1
-    found = sh('find_python; echo "$python"', **old, **{"python3.14": "exit 0"})
-    assert found.stdout == "python3.14\n"
+    found = sh('find_python; echo "$python"', **{"python3.15": "exit 0"})
+    assert found.stdout == "python3.15\n"
 
 
-def test_missing_python_names_the_version_and_the_remedy(sh: Script) -> None:
-    result = sh("virtual_environment", python3="exit 1")
+@pytest.mark.parametrize("script", ["up", "test"])
+@pytest.mark.parametrize("python", [{"python3": "exit 1"}, {}], ids=["old", "missing"])
+def test_nothing_is_installed_without_a_supported_python(sh, checkout, script, python):
+    commands = {"apt-get": ": >installed", "id": "echo 0", "dirname": "echo ."}
+
+    result = sh(f"./{script}", **commands, **python)
+
     assert result.returncode == 1
-    assert "Python 3.14 or later was not found; install it" in result.stderr
+    assert "Python 3.15 or later was not found" in result.stderr
+    assert "uv python install" in result.stderr
+    assert ("docker compose up" in result.stderr) == (script == "up")
+    assert not (checkout / "installed").exists()
+    assert not (checkout / ".venv").exists()
 
 
-def test_old_python_gets_a_message_instead_of_a_syntax_error() -> None:
-    program = "import sys; sys.version_info = (3, 13, 5); import evictd.cli"
-    result = subprocess.run(
-        [sys.executable, "-c", program], capture_output=True, text=True, check=False
-    )
-    assert result.returncode == 1
-    assert result.stderr.startswith("evictd: Python 3.14 or later is needed")
+def test_confined_broker_ends_the_tests_with_the_remedy(monkeypatch):
+    monkeypatch.setattr(apparmor, "_is_enforced", lambda _: True)
+    with pytest.raises(SystemExit, match=r"pytest-of-.*apparmor_parser"):
+        runpy.run_module("tests.broker_confinement", run_name="__main__")
 
 
 def test_virtualenv_of_an_old_python_is_replaced(sh: Script, checkout: Path) -> None:

@@ -33,8 +33,7 @@ def test_every_registration_field_is_documented() -> None:
     assert f"({TIMEOUT_SECONDS:g} s)" in (MANUAL / "guides/responders.md").read_text()
 
 
-def test_documented_test_passes_with_the_documented_handler(tmp_path, monkeypatch) -> None:
-    monkeypatch.delenv("PYTEST_PLUGINS", raising=False)  # .ci/coverage names a plugin of this tree.
+def test_documented_test_passes_with_the_documented_handler(tmp_path) -> None:
     handler, test = re.findall(r"```python\n(.*?)```", TEXT, re.DOTALL)
     (tmp_path / "drainer.py").write_text(handler)
     (tmp_path / "test_drainer.py").write_text(test)

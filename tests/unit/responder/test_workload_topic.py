@@ -298,7 +298,7 @@ async def test_unrelated_and_retained_replies_are_ignored() -> None:
         (b'{"evictionUid": "UID", "pointOfNoReturn": 1}', "Expected `bool`"),
         (b'{"evictionUid": "UID", "expectedCompletionTime": "2926-11-30T08:00:00Z"}', "ten years"),
         (b'{"evictionUid": "UID", "message": "' + b"x" * 20_000 + b'"}', "longer than 16384 bytes"),
-        # Nested too deeply, or truncated for Python 3.14, which recurses until its stack is full.
+        # Nested too deeply, or truncated if the stack has room for all levels.
         (b'{"evictionUid": "UID", "x": ' + b"[" * 10_000, ": $: "),
     ],
 )
