@@ -16,6 +16,10 @@ from evictd.core.disk.keep_entries import can_match, keeps_container
 from evictd.core.errors import EvictdError
 from evictd.core.protocol.orders import DEAD_CONTAINERS, UNUSED_IMAGES
 
+# These are large, and most configurations have no entry to check.
+lazy from evictd.runtimes.docker import Engine, container_to_pod
+lazy from evictd.runtimes.docker.reclaim import image_names
+
 TIMEOUT_SECONDS = 3.0
 """Per list. Kept short, because it delays the start."""
 
@@ -51,9 +55,6 @@ def find_keep_warnings(loaded: Loaded) -> tuple[ConfigProblem, ...]:
 
 async def _compare(address: str | None, step: str, entries: tuple[str, ...]) -> dict[str, str]:
     """Return a message for each entry that matches nothing."""
-    from evictd.runtimes.docker import Engine, container_to_pod  # noqa: PLC0415 - large
-    from evictd.runtimes.docker.reclaim import image_names  # noqa: PLC0415 - large
-
     if address is None:
         raise EvictdError("no container engine was found")
     engine = Engine(address)

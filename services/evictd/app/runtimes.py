@@ -1,7 +1,5 @@
 """Create the configured workload runtimes."""
 
-# ruff: noqa: PLC0415 - a runtime is imported only if it is configured, to save memory
-
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -19,6 +17,19 @@ from evictd.runtimes.cgroup.runtime import CgroupPaths, CgroupRuntime
 from evictd.runtimes.settings import SettingsFor, build_settings_lookup, compile_reclaim_settings
 from evictd_schemas.configuration import Configuration
 
+# A runtime loads when it is created, at the start of a worker. The others take no memory.
+lazy from evictd.app.kubernetes import create_runtime
+lazy from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine
+lazy from evictd.runtimes.docker.reclaim import image_usage_file
+lazy from evictd.runtimes.systemd import (
+    Manager,
+    Selection,
+    Systemctl,
+    SystemdPaths,
+    SystemdRuntime,
+    dependents,
+)
+
 
 def runtimes(
     configuration: Configuration,
@@ -31,8 +42,6 @@ def runtimes(
     settings_for = settings_for or build_settings_lookup(configuration)
     sources = configuration.sources
     if sources.runtimes.kubernetes.enabled:
-        from evictd.app.kubernetes import create_runtime
-
         yield create_runtime(configuration, settings_for)
     if (address := engine_address(configuration)) is not None:
         yield _create_docker_runtime(configuration, address, settings_for)
@@ -55,10 +64,6 @@ def runtimes(
 def _create_docker_runtime(
     configuration: Configuration, address: str, settings_for: SettingsFor
 ) -> Runtime:
-    from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine
-    from evictd.runtimes.docker.reclaim import image_usage_file
-    from evictd.runtimes.systemd import Manager, Systemctl
-
     sources = configuration.sources
     return DockerRuntime(
         Engine(address),
@@ -79,8 +84,6 @@ def _create_docker_runtime(
 def _create_systemd_runtime(
     configuration: Configuration, settings_for: SettingsFor, *, engine_listed: bool
 ) -> Runtime:
-    from evictd.runtimes.systemd import Selection, SystemdPaths, SystemdRuntime, dependents
-
     return SystemdRuntime(
         Selection(configuration.sources.runtimes.systemd),
         own_units=broker_units(configuration),

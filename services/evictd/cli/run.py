@@ -3,7 +3,6 @@
 import asyncio
 from dataclasses import replace
 from functools import partial
-from importlib import import_module
 from pathlib import Path
 
 import click
@@ -33,6 +32,9 @@ from evictd.infra.logs import is_startup_quiet
 from evictd.infra.tuning.lazy_imports import call_in_child_process
 from evictd.infra.tuning.process_protection import lower_oom_score
 from evictd_schemas.topics import WORKERS, Role
+
+# Only the child process that checks the host loads the samplers.
+lazy from evictd.cli.startup_checks import print_host_warnings
 
 log = structlog.get_logger(__name__)
 
@@ -110,5 +112,5 @@ def _log_mode(application: Application) -> None:
 
 
 def _check_host(config: Loaded, node: str) -> None:
-    """Print startup warnings. The import is late so that other workers do not load the samplers."""
-    import_module("evictd.cli.startup_checks").print_host_warnings(config, node)
+    """Print startup warnings. Passing on the lazy name itself would import it in the parent."""
+    print_host_warnings(config, node)

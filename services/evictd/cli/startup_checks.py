@@ -1,13 +1,14 @@
 """Warn at startup about settings that do not fit this host or its workloads."""
 
-from importlib import import_module
-
 from evictd.app.host_sample import sample_host
 from evictd.app.keep_checks import find_keep_warnings
 from evictd.cli.config_loading import print_warnings
 from evictd.config import Loaded, rules_of
 from evictd.views.configuration.effective import host_warnings, requires_opt_in
 from evictd.views.reports.stopped_records import read_stopped_pods
+
+# The ranking code stays out of memory unless it is needed.
+lazy from evictd.cli.rank import print_opt_in_block
 
 
 def print_host_warnings(loaded: Loaded, node: str) -> None:
@@ -22,5 +23,4 @@ def print_host_warnings(loaded: Loaded, node: str) -> None:
     stopped = read_stopped_pods(configuration) if needed else []
     print_warnings(host_warnings(loaded, observation, stopped) + find_keep_warnings(loaded))
     if opt_in and not stopped:
-        # A late import keeps the ranking code out of memory when it is not needed.
-        import_module("evictd.cli.rank").print_opt_in_block(configuration, observation)
+        print_opt_in_block(configuration, observation)

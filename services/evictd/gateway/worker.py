@@ -11,6 +11,9 @@ from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.supervisor import WorkerSpec
 from evictd_schemas.topics import Role
 
+# A disabled gateway loads no web server.
+lazy from evictd.gateway.service import Gateway
+
 log = structlog.get_logger(__name__)
 
 
@@ -30,8 +33,6 @@ def with_gateway(application: Application) -> Application:
     """Return the application of `evictd up` or `evictd run gateway` with its gateway worker."""
     configuration, standalone = application.configuration, application.worker == Role.GATEWAY
     if configuration.gateway.enabled:
-        from evictd.gateway.service import Gateway  # noqa: PLC0415
-
         build = partial(Gateway, live=application.live, standalone=standalone)
         spec = WorkerSpec(role=Role.GATEWAY, build=build, home_only=standalone)
     elif standalone:

@@ -19,18 +19,13 @@ overview in `builtin` for the worker that stops workloads.
 Importing this package loads no runtime, worker or MQTT client.
 """
 
-from importlib import import_module
-from typing import TYPE_CHECKING, Any
-
 from evictd.core.errors import EvictdError, InputError
 from evictd.infra.bus.workload_topics import TopicSubscription
 from evictd.responder.api import Expected, Respond, Responder, Work
 from evictd.responder.handler_state_machine import CancelReason
-
-if TYPE_CHECKING:
-    from evictd.infra.bus.address import Address
-    from evictd.infra.bus.presence import Replaced
-    from evictd.responder.broker_connection import run, serve
+lazy from evictd.infra.bus.address import Address
+lazy from evictd.infra.bus.presence import Replaced
+lazy from evictd.responder.broker_connection import run, serve
 
 __all__ = [
     "Address",
@@ -49,17 +44,3 @@ __all__ = [
 ]
 
 Ending = CancelReason  # the name in release 0.1.0
-
-_LAZY_MODULES = {
-    "Address": "evictd.infra.bus.address",
-    "Replaced": "evictd.infra.bus.presence",
-    "run": "evictd.responder.broker_connection",
-    "serve": "evictd.responder.broker_connection",
-}
-
-
-def __getattr__(name: str) -> Any:
-    """Import connection-related names on first use, to keep importing the package fast."""
-    if name in _LAZY_MODULES:
-        return getattr(import_module(_LAZY_MODULES[name]), name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
