@@ -275,11 +275,3 @@ def _levels_match(wanted: Iterator[str], levels: Iterator[str]) -> bool:
         if level is None or expected not in ("+", level):
             return False
     return next(levels, None) is None
-
-
-# The names of release 0.1.0 remain supported.
-Place = ParsedTopic
-WISH = OPERATOR_COMMAND
-place = parse
-cut = truncate
-is_outside = is_external

@@ -1,4 +1,4 @@
-"""Record the public API and the stored names of this version: python -m tests.compat.record
+"""Record the stored names of this version: python -m tests.compat.record
 
 If a release changes what evictd stores, also add these files from a test node to its directory,
 with the names and sizes that the tests expect. Other stored files need their own test.
@@ -22,31 +22,22 @@ with the names and sizes that the tests expect. Other stored files need their ow
 
 import json
 import sys
-from importlib import import_module
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
 from tests.compat.conftest import FIXTURES
 from tests.compat.stored_formats import STORED_TYPES
-from tests.compat.surface import describe, stored_names
-
-PUBLIC_PACKAGES = ("evictd_schemas", "evictd.client", "evictd.responder", "evictd.testing")
+from tests.compat.stored_names import stored_names
 
 
 def record_release(directory: Path) -> None:
     """Create the directory of a release. An existing one raises `FileExistsError`."""
-    api = {
-        f"{package.__name__}:{name}": describe(getattr(package, name))
-        for package in map(import_module, PUBLIC_PACKAGES)
-        for name in package.__all__
-    }
     names = {
         subject: sorted(set().union(*map(stored_names, kinds)))
         for subject, kinds in STORED_TYPES.items()
     }
     directory.mkdir()
-    _write_entries(directory / "api.json", api)
     _write_entries(directory / "stored-names.json", names)
 
 

@@ -7,10 +7,9 @@ import pytest
 from tests.compat.record import record_release
 
 
-def test_record_has_public_and_stored_names_and_is_never_overwritten(tmp_path: Path) -> None:
+def test_record_has_stored_names_and_is_never_overwritten(tmp_path: Path) -> None:
     directory = tmp_path / "release"
     record_release(directory)
-    assert "()" in json.loads((directory / "api.json").read_text())["evictd.client:connect"]
     names = json.loads((directory / "stored-names.json").read_text())
     assert ".evictions" in names["controller state"]
     with pytest.raises(FileExistsError):

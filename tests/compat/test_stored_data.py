@@ -15,7 +15,7 @@ import pytest
 from click.testing import CliRunner
 from tests.compat.conftest import FIXTURES, for_releases_with
 from tests.compat.stored_formats import JOURNAL_TYPES, STORED_TYPES, find_lost_fields
-from tests.compat.surface import stored_names
+from tests.compat.stored_names import stored_names
 
 from evictd.cli.simulate import replay_command
 from evictd.controller.withdrawals import Retention, Withdrawals

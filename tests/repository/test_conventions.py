@@ -113,9 +113,8 @@ def test_import_loads_no_runtime_or_test_framework(package):
 
 
 def test_source_imports_only_the_preferred_names(nodes):
-    """Warnings catch the old names of other packages, but the public ones have none."""
+    """These message classes also have a standard name."""
     original = {"Wish", "WishAnswer", "AbsentPod", "Setback", "PassedOver", "Fall", "Term", "Loss"}
-    original |= {"Place", "WISH", "Mirror", "Found", "Ending", "Stage", "staged"}
     assert not [
         f"{path}: {alias.name}"
         for path, node in nodes
@@ -131,7 +130,7 @@ def test_no_module_is_named_after_two_subjects(nodes):
 
 def test_struct_updates_name_their_fields_or_take_typed_keywords(nodes):
     """mypy cannot check a dictionary of changes. Only settings are copied by computed names."""
-    computed = re.compile(r"/(config/|_deprecated/|core/structs|cli/client_config|app/reference_f)")
+    computed = re.compile(r"/(config/|core/structs|cli/client_config|app/reference_f)")
     unchecked = []
     for path, function in nodes:
         if not isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef):

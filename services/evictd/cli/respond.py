@@ -58,7 +58,6 @@ from evictd_schemas.configuration import ConfiguredResponder, Selector
     is_flag=True,
     help="Also run for dry-run evictions, with EVICTION_DRY_RUN=true.",
 )
-@click.option("--dry-run", "dry", is_flag=True, help="Deprecated name of --supports-dry-run.")
 @click.option("--exec", "in_container", is_flag=True, help="Run COMMAND in the target container.")
 @click.option(
     "--undo", metavar="'COMMAND...'", help="Run this in the same place if the eviction is canceled."
@@ -79,7 +78,6 @@ def respond_command(
     undo: str | None,
     command: Sequence[str],
     every: bool,
-    dry: bool,
     supports_dry_run: bool,
     in_container: bool,
 ) -> None:
@@ -95,12 +93,6 @@ def respond_command(
 
     Example: evictd respond --name acme.io/drain --select drain=yes --exec -- redis-cli save
     """
-    if dry:
-        click.echo(
-            "warning: --dry-run is deprecated; use --supports-dry-run. "
-            "The responder still runs for real evictions.",
-            err=True,
-        )
     if in_container and not command:
         raise click.UsageError("--exec needs -- COMMAND...")
     undo_command = _parse_undo(undo, command)
@@ -125,7 +117,7 @@ def respond_command(
             selector=_parse_selector(labels, every=every),
             namespaces=tuple(namespaces),
             priority=priority,
-            supports_dry_run=supports_dry_run or dry,
+            supports_dry_run=supports_dry_run,
         )
         entries = (entry,)
     elif command or url or not entries:

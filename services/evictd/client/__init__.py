@@ -22,16 +22,10 @@ __all__ = [
     "Change",
     "Delivery",
     "EvictdError",
-    "Found",
     "InputError",
-    "Mirror",
     "PeerError",
     "RetainedSnapshot",
     "Unreadable",
     "connect",
     "parse_address",
 ]
-
-# The names of release 0.1.0 remain supported.
-Mirror = Cache
-Found = CacheEntry

@@ -30,7 +30,6 @@ lazy from evictd.responder.broker_connection import run, serve
 __all__ = [
     "Address",
     "CancelReason",
-    "Ending",
     "EvictdError",
     "Expected",
     "InputError",
@@ -42,5 +41,3 @@ __all__ = [
     "run",
     "serve",
 ]
-
-Ending = CancelReason  # the name in release 0.1.0

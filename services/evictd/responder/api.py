@@ -127,14 +127,6 @@ class Work:
         """
         return self._external_topics.subscribe(topic)
 
-    def say(self, topic: str, payload: bytes) -> None:
-        """Publish to an application's MQTT topic. A backward-compatible alias of `publish`."""
-        self.publish(topic, payload)
-
-    def hear(self, topic: str) -> AbstractContextManager[TopicSubscription]:
-        """Subscribe to an application's MQTT topic. A backward-compatible alias of `subscribe`."""
-        return self.subscribe(topic)
-
 
 Respond = Callable[[Work], Awaitable[str | None]]
 """A responder's handler. Returning a final message, or None, reports completion. Raising reports
@@ -164,8 +156,7 @@ class Responder:
       report, and between reports. The default is 1200.
     - `heartbeat_seconds`: the advertised interval between progress reports.
     - `supports_dry_run`: also call the handler for dry runs, with `work.dry_run` set.
-    - `subscriptions`, `hears`: MQTT topic filters for `Work.subscribe`. `hears` is the original
-      name; filters from both fields apply.
+    - `subscriptions`: MQTT topic filters for `Work.subscribe`.
 
     Both callbacks must be idempotent:
 
@@ -192,7 +183,6 @@ class Responder:
     heartbeat_seconds: float = HEARTBEAT_SECONDS
     supports_dry_run: bool = False
     subscriptions: tuple[str, ...] = ()
-    hears: tuple[str, ...] = ()
     restore_deadline_seconds: float | None = None
 
     def __post_init__(self) -> None:
@@ -200,7 +190,7 @@ class Responder:
         if problems:
             details = "; ".join(f"{problem.field}: {problem.reason}" for problem in problems)
             raise InputError(f"responder {self.name!r}: {details}")
-        for topic_filter in (*self.subscriptions, *self.hears):
+        for topic_filter in self.subscriptions:
             if (problem := filter_problem(topic_filter)) is not None:
                 raise InputError(
                     f"responder {self.name!r}: invalid subscription {topic_filter!r}: {problem}"

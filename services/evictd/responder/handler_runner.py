@@ -95,7 +95,7 @@ class ResponderRunner:
         self._inbox: Inbox[ActivationInput] = Inbox(clock)
         self._publisher = Publisher(bus, epoch, self, self._inbox.wake_at)
         self._decoder = MessageDecoder(Role.ANY_RESPONDER, self._publisher, clock, lambda *_: ())
-        self._external_topics = ExternalTopics(bus, (*responder.subscriptions, *responder.hears))
+        self._external_topics = ExternalTopics(bus, responder.subscriptions)
         self._jobs: dict[str, _Job] = {}
         self._target_locks: dict[tuple[str, str], anyio.Lock] = {}
         self._linked = linked

@@ -21,16 +21,10 @@ __all__ = [
     "LoopClock",
     "ResponderHarness",
     "Router",
-    "Stage",
     "StartOutcome",
     "StartResult",
     "StopOutcome",
     "StopResult",
     "Workload",
     "responder_harness",
-    "staged",
 ]
-
-# The names of release 0.1.0 remain supported.
-Stage = ResponderHarness
-staged = responder_harness

@@ -112,17 +112,13 @@ def test_command_responders_share_one_concurrency_limit(
     assert captured[0] is captured[1]
 
 
-@pytest.mark.parametrize("flag", ["--dry-run", "--supports-dry-run"])
-def test_both_dry_run_flags_register_support_and_the_old_one_warns(
-    run: Callable[..., Result], monkeypatch: Any, flag: str
-) -> None:
+def test_flag_registers_support_for_dry_runs(run: Callable[..., Result], monkeypatch: Any) -> None:
     served: list[Any] = []
 
     async def record(responders: Any, _address: Any, _node: str) -> None:
         served.extend(responders)
 
     monkeypatch.setattr("evictd.cli.respond.serve_until_signal", record)
-    result = run("respond", *BROKER, "--name", "acme.io/x", flag, "--exec", "--", "true")
+    run("respond", *BROKER, "--name", "acme.io/x", "--supports-dry-run", "--exec", "--", "true")
     assert served[0].supports_dry_run
     assert type(served[0].respond.__self__).__name__ == "ContainerCommand"
-    assert ("deprecated" in result.stderr) == (flag == "--dry-run")

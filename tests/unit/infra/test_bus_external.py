@@ -18,7 +18,7 @@ def test_filter_matching_reserved_topics_is_rejected(topic_filter: str) -> None:
     ):
         ExternalTopics(Router(), (topic_filter,))
     with pytest.raises(InputError, match=r"responder 'acme\.io/x': invalid subscription"):
-        Responder(name="acme.io/x", respond=skip_restore, hears=(topic_filter,))
+        Responder(name="acme.io/x", respond=skip_restore, subscriptions=(topic_filter,))
 
 
 @pytest.mark.parametrize("topic_filter", ["", "a\0b", "x" * 65_536])

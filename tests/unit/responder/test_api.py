@@ -386,22 +386,16 @@ async def test_invalid_responder_name_is_rejected(name: str) -> None:
         Responder(name=name, respond=Drain().respond)
 
 
-@pytest.mark.parametrize(
-    ("field", "subscribe", "publish"),
-    [("subscriptions", Work.subscribe, Work.publish), ("hears", Work.hear, Work.say)],
-)
-async def test_application_topics_work_under_both_names(
-    field: Any, subscribe: Any, publish: Any
-) -> None:
+async def test_handler_uses_application_topics() -> None:
     async def respond(work: Work) -> str:
-        with subscribe(work, "plant/reply") as replies:
-            publish(work, "plant/notice", b"ping")
+        with work.subscribe("plant/reply") as replies:
+            work.publish("plant/notice", b"ping")
             return (await replies.take()).decode()
 
     with pytest.raises(InputError, match="invalid subscription"):
-        Responder(name=DRAIN, respond=respond, **{field: ("evictd/#",)})
+        Responder(name=DRAIN, respond=respond, subscriptions=("evictd/#",))
     async with responder_harness(
-        Responder(name=DRAIN, respond=respond, **{field: ("plant/reply",)})
+        Responder(name=DRAIN, respond=respond, subscriptions=("plant/reply",))
     ) as harness:
         workload = Mock(filters=("plant/notice",))
         harness.bus.attach(workload)

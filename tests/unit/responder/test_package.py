@@ -22,11 +22,3 @@ def test_importing_responder_package_loads_no_runtime_or_worker() -> None:
 @pytest.mark.parametrize("package", [client, responder, testing])
 def test_every_export_resolves(package) -> None:
     assert [name for name in package.__all__ if not hasattr(package, name)] == []
-
-
-def test_aliases_are_the_original_objects() -> None:
-    assert client.Cache is client.Mirror
-    assert client.CacheEntry is client.Found
-    assert responder.CancelReason is responder.Ending
-    assert testing.ResponderHarness is testing.Stage
-    assert testing.responder_harness is testing.staged

@@ -171,11 +171,6 @@ def test_filters_follow_mqtt_wildcard_rules(
         ("PassedOver", "SkippedWorkload"),
         ("Fall", "StopHistory"),
         ("Term", "ThresholdTerm"),
-        ("topics.Place", "topics.ParsedTopic"),
-        ("topics.WISH", "topics.OPERATOR_COMMAND"),
-        ("topics.place", "topics.parse"),
-        ("topics.cut", "topics.truncate"),
-        ("topics.is_outside", "topics.is_external"),
     ],
 )
 def test_alias_is_the_original_object(original: str, alias: str) -> None:
