@@ -1,23 +1,18 @@
-"""Validate incoming node pressure, stopped-workload, task status and operator command messages."""
+"""Validate incoming node pressure, stopped-workload and order status messages."""
 
-import re
 from collections.abc import Iterator
 from typing import Any
 
-from evictd.core.protocol.holds import CommandVerb
 from evictd.core.protocol.orders import OrderState
 from evictd.core.validation import fields
-from evictd.core.validation.fields import invalid, too_many
+from evictd.core.validation.fields import enum_problems, invalid, too_many
 from evictd.core.validation.problem import Problem
-from evictd.eviction_requests.validation import enum_problems
-from evictd_schemas import OperatorCommand, OrderStatus, Pressure, Stopped
+from evictd_schemas import OrderStatus, Pressure, Stopped
 
 THRESHOLDS_MAX = 1_000
 """Maximum number of thresholds in a Pressure. Nine signals, hard and soft, need only 18."""
 STEPS_MAX = 100
 """Maximum number of reclaim steps in an order status."""
-
-_NAME = re.compile(r"[^/\s]+/[^/\s]+")
 
 
 def validate_message(node: str, message: Any) -> tuple[Problem, ...]:
@@ -29,8 +24,6 @@ def validate_message(node: str, message: Any) -> tuple[Problem, ...]:
             return tuple(_validate_order_status(message))
         case Stopped():
             return tuple(_validate_stopped(message))
-        case OperatorCommand():
-            return tuple(_validate_command(message))
         case _:
             return ()
 
@@ -54,11 +47,3 @@ def _validate_stopped(stopped: Stopped) -> Iterator[Problem]:
     yield from fields.uid_problems("uid", stopped.uid)
     if stopped.attempts < 0:
         yield invalid("attempts", "must not be negative")
-
-
-def _validate_command(command: OperatorCommand) -> Iterator[Problem]:
-    yield from enum_problems("verb", command.verb, CommandVerb)
-    if command.target is not None and _NAME.fullmatch(command.target) is None:
-        yield invalid("target", f"{command.target[:80]!r} is not in the form namespace/name")
-    if command.target is None and command.verb == CommandVerb.FORGET:
-        yield invalid("target", "Forget requires a target in the form namespace/name")

@@ -101,11 +101,7 @@ def recover_answers(
 def restore_overrides(state: EvictorState, now: Now) -> RestoreOverrides:
     """Collect the operator commands that pause or request the restore of stopped workloads."""
     return RestoreOverrides(
-        holds=tuple(
-            command
-            for command in state.commands.received.values()
-            if command.verb == CommandVerb.HOLD
-        ),
+        holds=state.commands.holds,
         restores=tuple(_pending_commands(state, CommandVerb.RESTORE, now)),
     )
 

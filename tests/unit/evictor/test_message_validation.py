@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from evictd.core.protocol.holds import command_problems
 from evictd.evictor.message_validation import STEPS_MAX, THRESHOLDS_MAX, validate_message
 from evictd_schemas import (
     Observation,
@@ -34,9 +35,6 @@ def pressure(**fields: Any) -> Pressure:
         pressure(),
         OrderStatus(order_uid="a", state="Finished"),
         Stopped(uid=UID, time=TIME),
-        OperatorCommand(verb="Hold"),
-        OperatorCommand(verb="Hold", target="shop/web"),
-        OperatorCommand(verb="Forget", target="shop/web"),
         Observation(node="elsewhere", time=TIME, signals={}),
     ],
 )
@@ -57,9 +55,21 @@ def test_valid_and_unrelated_messages_are_accepted(message: Any) -> None:
             ["steps"],
         ),
         (Stopped(uid="web", time=TIME, attempts=-1), ["uid", "attempts"]),
-        (OperatorCommand(verb="Stop", target="a b"), ["verb", "target"]),
-        (OperatorCommand(verb="Forget"), ["target"]),
     ],
 )
 def test_every_invalid_field_is_reported(message: Any, fields: list[str]) -> None:
     assert [problem.field for problem in validate_message("edge", message)] == fields
+
+
+@pytest.mark.parametrize(
+    ("command", "fields"),
+    [
+        (OperatorCommand(verb="Hold"), []),
+        (OperatorCommand(verb="Hold", target="shop/web"), []),
+        (OperatorCommand(verb="Forget", target="shop/web"), []),
+        (OperatorCommand(verb="Stop", target="a b"), ["verb", "target"]),
+        (OperatorCommand(verb="Forget"), ["target"]),
+    ],
+)
+def test_invalid_fields_of_a_command_are_reported(command, fields):
+    assert [problem.field for problem in command_problems("acme.io/ops", command)] == fields

@@ -30,7 +30,7 @@ from evictd.core.validation.misspelled_fields import suggest_field
 from evictd.core.validation.misspelled_safety_fields import check_near_miss, check_other_target
 from evictd.core.validation.problem import Problem
 from evictd.core.validation.protection_hints import CLASS_FIELD, LABEL_MARKER, apply_hints
-from evictd.core.validation.unknown_fields import suggest_remedy
+from evictd.core.validation.unknown_fields import UnknownField, suggest_remedy
 from evictd.core.workloads.kubernetes_pods import KubernetesModel, PodObject
 from evictd_schemas import (
     Decision,
@@ -91,10 +91,10 @@ class Decoded:
     default_uids: frozenset[str] = frozenset()
     """The UIDs given to pods that had none."""
     invalid_paths: tuple[str, ...] = ()
-    near_misses: tuple[str, ...] = ()
-    """Describes the ignored fields that were probably meant to be known ones."""
-    unknown_fields: tuple[str, ...] = ()
-    """Describes the other ignored fields, which are mistakes only in a hand-written message."""
+    unknown_fields: tuple[UnknownField, ...] = ()
+    """The fields that neither evictd nor Kubernetes knows."""
+    notes: tuple[str, ...] = ()
+    """Describes the labels and parts of a hand-written pod that have no effect."""
 
     def is_placeholder(self, field: str) -> bool:
         """Return whether `field` failed to decode, so that rules about its value do not apply."""
@@ -130,8 +130,8 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
         has_default_time=walker.has_default_time,
         default_uids=frozenset(walker.default_uids),
         invalid_paths=tuple(walker.invalid_paths),
-        near_misses=tuple(walker.near_misses),
         unknown_fields=tuple(walker.unknown_fields),
+        notes=tuple(walker.notes),
     )
 
 
@@ -209,13 +209,12 @@ class _Walker:
         self.default_uids: set[str] = set()
         self.is_shorthand = False
         self.has_default_time = False
-        self.near_misses: list[str] = []
-        self.unknown_fields: list[str] = []
+        self.unknown_fields: list[UnknownField] = []
+        self.notes: list[str] = []
         self.has_hints = False
         """A pod's manifest, priority class or labels have changed its fields."""
         self._reads_hints = False
         self._noted: set[tuple[type, str]] = set()
-        self._lacks_target = False
 
     def visit(self, expected: inspect.Type, value: Any, path: str) -> Any:
         """Convert a JSON value to the expected type, or record an error and return a placeholder.
@@ -283,10 +282,8 @@ class _Walker:
                 self.invalid_paths.append(f"{path}.{name}")
                 self._report(path, self._describe_missing(name, path))
                 result[name] = _placeholder(field.type)
-        self._lacks_target = expected.cls is OperatorCommand and value.get("target") is None
-        self._check_unknown(remaining, path, nested=False)
         for key in remaining:
-            self._note_unknown(expected, value, key, path)
+            self._check_unknown(expected, value, key, path)
         return result
 
     def _describe_missing(self, name: str, path: str) -> str:
@@ -312,20 +309,30 @@ class _Walker:
     def _note_pod(self, notes: Iterable[str], path: str) -> None:
         for note in notes:
             if self._is_first_note(Pod, note):
-                self.unknown_fields.append(f"{path.removeprefix('$.')}: {note}")
+                self.notes.append(f"{path.removeprefix('$.')}: {note}")
 
-    def _note_unknown(
+    def _check_unknown(
         self, struct: inspect.StructType, fields: dict[str, Any], key: str, path: str
     ) -> None:
-        """Describe an unknown field with its remedy, once per type of object."""
-        if not self._is_first_note(struct.cls, key):
+        """Report a near miss of a safety field, or note another unknown field once per type."""
+        field, value = f"{path}.{key[:80]}", fields[key]
+        if is_kubernetes_field(struct.cls, key, value):
             return
-        field, value = f"{path}.{key[:80]}".removeprefix("$."), fields[key]
-        if intended := suggest_field(struct, fields, key, value):
-            self.near_misses.append(f"unknown field {field} is ignored; did you mean {intended}?")
-        elif not is_kubernetes_field(struct.cls, key, value):
+
+        problem = check_near_miss(self._message_type, key)
+        if problem is None and struct.cls is OperatorCommand and fields.get("target") is None:
+            problem = check_other_target(key, value)
+        if problem is not None:
+            self._report(field, problem.reason, problem.code)
+        elif self._is_first_note(struct.cls, key) or not self.unknown_fields:
+            intended = suggest_field(struct, fields, key, value)
             remedy = suggest_remedy(self._message_type, struct, key, value)
-            self.unknown_fields.append(f"unknown field {field} is ignored; {remedy}")
+            unknown = UnknownField(
+                path=field.removeprefix("$."),
+                advice=remedy if intended is None else f"did you mean {intended}?",
+                is_near_miss=intended is not None,
+            )
+            self.unknown_fields.append(unknown)
 
     def _is_first_note(self, struct: type, subject: str) -> bool:
         if (struct, subject) in self._noted or len(self._noted) >= UNKNOWN_FIELDS_MAX:
@@ -344,16 +351,6 @@ class _Walker:
             self.default_uids.add(defaults["uid"])
         self.is_shorthand |= bool(defaults)
         return defaults
-
-    def _check_unknown(self, fields: dict[str, Any], path: str, *, nested: bool) -> None:
-        for key, value in fields.items():
-            problem = check_near_miss(self._message_type, key, nested=nested)
-            if problem is None and self._lacks_target and path != "$.metadata":
-                problem = check_other_target(key, value)
-            if problem:
-                self._report(f"{path}.{key[:80]}", problem.reason, problem.code)
-            elif isinstance(value, dict) and key not in ("labels", "annotations"):
-                self._check_unknown(value, f"{path}.{key[:80]}", nested=True)
 
     def _report(self, path: str, reason: str, code: str = "") -> None:
         """Record a problem. As in msgspec's errors, the field shows map keys as `[...]`."""

@@ -125,3 +125,11 @@ def participant_problems(field: str, name: str, *, outsider: bool) -> Iterator[P
         yield invalid(field, f"{name[:80]!r} is not a domain-prefixed name such as acme.io/drain")
     if outsider and has_reserved_domain(name):
         yield invalid(field, f"the domain of {name[:80]!r} is reserved for Kubernetes")
+
+
+def enum_problems(field: str, value: str, known: type[StrEnum]) -> Iterator[Problem]:
+    """Validate that a required value is a member of the enum `known`."""
+    if not value:
+        yield required(field, f"use one of {', '.join(known)}")
+    elif value not in set(known):
+        yield not_supported(field, value, known)

@@ -1,8 +1,4 @@
-"""Guess which field the sender meant by an unknown one.
-
-Unknown fields are ignored so that messages can grow. One that resembles a known field is more
-likely a mistake, which the sender should hear about.
-"""
+"""Guess which field the sender meant by an unknown one."""
 
 import re
 from collections.abc import Collection, Iterable, Iterator
@@ -23,14 +19,6 @@ SHORT_WORD = 3
 _UNIT = re.compile(r"(seconds|bytes|time|count)$")
 _WRAPPERS = frozenset({"metadata", "spec", "status", "resources"})
 """Objects in which Kubernetes nests fields that evictd's messages have one level higher."""
-_SYNONYMS = {
-    "completionTime": re.compile(r"(is)?(completed?|done|finish(ed)?|end(ed)?)(at|time)?"),
-    "failed": re.compile(r"fail(ure)?|error|success"),
-    "message": re.compile(r"msg|text|progress"),
-    "pods": re.compile(r"workloads?|containers?"),
-    "stats": re.compile(r"statistics|usage"),
-    "until": re.compile(r"expir.*|duration.*|for|seconds|ttl.*|validuntil|end(time)?"),
-}
 
 
 def suggest_field(
@@ -49,7 +37,6 @@ def suggest_field(
     wrapped = value if word in _WRAPPERS and isinstance(value, dict) else ()
     guesses = (
         *(name for name in names if normalize_key(name) == word),
-        *(name for name in absent if name in _SYNONYMS and _SYNONYMS[name].fullmatch(word)),
         *(path for name, path in _list_nested_fields(struct) if normalize_key(name) == word),
         *(f"{name}, outside {key}" for name in absent if name in wrapped),
     )

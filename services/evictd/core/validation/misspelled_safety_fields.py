@@ -1,7 +1,7 @@
 """Detect misspelled and misplaced safety fields.
 
-Unknown fields are ignored so that messages can grow. A safety field is the exception: ignoring
-`dry_run` would stop a workload that the sender meant to keep running.
+A withdrawal, hold, report or registration applies despite an unknown field, and so does a worker's
+message. A near miss of a safety field is the exception, since it changes what the message means.
 """
 
 import re
@@ -41,58 +41,22 @@ SAFETY_FIELDS: Mapping[type, Mapping[str, str | None]] = {
 }
 """The path prefix of each safety field, by message type. None: the message does not support it."""
 
-_UNAMBIGUOUS = frozenset({"dryRun", "protected"})
-"""Also searched for inside unknown objects, such as the Kubernetes `deleteOptions`."""
-_ALIASES = {
-    "dryRun": ("dry", "dryrunmode", "dryrunonly"),
-    "protected": ("protect", "protection", "evictdprotect"),
-    "gracePeriodSeconds": ("graceperiod", "graceseconds", "terminationgraceperiodseconds"),
-    "terminationGracePeriodSeconds": ("terminationgraceperiod", "graceperiodseconds"),
-    "expirationTime": (
-        *(
-            stem + ending
-            for stem in ("expiration", "expiry", "expire", "expires")
-            for ending in ("", "time", "timestamp", "date", "at", "in", "after", "seconds")
-        ),
-        *("expiresinseconds", "notafter", "until", "validuntil", "ttl", "ttlseconds"),
-    ),
-    "restart": (
-        "restarted",
-        "restarting",
-        "restartafter",
-        "restartpod",
-        "restartworkload",
-        "startagain",
-    ),
-    "evictionResponders": ("responders",),
-    "selector": ("labelselector",),
-}
 _UNRELATED = frozenset({"projected"})
 """Kubernetes fields that happen to be one letter away from a safety field."""
 
 _MISTYPED_TARGET = "MistypedTarget"
-_TARGET_SYNONYM = re.compile(
-    r"(target|workload|pod|container|service|unit|namespace|selector|match).*"
-    r"|(name|app|application|project|stack|label|pattern|resource|subject|scope|filter)s?"
-    r"|ns|only|appliesto"
-)
 _WORKLOAD_NAME = re.compile(r"[^/\s.:]+/[^/\s]+")
 """A namespace has no dot, unlike the domain of a requester or an API group."""
 _DESCRIPTIVE = frozenset({"apiversion", "comment", "description", "message", "note", "reason"})
 
 
-def check_near_miss(message_type: type, key: str, *, nested: bool = False) -> Problem | None:
-    """Return why the unknown field `key` must be rejected, or None if it can be ignored.
-
-    `nested` means that the key is inside an object that is itself unknown.
-    """
+def check_near_miss(message_type: type, key: str) -> Problem | None:
+    """Return a problem if the unknown field `key` is a misspelled or misplaced safety field."""
     word = normalize_key(key).removeprefix("is")
     if word in _UNRELATED:
         return None
     for name, prefix in SAFETY_FIELDS.get(message_type, {}).items():
-        if nested and name not in _UNAMBIGUOUS:
-            continue
-        if word in _ALIASES.get(name, ()) or is_within_one_edit(word, name.lower()):
+        if is_within_one_edit(word, name.lower()):
             if prefix is None:
                 reason = f"{message_type.__name__} messages do not support {name}; remove the field"
                 return Problem(field=key, reason=reason)
@@ -105,11 +69,11 @@ def check_near_miss(message_type: type, key: str, *, nested: bool = False) -> Pr
 def check_other_target(key: str, value: object) -> Problem | None:
     """Return why an unknown field of a command without a `target` must be rejected, or None.
 
-    Such a command covers every workload, which is not meant if the field selects some.
+    Such a command covers every workload, which is not meant if the field names one.
     """
     word, values = normalize_key(key), value if isinstance(value, list) else [value]
     is_name = any(isinstance(item, str) and _WORKLOAD_NAME.fullmatch(item) for item in values)
-    if _TARGET_SYNONYM.fullmatch(word) or (is_name and word not in _DESCRIPTIVE):
+    if is_name and word not in _DESCRIPTIVE:
         reason = "unknown field, so the command would cover every workload; use target"
         return Problem(field=key, reason=reason, code=_MISTYPED_TARGET)
     return None

@@ -1,15 +1,24 @@
-"""Tell the author of a hand-written message what to use instead of an unknown field."""
+"""Decide what an unknown field means for a message, and what its author should use instead."""
 
 import re
 from collections.abc import Iterator, Mapping
 from itertools import islice
 
-from msgspec import inspect
+from msgspec import Struct, inspect
 
+from evictd.core.protocol.constants import Intent
 from evictd.core.validation.misspelled_fields import KEY_LENGTH_MAX
 from evictd.core.validation.misspelled_safety_fields import check_near_miss, normalize_key
+from evictd.core.validation.problem import Problem
 from evictd.core.workloads.kubernetes_pods import ContainerSpec, PodSpec, PodStatus
-from evictd_schemas import EvictionRequest, EvictionRequestSpec, Observation, Pod, Report
+from evictd_schemas import (
+    EvictionRequest,
+    EvictionRequestSpec,
+    Observation,
+    OperatorCommand,
+    Pod,
+    Report,
+)
 from evictd_schemas.common import PodTarget, Target
 from evictd_schemas.observation import MemoryStatistics, PodStatistics
 
@@ -33,9 +42,11 @@ _REMEDIES: Mapping[type, Mapping[str, str]] = {
     Target: _REQUEST,
     PodTarget: _REQUEST,
     Report: {
-        r"state|status|phase|result|succeeded|conditions": "to finish, set completionTime, and"
-        " also failed if the work failed"
+        r"stat(e|us)|phase|result|succe.*|conditions|fail.*|error|done|finish.*|complete.*": (
+            "to finish, set completionTime, and also failed if the work failed"
+        )
     },
+    OperatorCommand: {r"expir.*|duration.*|for|seconds|ttl.*|end.*": "for its end, set until"},
     Observation: {
         r"(node)?conditions?|.*pressure": "evictd derives conditions from signals, such as"
         " memory.available"
@@ -48,6 +59,36 @@ _REMEDIES: Mapping[type, Mapping[str, str]] = {
     MemoryStatistics: {r"bytes|used.*|current|value": "use workingSetBytes"},
 }
 """What to do instead, by type of object and a pattern of the normalized key."""
+
+
+class UnknownField(Struct, frozen=True, kw_only=True):
+    """A field that its message does not have. A near miss resembles one that it has."""
+
+    path: str
+    advice: str
+    is_near_miss: bool = False
+
+    @property
+    def notice(self) -> str:
+        return f"unknown field {self.path} is ignored; {self.advice}"
+
+    @property
+    def problem(self) -> Problem:
+        return Problem(field=self.path, reason=f"unknown field; {self.advice}")
+
+
+def tolerates_unknown_fields(message: object) -> bool:
+    """Return whether a hand-written message applies despite an unknown field.
+
+    One that could stop or start a workload does not, since the field may have been meant to prevent
+    that. The others protect a workload, so rejecting them would be the greater risk.
+    """
+    match message:
+        case EvictionRequest():
+            return message.spec.intent == Intent.WITHDRAWN
+        case OperatorCommand():
+            return message.verb == "Hold"
+    return not isinstance(message, Observation)
 
 
 def suggest_remedy(message_type: type, struct: inspect.StructType, key: str, value: object) -> str:

@@ -57,13 +57,11 @@ class ObservationDecoder:
         changed = [text for text in texts if text not in self._pods]
         reduced = msgspec.json.encode({**fields, "pods": list(map(Raw, changed))})
         decoded = decode(Observation, reduced, self._node, now)
-        if decoded.problems or decoded.is_shorthand or decoded.near_misses:
+        if decoded.problems or decoded.is_shorthand or decoded.unknown_fields:
             return None
         was_by_hand, self._is_by_hand = self._is_by_hand, is_hand_published(decoded.message)
         # The same pod decodes differently if it is hand-written, because its labels then count.
-        if (self._pods and was_by_hand != self._is_by_hand) or (
-            self._is_by_hand and decoded.unknown_fields
-        ):
+        if (self._pods and was_by_hand != self._is_by_hand) or (self._is_by_hand and decoded.notes):
             self._pods = {}
             return None
         known = self._pods | dict(zip(changed, decoded.message.pods, strict=True))

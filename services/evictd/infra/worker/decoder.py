@@ -25,6 +25,7 @@ from evictd.core.validation.decoding import PROBLEMS_MAX, Decoded
 from evictd.core.validation.hand_published_samples import check_size, check_time
 from evictd.core.validation.problem import Problem
 from evictd.core.validation.topic_advice import explain_output_topic
+from evictd.core.validation.unknown_fields import tolerates_unknown_fields
 from evictd.infra.bus import Delivery
 from evictd.infra.bus.tombstones import Tombstones
 from evictd.infra.clock import Clock
@@ -56,6 +57,7 @@ REJECTIONS_MAX = 10_000
 
 Validator = Callable[[ParsedTopic[Any], Any], Sequence[Problem]]
 """Checks the values in a decoded message and returns the problems found."""
+RejectionHandler = Callable[[ParsedTopic[Any], Delivery, Sequence[Problem]], None]
 
 
 class RevisionTracker:
@@ -155,11 +157,16 @@ class MessageDecoder:
         """Number of invalid messages received since startup."""
         self.notices: Notices | None = None
         """Reports ignored fields in the live messages that this worker validates, if set."""
+        self.on_rejection: RejectionHandler | None = None
+        """Called for each invalid message, also if its event is rate-limited."""
 
-    def open(self, delivery: Delivery) -> DecodedMessage | None:
+    def open(
+        self, delivery: Delivery, *, allows_unknown_fields: bool = False
+    ) -> DecodedMessage | None:
         """Decode and validate a message.
 
-        Return None if it is invalid, outdated or on an unknown topic.
+        Return None if it is invalid, outdated or on an unknown topic. `allows_unknown_fields` is
+        for a message that is known to have been accepted before.
         """
         parsed_topic = topics.parse(delivery.topic)
         if parsed_topic is None:
@@ -169,25 +176,31 @@ class MessageDecoder:
             return DecodedMessage(parsed_topic=parsed_topic, message=None, listed=delivery.listed)
         decoded = self._decode(parsed_topic, delivery)
         if decoded.problems:
-            hints = decoded.near_misses + decoded.unknown_fields
+            hints = (*(item.notice for item in decoded.unknown_fields), *decoded.notes)
             self.reject(parsed_topic, delivery, decoded.problems, hints)
             return None
         if (message := decoded.message) is None:
+            return None
+
+        is_by_hand = is_hand_written(parsed_topic, message)
+        is_strict = is_by_hand and not (allows_unknown_fields or tolerates_unknown_fields(message))
+        if is_strict and decoded.unknown_fields:
+            self.reject(parsed_topic, delivery, [item.problem for item in decoded.unknown_fields])
             return None
         if parsed_topic.kind in OUTPUT_TOPICS and self._revisions.is_older(delivery.topic, message):
             return None
         is_judge = parsed_topic.kind.judge is self._role and not delivery.listed
         if self.notices and is_judge and parsed_topic.kind in INPUT_TOPICS:
-            ignored = decoded.near_misses
-            if is_hand_written(parsed_topic, message):
-                ignored += decoded.unknown_fields
-            self.notices.publish_all(delivery.topic, "UnknownField", ignored)
+            ignored = [
+                item.notice for item in decoded.unknown_fields if is_by_hand or item.is_near_miss
+            ]
+            self.notices.publish_all(delivery.topic, "UnknownField", (*ignored, *decoded.notes))
         return DecodedMessage(
             parsed_topic=parsed_topic,
             message=message,
             listed=delivery.listed,
             is_shorthand=decoded.is_shorthand,
-            has_ignored_fields=bool(decoded.near_misses or decoded.unknown_fields),
+            has_ignored_fields=bool(decoded.unknown_fields),
         )
 
     def reject(
@@ -203,6 +216,8 @@ class MessageDecoder:
         duplicates. `hints` describe unknown fields, which often explain a missing one.
         """
         self.rejected += 1
+        if self.on_rejection is not None:
+            self.on_rejection(parsed_topic, delivery, problems)
         if parsed_topic.kind.judge is not self._role:
             return
         now, digest = self._clock.now(), _digest(delivery)

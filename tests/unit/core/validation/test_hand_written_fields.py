@@ -40,6 +40,7 @@ def encode_observation(**fields: Any) -> bytes:
     [
         (Report, report(state="Completed"), "set completionTime"),
         (Report, report(status="done"), "set completionTime"),
+        (Report, report(done=True), "set completionTime"),
         (EvictionRequest, {"spec": {"cancel": True}}, "spec.intent to Withdrawn"),
         (EvictionRequest, {"withdrawn": True}, "spec.intent to Withdrawn"),
         (EvictionRequest, {"spec": {"force": True}}, "spec.type to Hard"),
@@ -56,12 +57,12 @@ def encode_observation(**fields: Any) -> bytes:
         (Observation, with_pod(labels={"evictd.priority": "9" * 30}), "low, normal, high"),
     ],
 )
-def test_unknown_field_is_accepted_with_its_remedy(
+def test_unknown_field_or_hint_gets_its_remedy(
     message_type: type, document: Any, remedy: str
 ) -> None:
     decoded = read(message_type, document)
     assert decoded.problems == ()
-    (text,) = decoded.unknown_fields
+    (text,) = (*(item.advice for item in decoded.unknown_fields), *decoded.notes)
     assert remedy in text
 
 
@@ -191,4 +192,4 @@ def test_field_that_replaces_one_in_the_manifest_is_reported(
 ) -> None:
     decoded = read(Observation, with_pod(**fields))
     assert decoded.problems == ()
-    assert [note.split()[1] for note in decoded.unknown_fields] == replaced
+    assert [note.split()[1] for note in decoded.notes] == replaced

@@ -34,7 +34,7 @@ def read_manifest(**fields: Any) -> Decoded:
 def read_pod(**fields: Any) -> Pod:
     """Return the pod as the workers read it from the evaluator's complete form."""
     decoded = read_manifest(**fields)
-    assert (decoded.problems, decoded.near_misses) == ((), ())
+    assert (decoded.problems, decoded.unknown_fields) == ((), ())
     return decode(Observation, msgspec.json.encode(decoded.message), "a").message.pods[0]
 
 
@@ -96,7 +96,7 @@ def test_error_names_the_written_path(fields: dict[str, Any], path: str, reason:
 )
 def test_mistake_in_the_spec_is_reported(spec: dict[str, Any], remedy: str) -> None:
     decoded = read_manifest(spec=spec)
-    (text,) = decoded.near_misses + decoded.unknown_fields
+    (text,) = (*(item.notice for item in decoded.unknown_fields), *decoded.notes)
     assert remedy in text
 
 
