@@ -16,7 +16,7 @@ from msgspec import Struct
 from evictd.core.effects import StartOutcome, StopOutcome, StopResult
 from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.workloads.outages import ExitStatus
-from evictd.core.workloads.restore_waits import Surroundings
+from evictd.core.workloads.restore_waits import Surroundings, SurroundingsQuery
 from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.runtimes.settings import ReclaimOptions
 from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome, Stopped
@@ -333,12 +333,9 @@ class SurroundingsReporter(Protocol):
     """A runtime whose workloads have releases or projects, which can make a restore unwanted."""
 
     async def read_surroundings(
-        self, record: Stopped, evicted: Collection[str]
+        self, record: Stopped, query: SurroundingsQuery
     ) -> Surroundings | None:
-        """Return None if the workload belongs to another runtime. Raises like `list`.
-
-        `evicted` has the runtime IDs of all workloads that evictd keeps stopped.
-        """
+        """Return None if the workload belongs to another runtime. Raises like `list`."""
         ...
 
 

@@ -4,6 +4,7 @@ A runtime describes the workload's `Surroundings`, and leaves out whatever it ca
 doubt, the workload is therefore started.
 """
 
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
 
@@ -41,6 +42,14 @@ class Release(Struct, frozen=True, kw_only=True):
     name: str
     start_time: datetime
     is_ready: bool
+
+
+@dataclass(frozen=True, eq=False)
+class SurroundingsQuery:
+    """One check of stopped workloads, for all of which a runtime may read its state just once."""
+
+    evicted: frozenset[str]
+    """The runtime IDs of all workloads that evictd keeps stopped."""
 
 
 class Surroundings(Struct, frozen=True, kw_only=True):

@@ -17,7 +17,7 @@ from evictd.core.workloads.kinds import Kind
 from evictd.core.workloads.outages import ExitStatus
 from evictd.core.workloads.pods import known_grace_seconds
 from evictd.core.workloads.restart_level import is_stop_forbidden
-from evictd.core.workloads.restore_waits import Surroundings
+from evictd.core.workloads.restore_waits import Surroundings, SurroundingsQuery
 from evictd.infra.concurrency import RunBlocking, in_thread
 from evictd.infra.scheduling import Throttle, limit_threads
 from evictd.runtimes.docker import container_to_pod, exits, naming
@@ -327,12 +327,12 @@ class DockerRuntime:
         return await self._starter.exists(WorkloadName(namespace=namespace, name=name), runtime_id)
 
     async def read_surroundings(
-        self, record: Stopped, evicted: Collection[str]
+        self, record: Stopped, query: SurroundingsQuery
     ) -> Surroundings | None:
         """Describe a stopped container's other releases and its project."""
         if FULL_ID.fullmatch(record.runtime_id) is None:
             return None
-        return await self._surroundings.read(record, evicted)
+        return await self._surroundings.read(record, query)
 
     async def read_exit(self, namespace: str, name: str, runtime_id: str) -> ExitStatus | None:
         """Return what has become of a container or its unit, or None if that is unknown."""

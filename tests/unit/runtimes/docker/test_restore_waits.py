@@ -10,7 +10,7 @@ from tests.unit.runtimes.docker.engine_double import EngineDouble
 from tests.unit.runtimes.docker.listings import list_pods
 
 from evictd.core.text.restore_outlook import describe_outlook
-from evictd.core.workloads.restore_waits import find_wait
+from evictd.core.workloads.restore_waits import SurroundingsQuery, find_wait
 from evictd.runtimes.docker import DockerRuntime, Engine, surroundings
 from evictd_schemas import Reason, Stopped
 
@@ -52,7 +52,7 @@ class Host(EngineDouble):
         for _ in range(256):
             self.log("other", "exec_start")
 
-    async def check(self, victim, evicted=(), **fields):
+    async def check(self, victim, evicted=(), query=None, **fields):
         details = self.inspections[victim]
         record = Stopped(
             uid="1",
@@ -63,7 +63,8 @@ class Host(EngineDouble):
             labels=details["Config"]["Labels"],
             **fields,
         )
-        wait = find_wait(record, await self.runtime.read_surroundings(record, evicted))
+        query = query or SurroundingsQuery(frozenset(evicted))
+        wait = find_wait(record, await self.runtime.read_surroundings(record, query))
         return wait and wait.code
 
     def _set(self, container, status, **state):
@@ -210,3 +211,16 @@ async def test_foreground_run_is_not_repeated(host, exception):
     )
     assert pod.restore == outlook == ("auto" if exception else "manual")
     assert ("foreground" in text) is (exception is None)
+
+
+@pytest.mark.parametrize("stopped_by_operator", [0, 3])
+async def test_one_query_reads_each_container_once(host, stopped_by_operator):
+    evicted = [host.end(host.run(f"evicted-{number}"), EVICTED) for number in range(4)]
+    for number in range(stopped_by_operator):
+        host.end(host.run(f"other-{number}"), 50)
+    query = SurroundingsQuery(frozenset(evicted))
+
+    waits = {await host.check(container, query=query) for container in evicted}
+
+    assert waits == {"ProjectStopped" if stopped_by_operator else None}
+    assert len(host.calls) == len(set(host.calls))

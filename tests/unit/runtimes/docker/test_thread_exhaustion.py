@@ -15,7 +15,7 @@ from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
 from evictd.infra.state_file import StateFile
 from evictd.responder.builtin.disk_reclaim import Disks
-from evictd.responder.builtin.hold_file import HoldFile
+from evictd.responder.builtin.hold_file import Holds
 from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine
 from evictd.runtimes.settings import DeadContainers, LongLogs, ReclaimOptions, UnusedImages
 from evictd_schemas.sources import Sources
@@ -111,7 +111,7 @@ async def test_state_hold_and_disk_reads_return_none(tmp_path: Path) -> None:
     await file.write(lambda: b"kept", 1.0)
     assert await file.read(bytes.decode, 1.0) is None
     assert (
-        await HoldFile(tmp_path / "hold", fail_to_start_thread, SystemClock()).hold_reason(
+        await Holds(tmp_path / "hold", fail_to_start_thread, SystemClock()).hold_reason(
             "a/b", hard=True
         )
         is None
