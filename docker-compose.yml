@@ -274,6 +274,7 @@ services:
       <<: *environment
       EVICTD_BROKERUSER: responder
       EVICTD_BROKERPASSWORD_FILE: /logins/responder
+      EVICTD_WORKER_STATE: /state
       EVICTD_SOURCES: "{rootPath: /host/root, fileSystems: {nodefs: /host/root/var/lib, imagefs: /host/imagefs}}"
     volumes:
       - *config
@@ -281,6 +282,8 @@ services:
       - node:/run/node:ro
       - logins:/logins:ro
       - responder-state:/var/lib/evictd
+      - responder-state:/state/responder:ro
+      - evictor-state:/state/evictor:ro # the accepted holds
       - *nodefs
       - *imagefs
       - *host-root

@@ -24,7 +24,7 @@ from evictd.infra.broker.mosquitto import BrokerDirectory
 from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline
 from evictd.responder.builtin import steering
-from evictd.responder.builtin.hold_file import HoldFile
+from evictd.responder.builtin.hold_file import Holds
 
 MIB = 1 << 20
 
@@ -71,7 +71,7 @@ async def test_raised_oom_score_is_restored_at_startup(state, monkeypatch):
     monkeypatch.setattr(steering, "restore_scores", lambda _, raised: restored.put_nowait(raised))
     clock = LoopClock()
     context = SimpleNamespace(node="lab", clock=clock, run_blocking=inline, rules=lambda _: None)
-    service = steering.Steering(context, Mock(), HoldFile(None, inline, clock), file)
+    service = steering.Steering(context, Mock(), Holds(None, inline, clock), file)
 
     task = asyncio.create_task(service.run())
     try:

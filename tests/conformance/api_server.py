@@ -29,6 +29,7 @@ from evictd.core.validation.declared_responders import (
     priority_problems,
 )
 from evictd.core.validation.fields import (
+    enum_problems,
     forbidden,
     immutable,
     invalid,
@@ -47,7 +48,6 @@ from evictd.eviction_requests.responders import (
     responder_sort_key,
     responder_status,
 )
-from evictd.eviction_requests.validation import enum_problems
 from evictd_schemas import Condition, EvictionStatus, ResponderStatus, TargetResponder
 
 CONDITIONS_MAX = 100

@@ -193,6 +193,7 @@ class Application:
                 effects=ControllerEffect,
             )
         if Role.RESPONDER in self.roles:
+            from evictd.app.stored_holds import read_stored_holds
             from evictd.responder.builtin import address_monitor, steering
             from evictd.responder.builtin.disk_reclaim import Disks
             from evictd.responder.builtin.hold_file import HOLD_FILE_NAME
@@ -212,6 +213,7 @@ class Application:
                     scores_file=directory / steering.FILE_NAME,
                     addresses_file=directory / address_monitor.FILE_NAME,
                     restarts_file=directory / outages.FILE_NAME,
+                    read_stored_holds=partial(read_stored_holds, directory, context.node),
                 ),
                 state=StopState,
                 effects=ResponderEffect,

@@ -81,6 +81,8 @@ def hold_command(
 
     A hold on the local node is also written to a file in the state directory. The responder reads
     that file before each stop, so the hold works while the broker is down.
+
+    With --end, the command fails unless the node confirms that the hold has ended.
     """
     duration, pod = _parse_arguments(words, end=end)
     pod = qualify_optional(pod, namespace)
@@ -186,13 +188,19 @@ class Removal:
 
     - `result`: completes the sentence "Hold on POD ...".
     - `warnings`: by node, why a hold may still be in force there.
-    - `still_held`: the nodes whose hold file is known to keep a matching hold.
+    - `still_held`: the nodes that are known to keep a matching hold.
     """
 
     removed: list[OperatorCommand] = field(default_factory=list)
     result: str = "removed from the hold file."
     warnings: dict[str, str] = field(default_factory=dict)
     still_held: list[str] = field(default_factory=list)
+
+    @property
+    def exit_code(self) -> int:
+        if self.still_held:
+            return HostError.exit_code
+        return TimedOutError.exit_code if self.warnings else 0
 
 
 async def _remove_holds(bus: BusOptions, pod: str | None, output: str, *, only_file: bool) -> int:
@@ -213,6 +221,8 @@ async def _remove_holds(bus: BusOptions, pod: str | None, output: str, *, only_f
         await remove_from_file(pod)
         if path is not None and await in_thread(lambda: _is_stored(path.parent, local_node, pod)):
             removal.result = "removed from the hold file, but still in force."
+            if only_file:
+                removal.still_held.append(local_node)
             removal.warnings[local_node] = (
                 "evictd has also stored the hold, and keeps it across restarts; "
                 "run `evictd hold --end` again, without --file, while evictd is running"
@@ -234,7 +244,7 @@ async def _remove_holds(bus: BusOptions, pod: str | None, output: str, *, only_f
     if not removal.removed:
         reasons = [removal.warnings[node] for node in removal.still_held]
         raise NotFoundError("; ".join(reasons) or "no matching hold was set with `evictd hold`")
-    return 0
+    return removal.exit_code
 
 
 def _is_stored(state_directory: Path, node: str, pod: str | None) -> bool:

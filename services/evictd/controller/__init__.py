@@ -2,10 +2,12 @@
 
 The decisions are in `evictd.eviction_requests`. This package connects them to MQTT and the journal:
 
-1. `service` subscribes, and restores the previous run's state.
-2. `request_retention` keeps the broker's retained requests equal to the accepted ones, and uses
-   `withdrawals` to hold back outdated copies.
-3. `message_routing` assigns each request, report and observation to the targets that it affects.
+1. `service` subscribes. `recovery` then merges the journal with the broker's retained messages,
+   using `previous_run` and `snapshot_buffer`.
+2. `request_intake` validates each request. `rejected_requests` answers an invalid one, and
+   `request_retention` keeps the broker's requests equal to the accepted ones, using `withdrawals`.
+3. `message_routing` assigns each request, report and observation to the targets that it affects,
+   and `target_queue` keeps them in order.
 4. `service` calls `reconcile` for each of them, then journals and publishes the result.
 
 `ignored_input` explains hand-written messages that have no effect, and `demo` simulates the

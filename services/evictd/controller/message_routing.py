@@ -29,11 +29,7 @@ from evictd.core.workloads.processes import list_targets
 from evictd.eviction_requests.conditions import has_eviction_intent
 from evictd.eviction_requests.events import request_topic
 from evictd.eviction_requests.metadata import next_number
-from evictd.eviction_requests.progress_report_merging import (
-    ReportDisposition,
-    classify_report,
-    find_eviction,
-)
+from evictd.eviction_requests.progress_report_merging import find_eviction
 from evictd.eviction_requests.request_sync import awaits_observation, is_settled
 from evictd.eviction_requests.responders import active_responder
 from evictd.eviction_requests.state import (
@@ -197,7 +193,8 @@ class TargetIndex:
     def update(self, key: str, old: TargetState, new: TargetState) -> None:
         """Update the lookup tables by node and Eviction name after reconciling a workload."""
         target = parse_key(key)
-        self._track_target(key, target, present=new != TargetState())
+        is_queued = key in self._request_counts
+        self._track_target(key, target, present=is_queued or new != TargetState())
         self.orphans.release(key)
         if new.orphaned.moments:
             self.orphans.charge(key, len(json.encode(new.evictions)))
@@ -218,6 +215,11 @@ class TargetIndex:
         """Return the latest valid request on a topic, if any."""
         known = self._requests.get(topic)
         return None if known is None else known[1]
+
+    def key_of_request(self, topic: str) -> str | None:
+        """Return the key of the target of the latest valid request on a topic, if any."""
+        known = self._requests.get(topic)
+        return None if known is None else known[0]
 
     def add_request(self, topic: str, key: str, request: EvictionRequest) -> None:
         """Index a request and its target, so that later messages reach it while it is queued."""
@@ -421,14 +423,10 @@ def _is_present(key: str, observed: PodObserved) -> bool:
 
 
 class InboxEntry(Struct, frozen=True, kw_only=True):
-    """An update waiting in the controller's work queue for the workload identified by `key`.
-
-    `slot` is a deduplication key: a newer entry for the same workload and slot replaces this one.
-    """
+    """An input for the target that `key` identifies."""
 
     key: str
     update: ControllerInput
-    slot: tuple[str, ...]
 
 
 class MessageRouter:
@@ -467,15 +465,46 @@ class MessageRouter:
         return ()
 
     def route_request(self, topic: str, decoded: DecodedMessage) -> Iterator[InboxEntry]:
-        """Yield the work queue entry for a published or deleted EvictionRequest."""
-        if decoded.message is not None:
-            yield self.route_present_request(topic, decoded, None)
+        """Index a published or deleted EvictionRequest, and yield the input for its target."""
+        if decoded.message is None:
+            yield from self.route_deletion(topic)
             return
-        key = self.index.drop_request(topic)
-        if key is not None:
-            requester, namespace, name = request_levels(decoded.parsed_topic)
+
+        requester, namespace, name = request_levels(decoded.parsed_topic)
+        key = _request_key(decoded.parsed_topic, decoded.message)
+        self.index.add_request(topic, key, decoded.message)
+        update = RequestUpdate(
+            requester=requester,
+            namespace=namespace,
+            name=name,
+            request=decoded.message,
+            sighted=self.observations.snapshot(key),
+            is_retained=decoded.listed,
+        )
+        yield InboxEntry(key=key, update=update)
+
+    def route_deletion(self, topic: str) -> Iterator[InboxEntry]:
+        """Remove a topic's request from the index, and yield the input for its target."""
+        key, parsed = self.index.drop_request(topic), topics.parse(topic)
+        if key is not None and parsed is not None:
+            requester, namespace, name = request_levels(parsed)
             update = RequestDeleted(requester=requester, namespace=namespace, name=name)
-            yield InboxEntry(key=key, update=update, slot=("withdrawn", topic))
+            yield InboxEntry(key=key, update=update)
+
+    def route_unconfirmed(self, request_topics: Collection[str]) -> Iterator[InboxEntry]:
+        """Yield an input that fails each of these requests, except those of the evictor."""
+        for topic, key in self.index.request_topics():
+            parsed = topics.parse(topic)
+            if topic in request_topics and parsed and parsed.participant not in PRESSURE_REQUESTERS:
+                requester, namespace, name = request_levels(parsed)
+                update = RequestUnconfirmed(requester=requester, namespace=namespace, name=name)
+                yield InboxEntry(key=key, update=update)
+
+    def is_behind(self, topic: str, status: RequestStatus) -> bool:
+        """Return whether the broker's status of a request predates the controller's version."""
+        key = self.index.key_of_request(topic) or ""
+        own = [item.status for item in self._state(key).requests if item.status.uid == status.uid]
+        return not own or status.generation < own[0].generation
 
     def list_active_requests(
         self, parsed: ParsedTopic[Any], withdrawal: EvictionRequest | None
@@ -502,59 +531,10 @@ class MessageRouter:
         )
         return sorted(topic for topic in found if topic != own_topic)
 
-    def route_present_request(
-        self, topic: str, decoded: DecodedMessage, status: RequestStatus | None
-    ) -> InboxEntry:
-        """Index a published EvictionRequest and return the work queue entry for its workload.
+    def route_report(self, decoded: DecodedMessage, recovered_key: str | None) -> InboxEntry | None:
+        """Return the input for a report, or None if its Eviction is unknown.
 
-        `status` is the request's status if it was recovered from the broker. The entry never
-        replaces a queued deletion, because a request published after a deletion is a new object.
-        """
-        requester, namespace, name = request_levels(decoded.parsed_topic)
-        request: EvictionRequest = decoded.message
-        known = self.index.request(topic) is not None
-        key = _request_key(decoded.parsed_topic, request)
-        self.index.add_request(topic, key, request)
-        update = RequestUpdate(
-            requester=requester,
-            namespace=namespace,
-            name=name,
-            request=request,
-            sighted=self.observations.snapshot(key),
-            status=None if known else status,
-        )
-        return InboxEntry(key=key, update=update, slot=("requested", topic))
-
-    def route_missing_requests(
-        self, missing_topics: Collection[str], *, authoritative: bool
-    ) -> Iterator[InboxEntry]:
-        """Handle known requests that are missing from the broker's retained messages.
-
-        They count as withdrawn only if the snapshot is authoritative and they were not already
-        unconfirmed. Otherwise the broker may have lost them, and they stay in force.
-        """
-        for topic, key in tuple(self.index.request_topics()):
-            parsed = topics.parse(topic)
-            if topic not in missing_topics or parsed is None:
-                continue
-            levels = request_levels(parsed)
-            requester, namespace, name = levels
-            if authoritative and not self._is_unconfirmed(key, levels):
-                self.index.drop_request(topic)
-                gone = RequestDeleted(requester=requester, namespace=namespace, name=name)
-                yield InboxEntry(key=key, update=gone, slot=("withdrawn", topic))
-            else:
-                unconfirmed = RequestUnconfirmed(
-                    requester=requester, namespace=namespace, name=name
-                )
-                yield InboxEntry(key=key, update=unconfirmed, slot=("unconfirmed", topic))
-
-    def route_report(
-        self, topic: str, decoded: DecodedMessage, recovered_key: str | None, now: Now
-    ) -> tuple[ReportDisposition, InboxEntry]:
-        """Decide whether to accept a responder's progress report, and build its work queue entry.
-
-        Retained reports are checked later, when their Eviction is reconciled.
+        Whether the responder may report depends on the inputs before it, so the step decides that.
         """
         parsed = decoded.parsed_topic
         namespace, name = parsed.names["namespace"], parsed.names["name"]
@@ -566,10 +546,7 @@ class MessageRouter:
             report=decoded.message,
             listed=decoded.listed,
         )
-        entry = InboxEntry(key=key or "", update=update, slot=("reported", topic))
-        if decoded.listed:
-            return (ReportDisposition.IGNORED if key is None else ReportDisposition.ACCEPTED), entry
-        return classify_report(self._state(entry.key), update, now), entry
+        return None if key is None else InboxEntry(key=key, update=update)
 
     def eviction(self, parsed: ParsedTopic[Any]) -> Eviction | None:
         """Return the Eviction that a report's topic names."""
@@ -604,7 +581,7 @@ class MessageRouter:
         update = RegistrationUpdate(responder=responder, registration=registration)
         for key in self.index.keys_of(node):
             if responder in self._state(key).run.terms:
-                yield InboxEntry(key=key, update=update, slot=("registered", responder))
+                yield InboxEntry(key=key, update=update)
 
     def route_observation(self, decoded: DecodedMessage) -> Iterator[InboxEntry]:
         """Cache a node's new pod list, and yield an update for each pod being evicted that changed.
@@ -620,12 +597,12 @@ class MessageRouter:
         keys = self.index.keys_of(node)
         waiting = [key for key in keys if awaits_observation(self._state(key))]
         for key, observed in self.observations.changes(keys, waiting, live=not decoded.listed):
-            yield InboxEntry(key=key, update=observed, slot=("sighted",))
+            yield InboxEntry(key=key, update=observed)
 
     def forget(self, node: str) -> Iterator[InboxEntry]:
         """Drop a node's cached data, and yield updates that delete its eviction state."""
         for key in self.index.keys_of(node):
-            yield InboxEntry(key=key, update=NodeExpired(), slot=("forgotten",))
+            yield InboxEntry(key=key, update=NodeExpired())
         self.index.forget_requests(node)
         self.observations.forget(node)
         self.registry.forget(node)
@@ -655,10 +632,6 @@ class MessageRouter:
 
     def _state(self, key: str) -> TargetState:
         return self._states.get(key) or TargetState()
-
-    def _is_unconfirmed(self, key: str, levels: tuple[str, str, str]) -> bool:
-        requests = self._state(key).requests
-        return any(item.unconfirmed and item.topic_levels == levels for item in requests)
 
 
 def _check_budget(budget: ByteBudget, topic: str, size: int, noun: str) -> tuple[Problem, ...]:

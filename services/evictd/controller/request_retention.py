@@ -1,20 +1,21 @@
 """Keep the broker's retained requests equal to those that the controller has accepted.
 
-After a restart or reconnect, the retained messages say which requests exist. Two things keep them
+After a restart or reconnect, the retained messages say which requests exist. Three things keep them
 from undoing what the controller has acknowledged:
 
 1. A message that was accepted without the retain flag is published again with it.
 2. A retained request that contradicts a recorded withdrawal counts as a renewal only if the broker
    is known to have replaced the withdrawal with it.
+3. An accepted request is published again if the broker has lost it, or has a rejected update.
 
 A message arrives twice, in either order: on the main connection (`admit`), and with its retain flag
 on a second one (`observe`). The evictor's requests are exempt, since it repairs them itself.
 """
 
 import asyncio
-from collections.abc import Callable, Iterator
-from contextlib import suppress
+from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 from hashlib import blake2b
 from math import inf
 from typing import Any
@@ -26,12 +27,12 @@ from evictd.core.bounded import store_recent
 from evictd.core.network import bridge_topics
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.eviction_requests.conditions import has_eviction_intent
-from evictd.infra.bus import Delivery, RetainedSnapshot
-from evictd.infra.concurrency import DECODE_ERRORS
+from evictd.infra.bus import Delivery
+from evictd.infra.bus.retained_loss_detection import is_outside_request
 from evictd.infra.ignored_message_events import Notices
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.decoder import DecodedMessage
-from evictd_schemas import EvictionRequest, Metadata, RequestStatus, topics
+from evictd_schemas import EvictionRequest, Metadata
 
 TOPICS_MAX = 1_000
 """Number of topics whose latest messages are compared. The least recently used is dropped."""
@@ -67,8 +68,7 @@ class _Digests:
 class RequestRetention:
     """Retains accepted requests, and holds back outdated copies of withdrawn ones.
 
-    `find_request` and `find_published` return the controller's current request and its own
-    message on a topic.
+    `find_request` returns the controller's current request on a topic.
     """
 
     def __init__(
@@ -76,16 +76,11 @@ class RequestRetention:
         context: WorkerContext[Any, Any, Any],
         notices: Notices,
         find_request: Callable[[str], EvictionRequest | None],
-        find_published: Callable[[str], object],
     ) -> None:
         self._context = context
         self._notices = notices
         self._find_request = find_request
-        self._find_published = find_published
-        self._rolled_back: set[str] = set()
-        """Topics whose status in the current snapshot is from before their withdrawal."""
         self._topics: dict[str, _Digests] = {}
-        self._held: dict[str, DecodedMessage] = {}
         self._is_bridged = False
         self._bridge_connected_seconds = -inf
         self.bridge_topic = bridge_topics.build(context.node, bridge_topics.STATE)
@@ -94,32 +89,32 @@ class RequestRetention:
         """Set while the bus delivers the controller's own copy back to it."""
 
     def restore(self, topic: str, request: EvictionRequest) -> None:
-        """Record a withdrawn request from the journal of a release that kept no such records."""
-        if not (has_eviction_intent(request) or topic in self.withdrawals or _is_exempt(topic)):
+        """Record a withdrawn request whose record is missing from the journal."""
+        is_unrecorded = is_outside_request(topic) and topic not in self.withdrawals
+        if is_unrecorded and not has_eviction_intent(request):
             self.withdrawals.add(topic, request.spec.target, self._context.clock.now().utc)
 
-    def admit(self, delivery: Delivery, decoded: DecodedMessage) -> bool:
-        """Return whether to apply a valid request or deletion. Call this before applying it."""
+    def admit(
+        self, delivery: Delivery, decoded: DecodedMessage, *, is_broker_current: bool = True
+    ) -> bool:
+        """Return whether to apply a valid request or deletion. Call this before applying it.
+
+        `is_broker_current` is false if a retained message may be from an older database.
+        """
         topic, request = delivery.topic, decoded.message
         if decoded.parsed_topic.participant in PRESSURE_REQUESTERS:
             return True
-        self._held.pop(topic, None)
         if request is None and self._find_request(topic) is None and topic not in self.withdrawals:
             return True  # Copying deletions of arbitrary topics would be unbounded.
+
         if request is None or not has_eviction_intent(request):
-            previous = self._find_request(topic)
-            if previous is not None and has_eviction_intent(previous):
-                self.withdrawals.add(topic, previous.spec.target, self._context.clock.now().utc)
-        elif not self.withdrawals.covers(topic, request.spec.target):
-            self.withdrawals.discard(topic)
-        elif delivery.listed:
-            self._held[topic] = decoded
-            return False
-        elif self._may_be_central_copy(topic):
+            self._record_withdrawal(topic)
+        elif self._is_outdated_copy(delivery, request, is_broker_current=is_broker_current):
             self._restore_withdrawal(topic)
             return False
         else:
             self.withdrawals.discard(topic)
+
         if delivery.listed:
             self._confirm_own_copy(topic)
         else:
@@ -129,35 +124,29 @@ class RequestRetention:
             self._compare(topic, delivery.payload)
         return True
 
-    def compare_status(self, status_topic: str, payload: bytes) -> None:
-        """Note if the broker's retained status of a withdrawn request predates the withdrawal.
+    def record_deletion(self, topic: str) -> None:
+        """Record that a request was deleted while the controller was not running."""
+        if is_outside_request(topic) and topic not in self.withdrawals:
+            self._record_withdrawal(topic)
+            self._confirm_own_copy(topic)
 
-        The broker has then returned to an older database, and its request is no renewal.
-        """
-        topic, own = status_topic.removesuffix("/status"), self._find_published(status_topic)
-        if topic in self.withdrawals:
-            with suppress(*DECODE_ERRORS):
-                generation = json.decode(payload, type=RequestStatus).generation
-                if not isinstance(own, RequestStatus) or generation < own.generation:
-                    self._rolled_back.add(topic)
+    def republish(self, topic: str) -> None:
+        """Put the accepted request on the broker, if the topic has one."""
+        if self._find_request(topic) is not None and is_outside_request(topic):
+            self._write_accepted(topic, reports_refusal=False)
 
-    def release(self, snapshot: RetainedSnapshot) -> Iterator[tuple[str, DecodedMessage]]:
-        """Yield the held requests that were renewed while the controller was disconnected."""
-        for status_topic, payload in snapshot.superseded_statuses.items():
-            self.compare_status(status_topic, payload)
-        held, self._held = self._held, {}
-        rolled_back, self._rolled_back = self._rolled_back, set()
-        for topic, decoded in held.items():
-            is_confirmed = self.withdrawals.get_retention(topic) == Retention.CONFIRMED
-            if snapshot.authoritative and is_confirmed and topic not in rolled_back:
-                self.withdrawals.discard(topic)
-                yield topic, decoded
-            else:
-                self._restore_withdrawal(topic)
+    def restore_accepted(self, topic: str) -> None:
+        """Replace an older version of a request, which a broker has restored after a crash."""
+        self.republish(topic)
+        explanation = (
+            "the broker had returned to an older version of this request, which is ignored;"
+            " to change the request, publish it again"
+        )
+        self._notices.publish(topic, "OutdatedRequest", explanation)
 
     def observe(self, topic: str, payload: bytes, *, is_retained: bool) -> None:
         """Record a message on a request topic, in the order in which the broker received it."""
-        if _is_exempt(topic):
+        if not is_outside_request(topic):
             return
         digests, digest = self._track(topic), _digest(payload)
         if is_retained:
@@ -207,23 +196,46 @@ class RequestRetention:
         if not self._has_central_copy(topic):
             self.withdrawals.set_retention(topic, Retention.CONFIRMED)
 
+    def _record_withdrawal(self, topic: str) -> None:
+        previous = self._find_request(topic)
+        if previous is not None and has_eviction_intent(previous):
+            self.withdrawals.add(topic, previous.spec.target, self._context.clock.now().utc)
+
+    def _is_outdated_copy(
+        self, delivery: Delivery, request: EvictionRequest, *, is_broker_current: bool
+    ) -> bool:
+        """Return whether a request is from before its withdrawal, as opposed to a renewal."""
+        topic = delivery.topic
+        if not self.withdrawals.covers(topic, request.spec.target):
+            return False
+        if not delivery.listed:
+            return self._may_be_central_copy(topic)
+        return not (
+            is_broker_current and self.withdrawals.get_retention(topic) == Retention.CONFIRMED
+        )
+
     def _restore_withdrawal(self, topic: str) -> None:
-        current, payload = self._find_request(topic), b""
-        if current is None:
-            self._context.bus.relay(f"{topic}/status", b"", retain=True)
-        else:
-            metadata = Metadata(deletion_timestamp=current.metadata.deletion_timestamp)
-            payload = json.encode(EvictionRequest(spec=current.spec, metadata=metadata))
-        self._track(topic).accepted = _digest(payload)
         self.withdrawals.set_retention(topic, Retention.MISSING)
-        self._write(topic, payload)
+        self._write_accepted(topic, reports_refusal=True)
+        if self._find_request(topic) is None:
+            self._context.bus.relay(f"{topic}/status", b"", retain=True)
+
         explanation = (
             "the broker still had this request, but it was withdrawn and stays so;"
             " to renew it, publish it again"
         )
         self._notices.publish(topic, "WithdrawnRequest", explanation)
 
-    def _write(self, topic: str, payload: bytes) -> None:
+    def _write_accepted(self, topic: str, *, reports_refusal: bool) -> None:
+        """Retain the controller's version of a request, or a deletion if it has none."""
+        current, payload = self._find_request(topic), b""
+        if current is not None:
+            metadata = Metadata(deletion_timestamp=current.metadata.deletion_timestamp)
+            payload = json.encode(EvictionRequest(spec=current.spec, metadata=metadata))
+        self._track(topic).accepted = _digest(payload)
+        self._write(topic, payload, reports_refusal=reports_refusal)
+
+    def _write(self, topic: str, payload: bytes, *, reports_refusal: bool = True) -> None:
         digests, digest = self._track(topic), _digest(payload)
         digests.in_flight = [*digests.in_flight, digest][-DIGESTS_MAX:]
         self.writing_topic = topic
@@ -232,9 +244,10 @@ class RequestRetention:
         finally:
             self.writing_topic = None
         digests.unverified += 1
-        asyncio.get_running_loop().call_later(ECHO_SECONDS, self._verify_copy, topic, digest)
+        verify = partial(self._verify_copy, topic, digest, reports_refusal=reports_refusal)
+        asyncio.get_running_loop().call_later(ECHO_SECONDS, verify)
 
-    def _verify_copy(self, topic: str, digest: bytes) -> None:
+    def _verify_copy(self, topic: str, digest: bytes, *, reports_refusal: bool) -> None:
         """Report a copy that the broker has refused, or undo one that replaced a newer message.
 
         The latter happens if a publisher's identical retained message was taken for the copy.
@@ -247,7 +260,8 @@ class RequestRetention:
             digests.successor = None
         if digest in digests.in_flight:
             digests.in_flight.remove(digest)
-            self._report_refusal(topic)
+            if reports_refusal:
+                self._report_refusal(topic)
             return
         is_outdated = digests.stored == digest != digests.accepted and not digests.in_flight
         if is_outdated and successor is not None and _digest(successor) == digests.accepted:
@@ -272,11 +286,6 @@ class RequestRetention:
         digests = self._topics.get(topic) or _Digests()
         store_recent(self._topics, topic, digests, TOPICS_MAX)
         return digests
-
-
-def _is_exempt(topic: str) -> bool:
-    parsed = topics.parse(topic)
-    return parsed is None or parsed.participant in PRESSURE_REQUESTERS
 
 
 def _digest(payload: bytes) -> bytes:

@@ -7,13 +7,13 @@ It does the work of upstream's evictionrequest-controller, and of the API server
 2. `Controller._step` passes each input to `eviction_requests.reconcile`.
 3. `Controller._perform` publishes the results, once the journal has stored them.
 
-At startup, retained requests and reports are buffered until the broker has also delivered the
-statuses and Evictions of the previous run. Objects therefore keep their UIDs even if the journal
-was lost. Live messages are never buffered.
+A target's requests and reports are applied in their order of arrival. During a snapshot of the
+broker's retained messages they wait in a `SnapshotBuffer`, and `Recovery` goes first. Only the
+evictor's requests, and the reports of an Eviction that no withdrawal can cancel, do not wait.
 """
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import anyio
@@ -26,174 +26,60 @@ from evictd.controller.ignored_input import (
     explain_missing_pod_list,
     explain_repeated_report,
 )
-from evictd.controller.message_routing import InboxEntry, MessageRouter, parse_key, target_key
+from evictd.controller.message_routing import MessageRouter, parse_key
+from evictd.controller.recovery import Recovery, is_independent_of_broker
+from evictd.controller.rejected_requests import RejectedRequests
+from evictd.controller.request_intake import RequestIntake
 from evictd.controller.request_retention import RequestRetention
+from evictd.controller.snapshot_buffer import SnapshotBuffer
+from evictd.controller.target_queue import QueuedInput, QueueItem, ReceivedMessage, TargetQueue
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.effects import ControllerEffect, Retract, SaveToHistory, Tick, without_revision
+from evictd.core.effects import (
+    ControllerEffect,
+    Emit,
+    Publish,
+    Retract,
+    SaveToHistory,
+    Tick,
+    without_revision,
+)
 from evictd.core.observations import NODE_EXPIRY_SECONDS
-from evictd.core.protocol.constants import EVICTD
+from evictd.core.protocol.constants import DEFAULT_RESPONDER, PRESSURE_REQUESTERS
 from evictd.core.time import Now
 from evictd.core.validation.authorship import is_hand_written
 from evictd.core.validation.problem import Problem
-from evictd.eviction_requests.clock_jumps import has_plausible_times
-from evictd.eviction_requests.conditions import has_eviction_intent, is_pressure_request
-from evictd.eviction_requests.events import request_topic, status_topic
+from evictd.eviction_requests.conditions import has_eviction_intent
 from evictd.eviction_requests.heartbeat_deadlines import SNAPSHOT_GRACE_SECONDS
-from evictd.eviction_requests.metadata import eviction_topic
-from evictd.eviction_requests.progress_report_merging import ReportDisposition
+from evictd.eviction_requests.progress_report_merging import ReportDisposition, classify_report
 from evictd.eviction_requests.reconcile import reconcile
-from evictd.eviction_requests.state import (
-    ControllerInput,
-    EvictionsRecovered,
-    RequestUpdate,
-    TargetState,
-)
-from evictd.eviction_requests.validation import eviction_problems
+from evictd.eviction_requests.state import ReportUpdate, TargetState
 from evictd.infra.bus import Delivery, RetainedSnapshot, attached
 from evictd.infra.ignored_message_events import Notices
-from evictd.infra.limits import ByteBudget
+from evictd.infra.journal.interface import Row
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.decoder import DecodedMessage, MessageDecoder, RevisionTracker
-from evictd.infra.worker.inbox import Inbox
 from evictd.infra.worker.loop import run_steps
 from evictd.infra.worker.node_ownership import ServedNodes
 from evictd.infra.worker.publisher import Publisher
 from evictd_schemas import Eviction, RequestStatus, topics
-from evictd_schemas.topics import ParsedTopic, Role, Topic
+from evictd_schemas.topics import ParsedTopic, Role
 
-BUFFERED_TOPICS = (topics.REQUEST, topics.REPORT)
-BUFFER_BYTES_MAX = 16 << 20
-"""Retained messages beyond this size are processed at once, like live ones."""
+BACKLOG_BYTES_MAX = 16 << 20
+"""While more messages than this are waiting, new requests and custom reports are rejected.
+
+A message about an accepted request may be its withdrawal, so it is admitted up to twice this size.
+"""
+OVERLOADED = Problem(
+    field="$", reason="too many messages are waiting; publish this one again later"
+)
 
 NODE_EXPIRY_CHECK_SECONDS = 3_600.0
 """The interval between checks for remote nodes that have stopped sending observations."""
 SNAPSHOT_TIMEOUT_SECONDS = 2.0
-"""The longest wait for retained messages at startup, so a broker outage cannot block evictions."""
+"""How long a retained request of the evictor waits for the rest of the first snapshot."""
 POD_LIST_WAIT_SECONDS = 2.0
 """A hand-written request waits this long without a notice, since it can overtake an observation."""
-
-
-class StartupSnapshot:
-    """Collects the retained messages that arrive when the controller first subscribes.
-
-    - `buffering`: requests and reports are still being buffered.
-    - `missing_topics`: requests in the journal that the broker has not delivered yet.
-    - `complete`: all retained messages have arrived, and missing requests have been handled.
-    """
-
-    def __init__(self) -> None:
-        self.buffering = True
-        self.complete = False
-        self.missing_topics: set[str] = set()
-        self._buffered: dict[str, Delivery] = {}
-        self._budget = ByteBudget(BUFFER_BYTES_MAX)
-        self._statuses: dict[str, RequestStatus] = {}
-        self._evictions: dict[str, list[Eviction]] = {}
-        self._keys: dict[tuple[str, str, str], str] = {}
-
-    def buffer(self, kind: Topic[Any], delivery: Delivery) -> bool:
-        """Buffer a retained request or report, and return whether it was buffered.
-
-        A live message discards any buffered message on its topic.
-        """
-        self._buffered.pop(delivery.topic, None)
-        if delivery.payload:
-            self.missing_topics.discard(delivery.topic)
-
-        if not self.buffering or not delivery.listed or kind not in BUFFERED_TOPICS:
-            return False
-        if not self._budget.reserve(delivery.topic, len(delivery.payload)):
-            return False
-        self._buffered[delivery.topic] = delivery
-        return True
-
-    def recover(self, topic: str, decoded: DecodedMessage) -> None:
-        """Store an Eviction or request status that a previous controller run published."""
-        if isinstance(decoded.message, Eviction):
-            self._recover_eviction(decoded.parsed_topic.node, decoded.message)
-        elif isinstance(decoded.message, RequestStatus):
-            self._statuses[topic.removesuffix("/status")] = without_revision(decoded.message)
-
-    def close(self) -> list[Delivery]:
-        """Stop buffering and return the buffered messages."""
-        self.buffering = False
-        buffered, self._buffered = self._buffered, {}
-        self._budget = ByteBudget(0)
-        return list(buffered.values())
-
-    def entries(
-        self, router: MessageRouter, requests: Iterable[tuple[str, DecodedMessage]]
-    ) -> Iterator[InboxEntry]:
-        """Yield work queue entries for the EvictionRequests and Evictions found at startup.
-
-        A workload's recovered Evictions share one entry with its requests, so they are applied
-        together.
-        """
-        by_key: dict[str, list[InboxEntry]] = {}
-        for topic, decoded in requests:
-            if decoded.message is None:
-                yield from router.route_request(topic, decoded)
-            else:
-                routed = router.route_present_request(topic, decoded, self._statuses.get(topic))
-                by_key.setdefault(routed.key, []).append(routed)
-
-        for key, evictions in self._evictions.items():
-            updates = [entry.update for entry in by_key.pop(key, ())]
-            update = EvictionsRecovered(
-                evictions=tuple(evictions),
-                requests=tuple(item for item in updates if isinstance(item, RequestUpdate)),
-                sighted=router.observations.snapshot(key),
-            )
-            yield InboxEntry(key=key, update=update, slot=("recalled",))
-
-        # The remaining targets have requests, but no Eviction.
-        for entries in by_key.values():
-            yield from entries
-
-    def key_of_eviction(self, node: str, namespace: str, name: str) -> str | None:
-        """Return the key of the workload that an Eviction read from the broker at startup targets.
-
-        Such an Eviction may not be in the controller's index yet. Return None if it is unknown.
-        """
-        return self._keys.get((node, namespace, name))
-
-    def _recover_eviction(self, node: str, eviction: Eviction) -> None:
-        metadata = eviction.metadata
-        pod = eviction.spec.target.pod
-        problems = eviction_problems(EVICTD, eviction, None)
-        if pod is None or any(problems) or not has_plausible_times(eviction):
-            return  # A controller cannot have published this.
-
-        key = str(target_key(node, metadata.namespace, pod))
-        self._keys[node, metadata.namespace, metadata.name] = key
-        self._evictions.setdefault(key, []).append(without_revision(eviction))
-
-
-def _is_report(delivery: Delivery) -> bool:
-    parsed = topics.parse(delivery.topic)
-    return parsed is not None and parsed.kind is topics.REPORT
-
-
-class TargetQueue:
-    """The controller's per-workload work queue, which serves node-pressure evictions first."""
-
-    def __init__(self, inbox: Inbox[ControllerInput]) -> None:
-        self._inbox = inbox
-
-    def add(self, entries: Iterable[InboxEntry]) -> None:
-        for entry in entries:
-            update = entry.update
-            if isinstance(update, RequestUpdate) and is_pressure_request(update.request):
-                self._inbox.urgent_keys.add(entry.key)
-            self._inbox.feed(entry.key, update, slot=entry.slot)
-
-    def update_priority(self, key: str, state: TargetState) -> None:
-        """Reconcile a workload first while it has a node-pressure eviction request."""
-        if any(is_pressure_request(tracked.request) for tracked in state.requests):
-            self._inbox.urgent_keys.add(key)
-        else:
-            self._inbox.urgent_keys.discard(key)
 
 
 class Controller:
@@ -205,7 +91,7 @@ class Controller:
 
     def __init__(
         self,
-        context: WorkerContext[TargetState, ControllerInput, ControllerEffect],
+        context: WorkerContext[TargetState, QueueItem, ControllerEffect],
         *,
         boot_id: str | None = None,
     ) -> None:
@@ -226,16 +112,29 @@ class Controller:
         self.revisions = RevisionTracker()
 
         self._router = MessageRouter(self.cases)
-        self._retention = RequestRetention(
-            context, self.notices, self._router.index.request, self.publisher.published.get
-        )
+        self._retention = RequestRetention(context, self.notices, self._router.index.request)
         self._queue = TargetQueue(context.inbox)
+        self._buffer = SnapshotBuffer()
+
+        self._rejected = RejectedRequests(self.publisher, context.clock)
+        self._intake = RequestIntake(
+            self.decoder, self._router, self._retention, self._rejected, self.revisions
+        )
+        self.decoder.on_rejection = self._intake.answer_rejection
+        self._recovery = Recovery(
+            context,
+            self.cases,
+            router=self._router,
+            queue=self._queue,
+            intake=self._intake,
+            retention=self._retention,
+            rejected=self._rejected,
+        )
 
         self._nodes: dict[str, float] = {}
         """When each node was last observed (or else first seen), in seconds since boot."""
-        self.served = ServedNodes(context.node, context.rules, self._nodes)
+        self.served = ServedNodes(context.node, context.rules, self._nodes, self.notices)
 
-        self._startup = StartupSnapshot()
         self._enforce_deadlines_from: float | None = None
         """In seconds since boot. None until the retained messages have arrived."""
         self._pod_list_timers: dict[str, asyncio.TimerHandle] = {}
@@ -269,12 +168,32 @@ class Controller:
 
     async def run(self) -> None:
         """Serve until the inbox is closed or the task is cancelled."""
-        await self._restore()
+        journal = self._context.journal
+        self._retention.withdrawals.load(await journal.records())
+        rows = await journal.rows()
+        self._recovery.load(rows)
+
+        # Only events are repeated. Recovery decides which objects to publish.
+        events = [
+            Row[TargetState, ControllerEffect](
+                key=row.key,
+                state=None,
+                effects=[effect for effect in row.effects if isinstance(effect, Emit)],
+            )
+            for row in rows
+        ]
         async with anyio.create_task_group() as tasks:
             with attached(self._context.bus, self):
                 tasks.start_soon(self._time_out_snapshot)
                 tasks.start_soon(self._expire_silent_nodes)
-                await run_steps(self._step, TargetState(), self._context, self._perform, self.cases)
+                await run_steps(
+                    self._step,
+                    TargetState(),
+                    self._context,
+                    self._perform,
+                    self.cases,
+                    saved_rows=events,
+                )
             tasks.cancel_scope.cancel()
 
     def statistics(self) -> Mapping[str, float]:
@@ -291,33 +210,65 @@ class Controller:
         parsed = topics.parse(delivery.topic)
         if parsed is None:
             self._retention.observe_bridge(delivery)
-        elif delivery.topic != self._retention.writing_topic and self._serves(parsed.node):
+        elif delivery.topic != self._retention.writing_topic and self._serves(
+            parsed.node, delivery.topic
+        ):
             self._route(parsed, delivery)
 
     def _route(self, parsed: ParsedTopic[Any], delivery: Delivery) -> None:
         if parsed.kind is topics.REPORT:
             self._router.index.track_report(delivery.topic, present=bool(delivery.payload))
-        if self._startup.buffer(parsed.kind, delivery):
+        if parsed.kind in (topics.REQUEST, topics.REPORT):
+            self._receive(parsed, delivery)
             return
 
         decoded = self.decoder.open(delivery)
-        if decoded is None or not self._is_current(delivery, decoded):
+        if decoded is None:
             return
-
-        if parsed.kind is topics.REQUEST:
-            self._explain_request(delivery.topic, decoded)
-            self._queue.add(self._router.route_request(delivery.topic, decoded))
-        elif parsed.kind is topics.REPORT:
-            self._handle_report(delivery, decoded)
-        elif parsed.kind is topics.REGISTRATION:
+        if parsed.kind is topics.REGISTRATION:
             now = self._context.clock.now()
             self._queue.add(self._router.route_registration(decoded, now))
         elif parsed.kind is topics.OBSERVATION:
             self._handle_observation(parsed.node, decoded)
         elif decoded.listed:
-            # A retained Eviction or request status is the output of an earlier run.
-            self._retention.compare_status(delivery.topic, delivery.payload)
-            self._recover(delivery.topic, decoded)
+            self._record_previous_output(delivery.topic, decoded)
+
+    def _receive(self, parsed: ParsedTopic[Any], delivery: Delivery) -> None:
+        """Queue a request or report, or keep it until the current snapshot is complete."""
+        if self._is_overloaded(parsed, delivery.topic):
+            self.decoder.reject(parsed, delivery, (OVERLOADED,))
+        elif delivery.listed or (self._buffer.is_open and not self._may_overtake(parsed)):
+            self._buffer.add(delivery)
+        else:
+            self._buffer.discard(delivery.topic)
+            self._apply(parsed, delivery)
+
+    def _is_overloaded(self, parsed: ParsedTopic[Any], topic: str) -> bool:
+        if parsed.participant in (*PRESSURE_REQUESTERS, DEFAULT_RESPONDER):
+            return False
+        is_accepted = self._router.index.request(topic) is not None
+        limit_bytes = 2 * BACKLOG_BYTES_MAX if is_accepted else BACKLOG_BYTES_MAX
+        return self._queue.size_bytes + self._buffer.size_bytes > limit_bytes
+
+    def _may_overtake(self, parsed: ParsedTopic[Any]) -> bool:
+        """Return whether a live request or report applies whatever the snapshot contains."""
+        if parsed.kind is topics.REQUEST:
+            return parsed.participant in PRESSURE_REQUESTERS
+
+        names = parsed.names
+        key = self._router.index.key_of_eviction(parsed.node, names["namespace"], names["name"])
+        if key is None or self._queue.is_paused(key):
+            return False
+        return is_independent_of_broker(self.cases.get(key, TargetState()))
+
+    def _apply(self, parsed: ParsedTopic[Any], delivery: Delivery) -> None:
+        if parsed.kind is topics.REPORT:
+            self._queue_report(parsed, delivery)
+        elif not self._recovery.has_snapshot:
+            self._recovery.apply_early(delivery)
+        elif (message := self._intake.open(delivery)) is not None:
+            self._explain_request(delivery.topic, message.decoded)
+            self._queue.add(self._router.route_request(delivery.topic, message.decoded), message)
 
     def _handle_observation(self, node: str, decoded: DecodedMessage) -> None:
         """Queue the targets whose pods have changed, as upstream's pod informer does."""
@@ -332,55 +283,39 @@ class Controller:
             self._release_node(node)
 
     def listed(self, listing: RetainedSnapshot) -> None:
-        """Process the retained messages once all have arrived, then resume responder deadlines."""
-        self._flush_buffered()
-        for topic, renewal in self._retention.release(listing):
-            self._queue.add(self._router.route_request(topic, renewal))
+        """Apply the retained messages once all have arrived, then resume responder deadlines."""
+        buffered = self._buffer.close()
+        live_topics = {delivery.topic for delivery in buffered.live}
+        requests = {
+            topic: delivery for topic, delivery in buffered.retained.items() if _is_request(topic)
+        }
 
-        # Requests that the broker no longer has were either deleted meanwhile or lost.
-        if not self._startup.complete:
-            self._startup.complete = True
-            missing = self._startup.missing_topics
-            self._queue.add(
-                self._router.route_missing_requests(missing, authoritative=listing.authoritative)
-            )
-        self._queue.add(
-            self._router.route_missing_requests(listing.unconfirmed, authoritative=False)
-        )
+        if self._recovery.has_snapshot:
+            self._recovery.apply_snapshot(listing, requests, live_topics)
+        else:
+            for topic in self._recovery.apply_first_snapshot(listing, requests, live_topics):
+                self._clear(topic)
+
+        # Retained reports follow the requests, so that a withdrawal prevents what they would begin.
+        reports = [item for topic, item in buffered.retained.items() if topic not in requests]
+        for delivery in (*reports, *buffered.live):
+            if (parsed := topics.parse(delivery.topic)) is not None:
+                self._apply(parsed, delivery)
 
         # Heartbeats that were sent during the outage get time to arrive.
         now = self._context.clock.now()
         self._enforce_deadlines_from = now.boot_seconds + SNAPSHOT_GRACE_SECONDS
-        self._reconcile_all()
-
-    async def _restore(self) -> None:
-        """Load the journal and republish its objects in case the broker lost them."""
-        self._retention.withdrawals.load(await self._context.journal.records())
-
-        for row in await self._context.journal.rows():
-            if row.state is None:
-                continue
-            self.cases[row.key] = row.state
-            self._router.index.restore(row.key, row.state)
-            self._queue.update_priority(row.key, row.state)
-
-            node = parse_key(row.key).node
-            for tracked in row.state.requests:
-                self._retention.restore(request_topic(node, tracked), tracked.request)
-                self.publisher.publish(status_topic(node, tracked), tracked.status)
-            for eviction in row.state.evictions:
-                self.publisher.publish(eviction_topic(node, eviction), eviction)
-
-        # Each of these counts as missing until the broker delivers it.
-        self._startup.missing_topics = {topic for topic, _ in self._router.index.request_topics()}
+        for key in tuple(self.cases):
+            self._context.inbox.feed(key, Tick())
 
     async def _time_out_snapshot(self) -> None:
-        """Start reconciling after a timeout if the broker has not sent its retained messages."""
+        """Apply the evictor's retained requests if the broker does not finish its snapshot."""
         await anyio.sleep(SNAPSHOT_TIMEOUT_SECONDS)
-        if self._startup.complete:
-            return
-        self._flush_buffered()
-        self._reconcile_all()
+        for delivery in tuple(self._buffer.retained):
+            parsed = topics.parse(delivery.topic)
+            if parsed is not None and parsed.kind is topics.REQUEST and self._may_overtake(parsed):
+                self._buffer.discard(delivery.topic)
+                self._apply(parsed, delivery)
 
     async def _expire_silent_nodes(self) -> None:
         """Periodically drop remote nodes that no longer send observations."""
@@ -391,36 +326,6 @@ class Controller:
                 if node != self._context.node and seen_boot_seconds <= latest:
                     self._queue.add(self._router.forget(node))
                     del self._nodes[node]
-
-    def _flush_buffered(self) -> None:
-        """Process buffered messages, requests first so that reports find their Evictions."""
-        if not self._startup.buffering:
-            return
-        buffered = self._startup.close()
-
-        requests = self._decode_each(item for item in buffered if not _is_report(item))
-        by_topic = ((delivery.topic, decoded) for delivery, decoded in requests)
-        self._queue.add(self._startup.entries(self._router, by_topic))
-
-        for delivery, decoded in self._decode_each(filter(_is_report, buffered)):
-            self._handle_report(delivery, decoded)
-
-    def _decode_each(
-        self, deliveries: Iterable[Delivery]
-    ) -> Iterator[tuple[Delivery, DecodedMessage]]:
-        """Validate lazily, so that each request counts toward the limits of the next one."""
-        for delivery in deliveries:
-            decoded = self.decoder.open(delivery)
-            if decoded is not None and self._is_current(delivery, decoded):
-                yield delivery, decoded
-
-    def _is_current(self, delivery: Delivery, decoded: DecodedMessage) -> bool:
-        """Return False for a duplicate, out-of-order or outdated request or report."""
-        kind = decoded.parsed_topic.kind
-        if kind not in (topics.REQUEST, topics.REPORT):
-            return True
-        is_newer = self.revisions.is_newer(delivery.topic, decoded.message)
-        return is_newer and (kind is topics.REPORT or self._retention.admit(delivery, decoded))
 
     def _explain_request(self, topic: str, decoded: DecodedMessage) -> None:
         """Explain why a live, hand-written request or withdrawal does less than it seems to."""
@@ -461,49 +366,62 @@ class Controller:
             explanation = explain_repeated_report(report)
             self.notices.publish(topic, "RepeatedReport", explanation, variant=report.eviction_uid)
 
-    def _handle_report(self, delivery: Delivery, decoded: DecodedMessage) -> None:
-        """Queue, ignore or reject a responder's report.
-
-        Nothing is rejected during startup, when the report's Eviction may not have arrived yet.
-        """
+    def _queue_report(self, parsed: ParsedTopic[Any], delivery: Delivery) -> None:
+        decoded = self.decoder.open(delivery)
+        if decoded is None or not self.revisions.is_newer(delivery.topic, decoded.message):
+            return
         if decoded.message is None:
             return
 
-        parsed = decoded.parsed_topic
-        recovered_key = self._startup.key_of_eviction(
+        recovered_key = self._recovery.previous.key_of_eviction(
             parsed.node, parsed.names["namespace"], parsed.names["name"]
         )
-        now = self._context.clock.now()
-        disposition, entry = self._router.route_report(delivery.topic, decoded, recovered_key, now)
-
-        if disposition is ReportDisposition.ACCEPTED:
-            self._queue.add((entry,))
-            if not decoded.listed and is_hand_written(parsed, decoded.message):
-                self._explain_report(delivery.topic, decoded, self.cases[entry.key])
-        elif disposition is ReportDisposition.IGNORED or not self._startup.complete:
-            self.ignored += 1
-            eviction = None if decoded.listed else self._router.eviction(parsed)
-            if eviction is not None and decoded.message.eviction_uid != eviction.metadata.uid:
-                reason = f"evictionUid must be the Eviction's metadata.uid, {eviction.metadata.uid}"
-                self.notices.publish(delivery.topic, "OtherEviction", reason)
+        message = ReceivedMessage(delivery=delivery, decoded=decoded)
+        if (entry := self._router.route_report(decoded, recovered_key)) is not None:
+            self._queue.add([entry], message)
         else:
-            reason = self._router.explain_rejected_report(parsed)
-            self.decoder.reject(parsed, delivery, (Problem(field="topic", reason=reason),))
+            disposition = (
+                ReportDisposition.IGNORED if decoded.listed else ReportDisposition.REJECTED
+            )
+            self._answer_report(message, disposition, TargetState())
 
-    def _recover(self, topic: str, decoded: DecodedMessage) -> None:
-        """Recover a retained Eviction or request status that is missing from the journal."""
-        if decoded.message is None or topic in self.publisher.published:
+    def _answer_report(
+        self, message: ReceivedMessage, disposition: ReportDisposition, state: TargetState
+    ) -> None:
+        """Tell a responder if its report has no effect, or less than it seems to."""
+        topic, decoded = message.delivery.topic, message.decoded
+        parsed = decoded.parsed_topic
+        match disposition:
+            case ReportDisposition.ACCEPTED:
+                if not decoded.listed and is_hand_written(parsed, decoded.message):
+                    self._explain_report(topic, decoded, state)
+            case ReportDisposition.IGNORED:
+                self.ignored += 1
+                eviction = None if decoded.listed else self._router.eviction(parsed)
+                if eviction is not None and decoded.message.eviction_uid != eviction.metadata.uid:
+                    uid = eviction.metadata.uid
+                    reason = f"evictionUid must be the Eviction's metadata.uid, {uid}"
+                    self.notices.publish(topic, "OtherEviction", reason)
+            case ReportDisposition.REJECTED:
+                problem = Problem(
+                    field="topic", reason=self._router.explain_rejected_report(parsed)
+                )
+                self.decoder.reject(parsed, message.delivery, (problem,))
+
+    def _record_previous_output(self, topic: str, decoded: DecodedMessage) -> None:
+        """Note a retained Eviction or request status that an earlier run has published."""
+        message = decoded.message
+        if message is None or topic in self.publisher.published:
             return
 
         # Subscribers drop older revisions, so this run must publish with a higher epoch.
-        self._context.epoch.raise_above(decoded.message.epoch)
-        if self._startup.buffering:
-            self._startup.recover(topic, decoded)
-
-    def _reconcile_all(self) -> None:
-        """Requeue every tracked workload, to recompute timers after a restart or reconnect."""
-        for key in tuple(self.cases):
-            self._context.inbox.feed(key, Tick())
+        self._context.epoch.raise_above(message.epoch)
+        if self._recovery.has_snapshot:
+            return
+        if isinstance(message, Eviction):
+            self._recovery.previous.add_eviction(decoded.parsed_topic.node, message)
+        elif isinstance(message, RequestStatus):
+            self._recovery.previous.statuses[topic.removesuffix("/status")] = message
 
     def _validate(self, parsed: ParsedTopic[Any], message: Any) -> Sequence[Problem]:
         rules = self._rules(parsed.node)
@@ -511,9 +429,9 @@ class Controller:
             return ()
         return self._router.validate(rules, parsed, message, self._context.clock.now())
 
-    def _serves(self, node: str) -> bool:
+    def _serves(self, node: str, topic: str) -> bool:
         """Return whether this controller is responsible for a node, and if so, track the node."""
-        if not self.served.accepts(node):
+        if not self.served.accepts(node, topic):
             return False
         self._nodes.setdefault(node, self._context.clock.now().boot_seconds)
         return True
@@ -546,17 +464,27 @@ class Controller:
     async def _perform(self, key: str, effect: ControllerEffect) -> None:
         """Publish a message, delete a retained message or set a timer, as `reconcile` requested.
 
-        Names are reused, so a deletion (possibly replayed after a restart) is skipped if its topic
-        now belongs to another object.
+        Names are reused, so a topic is left alone once it belongs to another object.
         """
         match effect:
             case SaveToHistory():
                 pass  # The journal has already stored it.
             case Retract(topic=topic):
-                if not self._router.index.is_in_use(topic):
+                if not self._router.index.is_in_use(topic) and not self._is_rejected(topic):
                     self._clear(topic)
+            case Publish(topic=topic, message=RequestStatus() as status):
+                if self._owns_status(key, topic):
+                    self.publisher.publish(topic, status)
             case _:
                 await self.publisher.perform(key, effect)
+
+    def _owns_status(self, key: str, topic: str) -> bool:
+        """Return whether no later request has taken the topic of a target's request status."""
+        owner = self._router.index.key_of_request(topic.removesuffix("/status"))
+        return owner in (None, key) and not self._is_rejected(topic)
+
+    def _is_rejected(self, status_topic: str) -> bool:
+        return status_topic.removesuffix("/status") in self._rejected
 
     def _clear(self, topic: str) -> None:
         """Delete a retained message and, for an Eviction, all responder reports under it."""
@@ -566,15 +494,25 @@ class Controller:
             self.revisions.retire(report)
 
     def _step(
-        self, key: str, state: TargetState, update: ControllerInput, now: Now
+        self, key: str, state: TargetState, item: QueueItem, now: Now
     ) -> tuple[TargetState, Sequence[ControllerEffect]]:
         """Reconcile one target, and update the indexes that route messages to it."""
+        update = self._queue.take(key, item)
+        self._recovery.record_step(key)
+
         target = parse_key(key)
         rules = self._rules(target.node)
-        if rules is None:
-            return state, ()
+        must_wait = self._buffer.is_open and not is_independent_of_broker(state)
+        if rules is None or (isinstance(update, Tick) and must_wait):
+            return state, ()  # The end of the snapshot brings another `Tick`.
 
-        rules = structs.replace(rules, next_number=self._router.index.next_number(target))
+        if isinstance(item, QueuedInput) and isinstance(update, ReportUpdate):
+            self._answer_report(item.message, classify_report(state, update, now), state)
+
+        number = self._router.index.next_number(target)
+        if not self._recovery.has_snapshot:
+            number = max(number, self._recovery.previous.next_number(target))
+        rules = structs.replace(rules, next_number=number)
         after, effects = reconcile(rules, state, update, now, demo.select_responder(rules))
 
         self._router.index.update(key, state, after)
@@ -582,4 +520,12 @@ class Controller:
         if after == TargetState():
             self._router.observations.drop(key)
             self._context.inbox.forget_timer(key)
-        return after, effects
+            return after, effects
+
+        epoch = self._context.epoch
+        return structs.replace(after, revision=(epoch.epoch, epoch.rev)), effects
+
+
+def _is_request(topic: str) -> bool:
+    parsed = topics.parse(topic)
+    return parsed is not None and parsed.kind is topics.REQUEST

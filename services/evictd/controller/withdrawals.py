@@ -60,6 +60,10 @@ class Withdrawals:
         if self._records.pop(topic, None) is not None:
             self._hold(topic, None)
 
+    def clear(self) -> None:
+        for topic in tuple(self._records):
+            self.discard(topic)
+
     def covers(self, topic: str, target: Target) -> bool:
         """Return whether a request for this target was withdrawn on the topic."""
         return topic in self._records and self._records[topic].spec.target == target

@@ -51,7 +51,7 @@ class Evaluator:
         self.states: dict[str, EvaluatorState] = {}
         """The evaluator state of each node, exposed for status displays."""
         self._nodes: set[str] = {context.node}
-        self.served = ServedNodes(context.node, context.rules, self._nodes)
+        self.served = ServedNodes(context.node, context.rules, self._nodes, self.notices)
 
         self._observations: dict[str, Observation] = {}
         self._demo = DemoNodes(self._observations)
@@ -85,7 +85,7 @@ class Evaluator:
     def deliver(self, delivery: Delivery) -> None:
         """Decode a message and queue it for its node."""
         parsed_topic = topics.parse(delivery.topic)
-        if parsed_topic is None or not self._serves(parsed_topic.node):
+        if parsed_topic is None or not self._serves(parsed_topic.node, delivery.topic):
             return
         decoded = self.decoder.open(delivery)
         if decoded is None:
@@ -164,12 +164,12 @@ class Evaluator:
             parsed_topic.node, message, self._observations.get(parsed_topic.node)
         )
 
-    def _serves(self, node: str) -> bool:
+    def _serves(self, node: str, topic: str) -> bool:
         """Whether this evaluator serves the node.
 
         If it no longer does, schedule the node's cleanup.
         """
-        if self.served.accepts(node):
+        if self.served.accepts(node, topic):
             self._nodes.add(node)
             return True
         if node in self._nodes:

@@ -1,13 +1,16 @@
 """Keep a target's deadlines unaffected by wall clock jumps.
 
 Timestamps are stored as wall clock times, so that they are readable and survive a restart. A jump
-is detected by comparison with the boot clock and subtracted from all later readings for that
-target. Its timestamps stay comparable, and no deadline expires early or late.
+is detected by comparison with the boot clock, and all of the controller's timestamps for the target
+move with it. No deadline then expires early or late, and published times agree with the clock.
 """
 
 from collections.abc import Iterator
-from datetime import UTC, datetime, timedelta
-from math import inf
+from datetime import UTC, datetime
+from math import floor
+from typing import Any
+
+from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
@@ -16,7 +19,6 @@ from evictd.eviction_requests.state import (
     ClockState,
     ControllerInput,
     EvictionsRecovered,
-    ReportUpdate,
     TargetState,
 )
 from evictd_schemas import Eviction
@@ -25,37 +27,24 @@ JUMP_SECONDS = 1.0
 """Smaller wall clock differences between two steps are treated as slewing, not as jumps."""
 PLAUSIBLE_TIME_MAX = datetime(9000, 1, 1, tzinfo=UTC)
 """The latest plausible timestamp. Adding any deadline to it cannot overflow `datetime`."""
+FOREIGN_FIELDS = frozenset({"pod", "departed", "reports", "spec", "expiration_time"})
+"""The parts of a target's state whose timestamps come from other clients, and do not move."""
 
 
 def compensate_clock_jumps(
     rules: ControllerRules, state: TargetState, update: ControllerInput, now: Now
-) -> tuple[TargetState, Now]:
-    """Record the clock readings, and return the current time with wall clock jumps removed."""
+) -> tuple[TargetState, ControllerInput]:
+    """Record the clock readings, and move the stored and recovered timestamps after a jump."""
+    if jump_seconds := round(_jump_seconds(rules, state.clock, now)):
+        state = _shift_times(state, jump_seconds)
     if state.clock is not None and state.clock.era != rules.era:
         state = _reset_boot_times(state)
 
-    skew_seconds = min(_skew_seconds(rules, state.clock, now), _lag_seconds(update, now))
-    clock = ClockState(
-        era=rules.era, boot_seconds=now.boot_seconds, utc=now.utc, skew_seconds=skew_seconds
-    )
+    if isinstance(update, EvictionsRecovered) and (lag_seconds := _lag_seconds(update, now)):
+        update = _shift_times(update, lag_seconds)
 
-    compensated = structs.replace(now, utc=now.utc - timedelta(seconds=skew_seconds))
-    return structs.replace(state, clock=clock), compensated
-
-
-def adjust_report_times(state: TargetState, update: ControllerInput) -> ControllerInput:
-    """Remove wall clock jumps from a report's timestamps. Other inputs are returned unchanged."""
-    if not isinstance(update, ReportUpdate) or state.clock is None or not state.clock.skew_seconds:
-        return update
-
-    back_seconds = -state.clock.skew_seconds
-    report = structs.replace(
-        update.report,
-        heartbeat_time=_shift_time(update.report.heartbeat_time, back_seconds),
-        expected_completion_time=_shift_time(update.report.expected_completion_time, back_seconds),
-        completion_time=_shift_time(update.report.completion_time, back_seconds),
-    )
-    return structs.replace(update, report=report)
+    clock = ClockState(era=rules.era, boot_seconds=now.boot_seconds, utc=now.utc)
+    return structs.replace(state, clock=clock), update
 
 
 def has_plausible_times(eviction: Eviction) -> bool:
@@ -63,8 +52,8 @@ def has_plausible_times(eviction: Eviction) -> bool:
     return all(time <= PLAUSIBLE_TIME_MAX for time in _past_times(eviction))
 
 
-def _skew_seconds(rules: ControllerRules, clock: ClockState | None, now: Now) -> float:
-    """Return the sum of the wall clock's jumps, including any since the previous step."""
+def _jump_seconds(rules: ControllerRules, clock: ClockState | None, now: Now) -> float:
+    """Return how far the wall clock has jumped away from the stored timestamps."""
     if clock is None:
         return 0.0
 
@@ -77,18 +66,15 @@ def _skew_seconds(rules: ControllerRules, clock: ClockState | None, now: Now) ->
     return clock.skew_seconds if is_slewing else clock.skew_seconds + jump_seconds
 
 
-def _lag_seconds(update: ControllerInput, now: Now) -> float:
-    """Return how far the wall clock is behind the Evictions recovered from the broker.
+def _lag_seconds(update: EvictionsRecovered, now: Now) -> int:
+    """Return how far the wall clock is behind the recovered Evictions, as a negative number or 0.
 
-    The result is in negative seconds, or `inf` if the clock is not behind. Without this correction,
-    setting the clock back and losing the journal would postpone published deadlines by the size of
-    the jump.
+    Without this correction, setting the clock back and losing the journal would postpone published
+    deadlines by the size of the jump.
     """
-    if not isinstance(update, EvictionsRecovered):
-        return inf
     latest = max((time for item in update.evictions for time in _past_times(item)), default=now.utc)
     lag_seconds = (now.utc - latest).total_seconds()
-    return lag_seconds if lag_seconds < -JUMP_SECONDS else inf
+    return floor(lag_seconds) if lag_seconds < -JUMP_SECONDS else 0
 
 
 def _past_times(eviction: Eviction) -> Iterator[datetime]:
@@ -110,5 +96,17 @@ def _reset_boot_times(state: TargetState) -> TargetState:
     return structs.replace(state, requests=requests, run=run)
 
 
-def _shift_time(time: datetime | None, seconds: float) -> datetime | None:
-    return None if time is None else add_seconds(time, seconds)
+def _shift_times(value: Any, seconds: int) -> Any:
+    """Return a copy of a struct or container with its timestamps moved, except foreign ones."""
+    match value:
+        case datetime():
+            return add_seconds(value, seconds)
+        case Struct():
+            fields = {name: getattr(value, name) for name in value.__struct_fields__}
+            own = {name: item for name, item in fields.items() if name not in FOREIGN_FIELDS}
+            return type(value)(**fields | _shift_times(own, seconds))
+        case dict():
+            return {key: _shift_times(item, seconds) for key, item in value.items()}
+        case tuple():
+            return tuple(_shift_times(item, seconds) for item in value)
+    return value

@@ -24,6 +24,8 @@ NEVER = datetime.min.replace(tzinfo=UTC)
 WAITING = "waiting for an Eviction to report on progress"
 
 Conditions = tuple[Condition, ...]
+REFUSALS = frozenset({ConditionReason.INVALID, ConditionReason.UNCONFIRMED})
+"""The reasons for which a request fails without taking part in an Eviction."""
 
 REQUESTERS_MAX = 100
 """The most requesters listed in an Eviction's status. Withdrawn ones are dropped first."""
@@ -112,12 +114,12 @@ def is_eviction_finished(conditions: Sequence[Condition]) -> bool:
 
 
 def is_request_finished(conditions: Sequence[Condition]) -> bool:
-    """Return whether a request succeeded, is invalid, has expired or has finished its dry run.
+    """Return whether a request succeeded, was refused, has expired or has finished its dry run.
 
     A canceled Eviction or an exhausted responder chain is not final, because it can be retried.
     Extension: expiration and dry runs.
     """
-    final = {ConditionReason.INVALID, ConditionReason.DRY_RUN, ConditionReason.EXPIRED}
+    final = {*REFUSALS, ConditionReason.DRY_RUN, ConditionReason.EXPIRED}
     return (
         is_condition_true(conditions, RequestConditionType.TARGET_EVICTED)
         or failure_reason(conditions) in final

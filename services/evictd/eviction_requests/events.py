@@ -60,6 +60,7 @@ from evictd.core.workloads.processes import find_process_workload
 from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd.eviction_requests import responders
 from evictd.eviction_requests.conditions import (
+    REFUSALS,
     failure_reason,
     find_condition,
     is_condition_true,
@@ -131,6 +132,16 @@ def effects_of_change(
     yield from _request_effects(rules, old, new, now)
     if new.run.stale is not None and new.run.stale != old.run.stale:
         yield from _stale_events(rules, new, now)
+
+
+def announce_recovered(node: str, state: TargetState) -> Iterator[ControllerEffect]:
+    """Yield every object of a target, since the broker or the history may lack it."""
+    for eviction in state.evictions:
+        yield Publish(topic=eviction_topic(node, eviction), message=eviction)
+        if _is_finished(eviction):
+            yield SaveToHistory(eviction=eviction)
+    for tracked in state.requests:
+        yield Publish(topic=status_topic(node, tracked), message=tracked.status)
 
 
 def request_topic(node: str, tracked: ReceivedRequest) -> str:
@@ -320,10 +331,10 @@ def _describe_request(request: EvictionRequest) -> str:
 def _refusal_events(
     rules: ControllerRules, before: ReceivedRequest | None, tracked: ReceivedRequest, now: Now
 ) -> Iterator[Emit]:
-    """Emit `EvictionFailed` when a request becomes invalid or expires."""
+    """Emit `EvictionFailed` when a request is refused or expires."""
     condition = find_condition(tracked.status.conditions, RequestConditionType.FAILED)
     cause = failure_reason(tracked.status.conditions)
-    if cause not in (ConditionReason.INVALID, ConditionReason.EXPIRED) or condition is None:
+    if cause not in (*REFUSALS, ConditionReason.EXPIRED) or condition is None:
         return
     if before is not None and failure_reason(before.status.conditions) == cause:
         return

@@ -169,11 +169,15 @@ def _sync_running_eviction(
         rules.policy, eviction.spec.target, state.pod, duplicate=_is_duplicate(state, eviction)
     )
     if problem is not None:
-        return _fail_invalid(rules, state, eviction, problem, now)
+        return _fail(rules, state, eviction, failure(ConditionReason.INVALID, problem), now)
 
     # 2. Merge the requests.
     participating = participating_requests(rules, state, is_dry=eviction.status.dry_run)
     active_requests = with_eviction_intent(participating)
+    if active_requests and _has_canceled_responder(eviction) and not state.over:
+        # It was only waiting for its target's end. The new request gets a new Eviction.
+        return _fail(rules, state, eviction, conditions.CANCELED, now)
+
     terms = _merge_terms(active_requests, now.utc)
     eviction = _with_requesters(rules, eviction, participating, terms, now)
 
@@ -241,17 +245,25 @@ def mark_stale_responder(
     return structs.replace(state, run=structs.replace(state.run, stale=stale))
 
 
-def _fail_invalid(
-    rules: ControllerRules, state: TargetState, eviction: Eviction, problem: str, now: Now
+def _has_canceled_responder(eviction: Eviction) -> bool:
+    return any(item.state == ResponderState.CANCELED for item in eviction.status.target_responders)
+
+
+def _fail(
+    rules: ControllerRules,
+    state: TargetState,
+    eviction: Eviction,
+    desired: DesiredConditions,
+    now: Now,
 ) -> TargetState:
-    """Fail an invalid Eviction and cancel its Active responder in the same status write."""
+    """Fail an Eviction and cancel its Active responder in the same status write."""
     status = eviction.status
     states = responders.sort_chain(status.target_responders)
     step = progress_chain(states, status.responders, TargetPhase.UNWANTED, now.utc)
     outcome = SyncOutcome(
         context=SyncContext(terms=RequestTerms(), target=TargetPhase.UNWANTED),
         step=step,
-        desired=failure(ConditionReason.INVALID, problem),
+        desired=desired,
     )
     return _write_status(rules, state, eviction, outcome, now)
 
@@ -487,7 +499,7 @@ def _build_context(
         return SyncContext(terms=terms, target=TargetPhase.WANTED)
 
     # Extension: after a point of no return, a withdrawal does not cancel the work.
-    if _must_finish(rules, state, eviction, now):
+    if _must_finish(rules, eviction, now):
         return SyncContext(terms=terms, target=TargetPhase.WANTED)
     if responders.is_active_responder_committed(eviction.status):
         return SyncContext(terms=terms, target=TargetPhase.WANTED, is_last_activation=True)
@@ -495,7 +507,7 @@ def _build_context(
     return SyncContext(terms=terms, target=TargetPhase.UNWANTED)
 
 
-def _must_finish(rules: ControllerRules, state: TargetState, eviction: Eviction, now: Now) -> bool:
+def _must_finish(rules: ControllerRules, eviction: Eviction, now: Now) -> bool:
     """Return whether a withdrawn Eviction runs to its end, because it is past a point of no return.
 
     That never overrides the node's mode or the requester's `expirationTime`.
@@ -503,7 +515,7 @@ def _must_finish(rules: ControllerRules, state: TargetState, eviction: Eviction,
     return (
         responders.is_chain_committed(eviction.status)
         and rules.mode is Mode.ACT
-        and not has_eviction_expired(rules, state, eviction, now)
+        and not has_eviction_expired(rules, eviction, now)
     )
 
 

@@ -182,7 +182,7 @@ def _merge_report(
     """Return a responder's status updated from its latest report.
 
     Heartbeat and completion times never move backward or into the future. Completion cannot be
-    undone. Only the built-in responder can retract its point of no return, after a refused stop.
+    undone. Only the built-in responder can retract its point of no return, if it sent no signal.
     """
     report = run.reports[entry.name]
     start = entry.start_time or now
@@ -196,7 +196,7 @@ def _merge_report(
     if completion is None and is_target_gone:
         completion = now
 
-    will_retry = entry.name == DEFAULT_RESPONDER and report.setback is not None
+    will_retry = entry.name == DEFAULT_RESPONDER and completion is None
     stays_committed = entry.point_of_no_return and not will_retry
     updated = structs.replace(
         entry,

@@ -12,8 +12,8 @@ from evictd.core.effects import ControllerEffect, WakeAt
 from evictd.core.errors import Bug
 from evictd.core.events.evictions import Evicted
 from evictd.core.time import Now
-from evictd.eviction_requests.clock_jumps import adjust_report_times, compensate_clock_jumps
-from evictd.eviction_requests.events import effects_of_change
+from evictd.eviction_requests.clock_jumps import compensate_clock_jumps
+from evictd.eviction_requests.events import announce_recovered, effects_of_change
 from evictd.eviction_requests.eviction_sync import (
     mark_stale_responder,
     sync_eviction,
@@ -22,14 +22,16 @@ from evictd.eviction_requests.eviction_sync import (
 from evictd.eviction_requests.garbage_collection import collect_garbage
 from evictd.eviction_requests.heartbeat_deadlines import next_reconcile_time
 from evictd.eviction_requests.request_expiry import expire_requests, next_expiration_time
-from evictd.eviction_requests.request_sync import sync_request
+from evictd.eviction_requests.request_sync import list_unsynced, sync_request
 from evictd.eviction_requests.state import (
     ControllerInput,
     EvictionsRecovered,
+    ReportUpdate,
+    RequestChange,
     TargetState,
     get_eviction,
 )
-from evictd.eviction_requests.state_updates import apply_input
+from evictd.eviction_requests.state_updates import adopt_recovered, apply_input
 from evictd.eviction_requests.unlisted_targets import confirm_absence, next_absence_time
 from evictd_schemas import Eviction
 
@@ -62,17 +64,17 @@ def reconcile(
     Return the new state and the actions for the caller to perform, such as publishing MQTT messages
     and setting a timer. `simulated` is None on a real node.
     """
-    # 1. Remove wall clock jumps from the current time and from the input.
-    state, now = compensate_clock_jumps(rules, state, update, now)
-    update = adjust_report_times(state, update)
+    # 1. Follow a jump of the wall clock.
+    published = state
+    state, update = compensate_clock_jumps(rules, state, update, now)
 
     # 2. Record the input.
-    published = state
+    synced = state if isinstance(update, RequestChange | ReportUpdate) else TargetState()
     if simulated is not None:
         state = simulated.restart(state, update)
-    state = apply_input(rules, state, update, now)
     if isinstance(update, EvictionsRecovered):
-        published = state  # Recovered objects are already on the broker.
+        published = state = adopt_recovered(rules, state, update, now)  # They had their events.
+    state = apply_input(rules, state, update, now)
 
     # 3. Sync until nothing changes. Each pass is published separately, so that subscribers see
     # only status transitions that the Kubernetes API allows.
@@ -80,13 +82,16 @@ def reconcile(
     outlook = None if simulated is None else simulated.add_outlook
     for _ in range(SYNCS_MAX):
         before = state
-        state = _sync_once(rules, state, now, simulated)
+        state, synced = _sync_once(rules, state, synced, now, simulated)
         effects += effects_of_change(rules, published, state, now, outlook)
         published = state
         if state == before:
             break
     else:
         raise Bug(f"reconcile did not converge on node {rules.node}: {state.requests[:1]!r}")
+
+    if isinstance(update, EvictionsRecovered):
+        effects += announce_recovered(rules.node, state)
 
     # 4. Drop a target that has nothing left, or set a timer for its next deadline.
     if not state.requests and not state.evictions:
@@ -95,9 +100,17 @@ def reconcile(
 
 
 def _sync_once(
-    rules: ControllerRules, state: TargetState, now: Now, simulated: SimulatedResponder | None
-) -> TargetState:
-    """Apply what has become due, then sync each request and each Eviction."""
+    rules: ControllerRules,
+    state: TargetState,
+    synced: TargetState,
+    now: Now,
+    simulated: SimulatedResponder | None,
+) -> tuple[TargetState, TargetState]:
+    """Apply what has become due, then sync the requests and each Eviction.
+
+    `synced` is a state with which the requests are known to agree. Return the new state, and the
+    next such state.
+    """
     state = collect_garbage(rules, state, now)
     state = expire_requests(rules, state, now)
     state = confirm_absence(rules, state, now)
@@ -105,15 +118,16 @@ def _sync_once(
         state = simulated.stop(rules, state, now)
 
     # Requests come first, so that an Eviction is synced in the pass that creates it.
-    for request in state.requests:
+    for request in list_unsynced(state, synced):
         state = sync_request(rules, state, request, now)
+    synced = state
 
     # Each step replaces the Eviction, so the next one looks it up again.
     for uid in [eviction.metadata.uid for eviction in state.evictions]:
         state = sync_eviction(rules, state, get_eviction(state, uid), now)
         state = sync_metadata(rules, state, get_eviction(state, uid))
         state = mark_stale_responder(rules, state, get_eviction(state, uid), now)
-    return state
+    return state, synced
 
 
 def _timer(rules: ControllerRules, state: TargetState, now: Now) -> Iterator[WakeAt]:

@@ -42,27 +42,23 @@ def next_expiration_time(rules: ControllerRules, state: TargetState, now: Now) -
     times = [time for _, time in _list_expiring(rules, state, now)]
 
     running = find_running(evictions_of_kind(state, is_dry=False))
-    eviction_expiry = None if running is None else _eviction_expiry(rules, state, running, now)
+    eviction_expiry = None if running is None else _eviction_expiry(rules, running, now)
     if eviction_expiry is not None and eviction_expiry > now.utc:
         times.append(eviction_expiry)
     return min(times, default=None)
 
 
-def has_eviction_expired(
-    rules: ControllerRules, state: TargetState, eviction: Eviction, now: Now
-) -> bool:
+def has_eviction_expired(rules: ControllerRules, eviction: Eviction, now: Now) -> bool:
     """Return whether the Eviction's last requests have expired, or would have if not withdrawn."""
-    time = _eviction_expiry(rules, state, eviction, now)
+    time = _eviction_expiry(rules, eviction, now)
     return time is not None and now.utc >= time
 
 
-def _eviction_expiry(
-    rules: ControllerRules, state: TargetState, eviction: Eviction, now: Now
-) -> datetime | None:
+def _eviction_expiry(rules: ControllerRules, eviction: Eviction, now: Now) -> datetime | None:
     expiration = eviction.status.expiration_time
     if expiration is None:
         return None
-    return _effective_time(rules, state, eviction, expiration, now)
+    return _effective_time(rules, eviction, expiration, now)
 
 
 def _has_expired_status(tracked: ReceivedRequest) -> bool:
@@ -81,24 +77,21 @@ def _list_expiring(
         if expiration is None or tracked.expired or not has_eviction_intent(tracked.request):
             continue
         eviction = find_own_eviction(state, tracked)
-        yield tracked, _effective_time(rules, state, eviction, expiration, now)
+        yield tracked, _effective_time(rules, eviction, expiration, now)
 
 
 def _effective_time(
     rules: ControllerRules,
-    state: TargetState,
     eviction: Eviction | None,
     expiration: datetime,
     now: Now,
 ) -> datetime:
-    """Return when an expiration takes effect, on the target's clock, which has no jumps.
+    """Return when an expiration takes effect.
 
     The built-in responder checks the time itself, so its report is awaited: a request whose
     workload is being stopped must not be reported as expired.
     """
-    skew_seconds = 0.0 if state.clock is None else state.clock.skew_seconds
-    time = add_seconds(in_utc(expiration), -skew_seconds)
-
+    time = in_utc(expiration)
     active = None if eviction is None else active_responder_status(eviction.status)
     if active is not None and active.name == DEFAULT_RESPONDER:
         return max(add_seconds(time, REPORT_DELAY_SECONDS), enforcement_start(rules, now))

@@ -91,6 +91,10 @@ SCHEDULING_GROUP_UNSUPPORTED = (
     "Target pod references a SchedulingGroup. Eviction is currently not supported."
 )
 REAL_EVICTION_RUNNING = "a real Eviction is running"
+UNCONFIRMED = (
+    "evictd could not write its journal, and the broker has lost data, so the request may have been"
+    " withdrawn. Publish it again to renew it."
+)
 
 
 def sync_request(
@@ -129,6 +133,47 @@ def sync_request(
 
     # 5. Show its conditions on the request.
     return _copy_eviction_conditions(state, tracked, relevant, now)
+
+
+def list_unsynced(state: TargetState, synced: TargetState) -> Sequence[ReceivedRequest]:
+    """Return the requests that a sync could change, given that all agreed with `synced`.
+
+    A request that shows a running Eviction changes only with the pod or that Eviction's conditions.
+    Skipping such requests keeps the cost of one message from growing with their number.
+    """
+    running = find_running(evictions_of_kind(state, is_dry=False))
+    earlier = find_running(evictions_of_kind(synced, is_dry=False))
+    if running is None or earlier is None:
+        return state.requests
+
+    has_same_pod = (state.pod, state.gone) == (synced.pod, synced.gone)
+    has_same_conditions = running.status.conditions == earlier.status.conditions
+    if not (has_same_pod and has_same_conditions and running.metadata.uid == earlier.metadata.uid):
+        return state.requests
+
+    uid = running.metadata.uid
+    return [tracked for tracked in state.requests if not _shows_eviction(tracked, uid)]
+
+
+def _shows_eviction(tracked: ReceivedRequest, uid: str) -> bool:
+    status = tracked.status
+    is_current = status.observed_generation == status.generation and not tracked.expired
+    return is_current and status.eviction is not None and status.eviction.uid == uid
+
+
+def fail_unconfirmed(state: TargetState, levels: tuple[str, str, str], now: Now) -> TargetState:
+    """Fail a standing request that may have been withdrawn, unless that would not cancel it."""
+    running = find_running(evictions_of_kind(state, is_dry=False))
+    if state.over or (running is not None and is_past_point_of_no_return(running.status)):
+        return state
+
+    for tracked in with_eviction_intent(state.requests):
+        if tracked.topic_levels == levels and not is_settled(tracked):
+            desired = failure(ConditionReason.UNCONFIRMED, UNCONFIRMED)
+            state = _with_conditions(
+                state, structs.replace(tracked, deadline_time=None), desired, None, now
+            )
+    return state
 
 
 def select_relevant_eviction(evictions: Sequence[Eviction]) -> tuple[Eviction | None, bool]:
@@ -534,4 +579,6 @@ def _with_status(
         eviction=reference,
         final_time=protocol_time(now) if is_request_finished(conditions) else None,
     )
+    if status == tracked.status:
+        return state
     return with_request(state, structs.replace(tracked, status=status))

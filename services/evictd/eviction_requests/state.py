@@ -12,10 +12,10 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules, Mode
 from evictd.core.effects import Tick
-from evictd.core.protocol.constants import ConditionReason
 from evictd.core.time import Now, truncate_to_second
 from evictd.eviction_requests import targets
 from evictd.eviction_requests.conditions import (
+    REFUSALS,
     failure_reason,
     has_eviction_intent,
     is_eviction_finished,
@@ -34,7 +34,7 @@ from evictd_schemas import (
 )
 
 
-class PodObserved(Struct, frozen=True, kw_only=True, tag="Sighted"):
+class PodObserved(Struct, frozen=True, kw_only=True):
     """The result of looking up a pod being evicted, by name, in its node's latest pod list.
 
     `pod` may have a different UID, and is None if the name is not listed. `live` is false for a
@@ -47,11 +47,12 @@ class PodObserved(Struct, frozen=True, kw_only=True, tag="Sighted"):
     complete: bool
 
 
-class RequestUpdate(Struct, frozen=True, kw_only=True, tag="Requested"):
+class RequestUpdate(Struct, frozen=True, kw_only=True):
     """A new or changed EvictionRequest.
 
     `sighted` is the latest observation of its target. `status` is the previously published status,
-    recovered from the broker after a journal loss.
+    recovered from the broker after a journal loss. `is_retained` means that the request comes from
+    a snapshot, so its requester need not have published it again.
     """
 
     requester: str
@@ -60,9 +61,10 @@ class RequestUpdate(Struct, frozen=True, kw_only=True, tag="Requested"):
     request: EvictionRequest
     sighted: PodObserved | None = None
     status: RequestStatus | None = None
+    is_retained: bool = False
 
 
-class RequestDeleted(Struct, frozen=True, kw_only=True, tag="Withdrawn"):
+class RequestDeleted(Struct, frozen=True, kw_only=True):
     """The retained message of an EvictionRequest was deleted."""
 
     requester: str
@@ -70,19 +72,18 @@ class RequestDeleted(Struct, frozen=True, kw_only=True, tag="Withdrawn"):
     name: str
 
 
-class RequestUnconfirmed(Struct, frozen=True, kw_only=True, tag="Unconfirmed"):
-    """A known request is missing from a broker that may have lost its retained messages.
-
-    It stays in force until its requester republishes or deletes it, even if later snapshots omit it
-    too.
-    """
+class RequestUnconfirmed(Struct, frozen=True, kw_only=True):
+    """Both the journal and the broker have lost data, so a request may have been withdrawn."""
 
     requester: str
     namespace: str
     name: str
 
 
-class ReportUpdate(Struct, frozen=True, kw_only=True, tag="Reported"):
+RequestChange = RequestUpdate | RequestDeleted | RequestUnconfirmed
+
+
+class ReportUpdate(Struct, frozen=True, kw_only=True):
     """A responder's progress report.
 
     `listed` means that it arrived as a retained message on subscribe.
@@ -95,33 +96,33 @@ class ReportUpdate(Struct, frozen=True, kw_only=True, tag="Reported"):
     listed: bool = False
 
 
-class RegistrationUpdate(Struct, frozen=True, kw_only=True, tag="Registered"):
+class RegistrationUpdate(Struct, frozen=True, kw_only=True):
     """A responder's registration changed. `registration` is None if it was deleted."""
 
     responder: str
     registration: Registration | None
 
 
-class NodeExpired(Struct, frozen=True, kw_only=True, tag="Forgotten"):
+class NodeExpired(Struct, frozen=True, kw_only=True):
     """Notice that a remote node stopped reporting, so its eviction state must be deleted."""
 
 
-class EvictionsRecovered(Struct, frozen=True, kw_only=True, tag="Recalled"):
-    """Evictions that were read back from the broker because the journal does not have them.
+class EvictionsRecovered(Struct, frozen=True, kw_only=True):
+    """What a snapshot of the broker's retained messages says about one target.
 
-    The target's requests come in the same input. Applied separately, an Eviction without requests
-    would be canceled, and a request without an Eviction would create a second one.
+    `evictions` and `requests` were accepted earlier, but the journal does not have them. `changes`
+    are new. All come in one input: applied separately, an Eviction without requests would be
+    canceled, and a request without an Eviction would create a second one.
     """
 
     evictions: tuple[Eviction, ...]
     requests: tuple[RequestUpdate, ...] = ()
+    changes: tuple[RequestChange, ...] = ()
     sighted: PodObserved | None = None
 
 
 type ControllerInput = (
-    RequestUpdate
-    | RequestDeleted
-    | RequestUnconfirmed
+    RequestChange
     | PodObserved
     | ReportUpdate
     | RegistrationUpdate
@@ -137,7 +138,7 @@ class ReceivedRequest(Struct, frozen=True, kw_only=True):
     - `received_boot_seconds`: when the latest spec arrived.
     - `deadline_time`: when a SoftWithDeadline request becomes Hard.
     - `evidence`: a complete pod list is newer than the spec or final, so a missing pod is gone.
-    - `unconfirmed`: the broker may have lost the request.
+    - `unconfirmed`: the broker has its status but has lost the request. Only stored state has this.
     - `expired`: its `expirationTime` has passed.
     """
 
@@ -200,8 +201,8 @@ class ChainState(Struct, frozen=True, kw_only=True):
 class ClockState(Struct, frozen=True, kw_only=True):
     """The boot clock and wall clock at a target's last reconcile step.
 
-    `skew_seconds` is the sum of wall clock jumps since its first step. `era` identifies the boot
-    (or process run) within which `boot_seconds` values are comparable.
+    `era` identifies the boot (or process run) within which `boot_seconds` values are comparable.
+    Stored state can have `skew_seconds`, by which its timestamps are behind the wall clock.
     """
 
     era: str
@@ -220,6 +221,7 @@ class TargetState(Struct, frozen=True, kw_only=True):
     - `ended`: when the termination was first seen, by Eviction UID.
     - `orphaned`: when each Eviction lost its last owning request.
     - `run`: the bookkeeping for the latest responder chain.
+    - `revision`: the controller's `epoch` and `rev` at the last step, if they were recorded.
     """
 
     requests: tuple[ReceivedRequest, ...] = ()
@@ -232,6 +234,7 @@ class TargetState(Struct, frozen=True, kw_only=True):
     orphaned: TerminalTimes = TerminalTimes()
     run: ChainState = ChainState()
     clock: ClockState | None = None
+    revision: tuple[int, int] | None = None
 
     @property
     def gone(self) -> bool:
@@ -255,10 +258,10 @@ def is_dry_run(rules: ControllerRules, request: EvictionRequest) -> bool:
 
 
 def is_refused(tracked: ReceivedRequest) -> bool:
-    """Return whether the request's current spec was found invalid."""
+    """Return whether the request's current spec was refused."""
     status = tracked.status
     current = status.observed_generation == status.generation
-    return current and failure_reason(status.conditions) == ConditionReason.INVALID
+    return current and failure_reason(status.conditions) in REFUSALS
 
 
 def participating_requests(

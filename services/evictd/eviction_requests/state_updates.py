@@ -10,11 +10,11 @@ from typing import assert_never
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import Tick
-from evictd.core.protocol.constants import PresenceStatus, RequestType
+from evictd.core.protocol.constants import ConditionReason, PresenceStatus, RequestType
 from evictd.core.time import Now, add_seconds, is_later_in_boot
 from evictd.eviction_requests import progress_report_merging, targets
-from evictd.eviction_requests.conditions import has_eviction_intent
-from evictd.eviction_requests.request_sync import generate_uid
+from evictd.eviction_requests.conditions import failure_reason, has_eviction_intent
+from evictd.eviction_requests.request_sync import fail_unconfirmed, generate_uid
 from evictd.eviction_requests.state import (
     ChainState,
     ControllerInput,
@@ -49,7 +49,7 @@ def apply_input(
         case RequestDeleted(requester=requester, namespace=namespace, name=name):
             return _remove_request(state, (requester, namespace, name))
         case RequestUnconfirmed(requester=requester, namespace=namespace, name=name):
-            return _mark_unconfirmed(state, (requester, namespace, name))
+            return fail_unconfirmed(state, (requester, namespace, name), now)
         case PodObserved():
             return _apply_observation(rules, state, update)
         case ReportUpdate():
@@ -57,7 +57,7 @@ def apply_input(
         case RegistrationUpdate():
             return _apply_registration(state, update, now)
         case EvictionsRecovered():
-            return _apply_recovered(rules, state, update, now)
+            return _apply_snapshot(rules, state, update, now)
         case NodeExpired():
             return TargetState()
         case Tick():
@@ -75,9 +75,10 @@ def target_of(state: TargetState) -> Target:
     return Target()
 
 
-def _apply_recovered(
+def adopt_recovered(
     rules: ControllerRules, state: TargetState, update: EvictionsRecovered, now: Now
 ) -> TargetState:
+    """Add the Evictions and requests that only the broker has. Repeating this changes nothing."""
     known = {item.metadata.uid for item in state.evictions}
     for eviction in update.evictions:
         if eviction.metadata.uid not in known:
@@ -85,6 +86,15 @@ def _apply_recovered(
 
     for request in update.requests:
         state = apply_input(rules, state, request, now)
+    return state
+
+
+def _apply_snapshot(
+    rules: ControllerRules, state: TargetState, update: EvictionsRecovered, now: Now
+) -> TargetState:
+    state = adopt_recovered(rules, state, update, now)
+    for change in update.changes:
+        state = apply_input(rules, state, change, now)
     return _apply_observation(rules, state, update.sighted)
 
 
@@ -98,7 +108,9 @@ def _track_request(
         return _track_new_request(rules, state, update, now)
 
     request = _with_controller_metadata(update, previous.status)
-    if request.spec == previous.request.spec:
+    was_unconfirmed = failure_reason(previous.status.conditions) == ConditionReason.UNCONFIRMED
+    is_renewal = was_unconfirmed and not update.is_retained
+    if request.spec == previous.request.spec and not is_renewal:
         return structs.replace(previous, request=request, unconfirmed=False)
 
     status = structs.replace(previous.status, generation=previous.status.generation + 1)
@@ -107,6 +119,7 @@ def _track_request(
         status=status,
         received_boot_seconds=now.boot_seconds,
         deadline_time=_request_deadline(request, previous.deadline_time, protocol_time(now)),
+        evidence=previous.evidence and not has_eviction_intent(request),
     )
 
 
@@ -173,13 +186,6 @@ def _request_deadline(
 def _remove_request(state: TargetState, levels: tuple[str, str, str]) -> TargetState:
     rest = tuple(tracked for tracked in state.requests if tracked.topic_levels != levels)
     return structs.replace(state, requests=rest)
-
-
-def _mark_unconfirmed(state: TargetState, levels: tuple[str, str, str]) -> TargetState:
-    for tracked in state.requests:
-        if tracked.topic_levels == levels:
-            return with_request(state, structs.replace(tracked, unconfirmed=True))
-    return state
 
 
 def _apply_observation(

@@ -10,7 +10,6 @@ DNS names. No status is validated, because only the controller writes one.
 
 from collections.abc import Iterator
 from datetime import timedelta
-from enum import StrEnum
 
 import msgspec
 
@@ -34,6 +33,7 @@ from evictd.core.validation.declared_responders import (
     priority_problems,
 )
 from evictd.core.validation.fields import (
+    enum_problems,
     forbidden,
     immutable,
     invalid,
@@ -85,18 +85,19 @@ def request_problems(
     yield from _extension_problems(new.spec, None if old is None else old.spec)
 
 
+def is_other_request(new: EvictionRequest, old: EvictionRequest) -> bool:
+    """Return whether a complete request differs from `old` in a way that no update may."""
+    pod = new.spec.target.pod
+    if pod is None or not (pod.name and pod.uid) or new.spec.type not in set(RequestType):
+        return False
+    is_less_strict = RequestType(new.spec.type).strictness < RequestType(old.spec.type).strictness
+    return is_less_strict or new.spec.target != old.spec.target
+
+
 def eviction_problems(policy: Policy, new: Eviction, old: Eviction | None) -> Iterator[Problem]:
     """Validate an Eviction's metadata and spec, but not its status."""
     yield from _metadata_problems(policy, new.metadata)
     yield from _target_problems(policy, new.spec.target, None if old is None else old.spec.target)
-
-
-def enum_problems(field: str, value: str, known: type[StrEnum]) -> Iterator[Problem]:
-    """Validate that a required value is a member of the enum `known`."""
-    if not value:
-        yield required(field, f"use one of {', '.join(known)}")
-    elif value not in set(known):
-        yield not_supported(field, value, known)
 
 
 def _metadata_problems(policy: Policy, metadata: Metadata) -> Iterator[Problem]:

@@ -34,6 +34,12 @@ class StoppedUpdate(Struct, frozen=True, kw_only=True):
     stopped: Stopped | None
 
 
+class FileHoldsUpdate(Struct, frozen=True, kw_only=True):
+    """The holds in the responder's hold file."""
+
+    holds: tuple[OperatorCommand, ...]
+
+
 class ReportedUpdate(Struct, frozen=True, kw_only=True):
     """The subjects of the responder's outages and stale proxies: their UIDs by `namespace/name`."""
 
@@ -70,6 +76,7 @@ type EvictorInput = (
     | RequestStatusUpdate
     | OrderStatusUpdate
     | CommandUpdate
+    | FileHoldsUpdate
     | StoppedUpdate
     | RegistrationUpdate
     | ReportedUpdate

@@ -20,9 +20,9 @@ from evictd.core.events.envelope import encode_data, read_data
 from evictd.core.events.workers import WishAnswered
 from evictd.core.observations import merge_observation, observation_problems, sequence_of
 from evictd.core.protocol.constants import ONLINE_STATUSES, PRESSURE_REQUESTERS
+from evictd.core.protocol.holds import command_problems
 from evictd.core.time import Now
 from evictd.core.usage import history as usage_history
-from evictd.core.validation.fields import participant_problems
 from evictd.core.validation.problem import Problem
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import list_reported
@@ -39,6 +39,7 @@ from evictd.evictor.holds import HoldKeeper
 from evictd.evictor.inputs import (
     CommandUpdate,
     EvictorInput,
+    FileHoldsUpdate,
     NodeRemoved,
     RecoveredState,
     RegistrationUpdate,
@@ -368,7 +369,9 @@ class Evictor:
     def deliver(self, delivery: Delivery) -> None:
         """Decode an MQTT message and queue it in its node's inbox."""
         parsed = topics.parse(delivery.topic)
-        if parsed is None or self._holds.is_publishing or not self.served.accepts(parsed.node):
+        if parsed is None or self._holds.is_publishing:
+            return
+        if not self.served.accepts(parsed.node, delivery.topic):
             return
         if parsed.kind is topics.REGISTRATION and not self._admit_registration(delivery):
             return  # The controller reports that it is over the limit.
@@ -430,6 +433,15 @@ class Evictor:
             uids = {qualified_name(pod): pod.uid for pod in list_reported(status)}
             self._feed(self._context.node, ReportedUpdate(uids=uids))
 
+        # This process's own status arrives late, and not at all while the broker is down.
+        is_own = status is not None and status.epoch == self._context.epoch.epoch
+        if status is not None and status.file_holds is not None and not is_own:
+            self.observe_file_holds(status.file_holds)
+
+    def observe_file_holds(self, holds: tuple[OperatorCommand, ...]) -> None:
+        """Obey the holds that the local node's responder has read from its hold file."""
+        self._feed(self._context.node, FileHoldsUpdate(holds=holds))
+
     def _feed_command(self, node: str, topic: str, command: OperatorCommand | None) -> None:
         self._feed(node, CommandUpdate(topic=topic, wish=command), topic)
 
@@ -489,10 +501,9 @@ class Evictor:
             return observation_problems(
                 parsed.node, message, None if pairing is None else pairing.view
             )
-        problems = validate_message(parsed.node, message)
         if parsed.kind is topics.OPERATOR_COMMAND:
-            return (*participant_problems("topic", parsed.participant, outsider=False), *problems)
-        return problems
+            return tuple(command_problems(parsed.participant, message))
+        return validate_message(parsed.node, message)
 
     def _step(
         self, node: str, state: EvictorState, update: EvictorInput | Tick, now: Now

@@ -26,6 +26,7 @@ from evictd.evictor import phases, recovery
 from evictd.evictor.inputs import (
     CommandUpdate,
     EvictorInput,
+    FileHoldsUpdate,
     NodeRemoved,
     RecoveredState,
     RegistrationUpdate,
@@ -102,7 +103,7 @@ def _dispatch(  # noqa: C901 - one case for each type of input
             return _handle_command(rules, state, update, now)
         case RecoveredState():
             return recovery.recover_state(rules, state, update, now)
-        case RegistrationUpdate() | ReportedUpdate() | SavedUsage():
+        case FileHoldsUpdate() | RegistrationUpdate() | ReportedUpdate() | SavedUsage():
             return _store(state, update), ()
         case Tick():
             return reclaim_recheck.handle_tick(HOST_POLICY, _resume_rules(rules, state), state, now)
@@ -119,9 +120,11 @@ def _dispatch(  # noqa: C901 - one case for each type of input
 
 
 def _store(
-    state: EvictorState, update: RegistrationUpdate | ReportedUpdate | SavedUsage
+    state: EvictorState, update: FileHoldsUpdate | RegistrationUpdate | ReportedUpdate | SavedUsage
 ) -> EvictorState:
     """Keep an input that only informs later passes."""
+    if isinstance(update, FileHoldsUpdate):
+        return state.with_commands(file_holds=update.holds)
     if isinstance(update, SavedUsage):
         return state.with_usage(histories=update.histories, growth={})
     if isinstance(update, ReportedUpdate):

@@ -178,3 +178,12 @@ def _lock(directory: Path) -> Iterator[None]:
         yield
     finally:
         os.close(descriptor)
+
+
+def locate_worker_state(state_directory: Path, worker: str) -> Path:
+    """Return the directory of a worker's files.
+
+    Under Compose each worker has its own volume, mounted at `$EVICTD_WORKER_STATE/WORKER`.
+    """
+    volumes = os.environ.get("EVICTD_WORKER_STATE")
+    return Path(volumes, worker) if volumes else state_directory

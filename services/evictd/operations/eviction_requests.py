@@ -30,6 +30,7 @@ from evictd.core.text.plain_words import name_participant
 from evictd.core.time import format_time
 from evictd.eviction_manager.requests.builder import request_name
 from evictd.eviction_requests.conditions import (
+    REFUSALS,
     failure_reason,
     find_condition,
     is_condition_true,
@@ -205,7 +206,7 @@ def determine_outcome(
         failure_reason(conditions),
         _get_condition_message(conditions, RequestConditionType.FAILED),
     )
-    if cause == ConditionReason.INVALID:
+    if cause in REFUSALS:
         return RequestOutcome(text=f"refused: {message}", exit_code=1)
     if cause == ConditionReason.EXPIRED:
         hint = explain_early_expiry(request.expiration_time)

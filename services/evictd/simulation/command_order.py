@@ -10,9 +10,8 @@ import msgspec
 from msgspec import Struct
 
 from evictd.core import structs
+from evictd.core.protocol.holds import command_problems
 from evictd.core.validation.decoding import decode
-from evictd.core.validation.fields import is_prefixed_key
-from evictd.evictor.message_validation import validate_message
 from evictd.host.operator_commands import is_answer_to
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.simulation.causal_order import LATE_MESSAGES_MAX, NumberedMessage
@@ -59,8 +58,7 @@ def _is_rejected(line: RecordedMessage) -> bool:
     if parsed is None or parsed.kind is not topics.OPERATOR_COMMAND or not line.content:
         return False
     decoded = decode(OperatorCommand, line.content, parsed.node)
-    problems = decoded.problems or validate_message(parsed.node, decoded.message)
-    return bool(problems) or not is_prefixed_key(parsed.participant)
+    return any(decoded.problems or command_problems(parsed.participant, decoded.message))
 
 
 def _find_misplaced_decision(

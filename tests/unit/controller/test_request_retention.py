@@ -9,7 +9,7 @@ import pytest
 from msgspec import json
 
 from evictd.controller.request_retention import ECHO_SECONDS, RequestRetention
-from evictd.infra.bus import Delivery, RetainedSnapshot
+from evictd.infra.bus import Delivery
 from evictd.infra.clock import SystemClock
 from evictd.infra.worker.decoder import DecodedMessage
 from evictd_schemas import EvictionRequest, EvictionRequestSpec, topics
@@ -28,7 +28,7 @@ async def find_retained(sequence: str, seed: int) -> bytes | None:
     copies, main, side = deque(), deque(), deque()
     context, retained = Mock(node="edge"), None
     context.bus.relay = lambda _topic, payload, retain: copies.append((payload, retain))
-    retention = RequestRetention(context, Mock(), lambda _: None, lambda _: None)
+    retention = RequestRetention(context, Mock(), lambda _: None)
     while waiting := [queue for queue in (sent, copies, main, side) if queue]:
         queue = random.choice(waiting)
         payload, has_flag = message = queue.popleft()
@@ -64,19 +64,16 @@ async def test_last_message_is_retained(sequence: str) -> None:
 async def test_request_in_a_snapshot_renews_a_withdrawal_only_if_no_data_was_lost(is_authoritative):
     context = Mock(node="edge", clock=SystemClock())
     active = json.decode(PAYLOADS["E"], type=EvictionRequest)
-    retention = RequestRetention(context, Mock(), lambda _: active, lambda _: None)
+    retention = RequestRetention(context, Mock(), lambda _: active)
 
     def admit(payload, *, listed):
         request = json.decode(payload, type=EvictionRequest)
         decoded = DecodedMessage(parsed_topic=topics.parse(TOPIC), message=request, listed=listed)
-        return retention.admit(Delivery(topic=TOPIC, payload=payload, listed=listed), decoded)
+        delivery = Delivery(topic=TOPIC, payload=payload, listed=listed)
+        return retention.admit(delivery, decoded, is_broker_current=is_authoritative)
 
     for payload in PAYLOADS.values():
         assert admit(payload, listed=False)
         retention.observe(TOPIC, payload, is_retained=True)
-    assert not admit(PAYLOADS["E"], listed=True)
-    renewed = [
-        topic for topic, _ in retention.release(RetainedSnapshot(authoritative=is_authoritative))
-    ]
-    assert renewed == ([TOPIC] if is_authoritative else [])
+    assert admit(PAYLOADS["E"], listed=True) == is_authoritative
     assert (TOPIC in retention.withdrawals) != is_authoritative

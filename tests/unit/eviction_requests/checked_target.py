@@ -9,6 +9,7 @@ from evictd.core.compiled_config import ControllerRules, Mode
 from evictd.core.effects import Emit, SaveToHistory, WakeAt
 from evictd.core.protocol.constants import FINAL_STATES
 from evictd.core.time import Now
+from evictd.eviction_requests.clock_jumps import _shift_times
 from evictd.eviction_requests.conditions import has_eviction_intent, is_eviction_finished
 from evictd.eviction_requests.reconcile import reconcile
 from evictd.eviction_requests.state import (
@@ -117,9 +118,13 @@ class CheckedTarget(RuleBasedStateMachine):
                 assert states[item.name] == item.state
         if previous.status.target_responders:
             assert states.keys() == {item.name for item in previous.status.target_responders}
+        assert eviction.status.dry_run == previous.status.dry_run
+
+        # A jump of the clock moves all of an Eviction's times alike.
+        jump = eviction.metadata.creation_timestamp - previous.metadata.creation_timestamp
+        eviction = _shift_times(eviction, -int(jump.total_seconds()))
         if is_eviction_finished(previous.status.conditions):
             assert eviction.status == previous.status
-        assert eviction.status.dry_run == previous.status.dry_run
         if not isinstance(update, ReportUpdate | EvictionsRecovered):
             later = {item.name: item.deadline_time for item in eviction.status.responders}
             for entry in previous.status.responders:

@@ -191,8 +191,8 @@ def test_future_deletion_timestamp_delays_result_by_at_most_grace_period(
     web = structs.replace(WEB, termination_grace_period_seconds=own)
     harness = TargetHarness(pod=web)
     harness.request(grace_period_seconds=asked)
-    harness.wall_seconds += 7200
-    harness.observe(structs.replace(web, phase="Failed", deletion_time=harness.time()))
+    deletion_time = harness.time() + timedelta(hours=2)
+    harness.observe(structs.replace(web, phase="Failed", deletion_time=deletion_time))
     harness.advance(waits - 1)
     assert harness.eviction_result() == ("AwaitingEviction", "")
     harness.advance(1)
@@ -242,3 +242,32 @@ def test_journal_loss_after_backward_clock_jump_keeps_deadlines(
     assert harness.states() == ("Interrupted", "Active", "Inactive")
     harness.advance(1)
     assert harness.states() == ("Interrupted", "Interrupted", "Active")
+
+
+@pytest.mark.parametrize("jump", JUMPS)
+@pytest.mark.parametrize("is_withdrawn", [False, True])
+def test_deadline_that_is_requested_after_a_jump_agrees_with_the_clock(jump, is_withdrawn):
+    harness = TargetHarness()
+    harness.request()
+    if is_withdrawn:
+        harness.request(intent="Withdrawn")
+    harness.wall_seconds += jump
+
+    harness.request("second", type="SoftWithDeadline", deadline_seconds=600)
+
+    eviction = harness.eviction(SECOND if is_withdrawn else FIRST)
+    assert eviction.status.deadline_time == harness.time() + timedelta(seconds=600)
+    assert eviction.metadata.creation_timestamp == harness.time()
+
+
+def test_stored_skew_is_applied_once():
+    """Such a state has its timestamps on the clock from before the jump."""
+    harness = TargetHarness()
+    harness.request(type="SoftWithDeadline", deadline_seconds=600)
+    harness.wall_seconds += 3600
+    clock = structs.replace(harness.state.clock, utc=harness.time(), skew_seconds=3600.0)
+    harness.state = structs.replace(harness.state, clock=clock)
+
+    for _ in range(2):
+        harness.feed(Tick())
+        assert harness.eviction().status.deadline_time == harness.time() + timedelta(seconds=600)

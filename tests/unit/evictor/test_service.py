@@ -347,3 +347,15 @@ async def test_registrations_of_responders_are_followed():
         publish(router, topic, b"")
         await settle()
         assert "edge" not in evictor.plans
+
+
+async def test_hold_file_of_the_responder_pauses_evictions_like_any_hold():
+    router = Router()
+    async with serving(router, evaluator=True):
+        for sequence, holds in enumerate(([{"verb": "Hold", "includeHard": True}], []), 1):
+            responder = {"worker": "responder", "status": "ready", "epoch": 5, "fileHolds": holds}
+            topic = topics.WORKER.at("edge", worker="responder")
+            publish(router, topic, msgspec.json.encode(responder))
+            publish(router, topics.OBSERVATION.at("edge"), observation(sequence, memory=0.5))
+            await settle()
+            assert (REQUEST in router.retained) == (not holds)

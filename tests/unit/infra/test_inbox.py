@@ -6,7 +6,7 @@ import pytest
 
 from evictd.core.effects import Tick
 from evictd.infra.clock import LoopClock
-from evictd.infra.worker.inbox import BATCH_KEYS_MAX, TIMER_RECHECK_SECONDS, Inbox
+from evictd.infra.worker.inbox import BATCH_INPUTS_MAX, BATCH_SECONDS, TIMER_RECHECK_SECONDS, Inbox
 
 pytestmark = pytest.mark.looptime
 
@@ -28,36 +28,55 @@ async def test_inputs_in_different_slots_are_both_kept() -> None:
     assert [batch async for batch in inbox] == [[("a", "one"), ("a", "two")]]
 
 
-async def test_batch_size_is_bounded_and_remaining_inputs_keep_coalescing() -> None:
-    """Thousands of keys must not block the event loop. One key's inputs are never split."""
-    inbox: Inbox[str] = Inbox(LoopClock())
-    keys = [f"key {number}" for number in range(2 * BATCH_KEYS_MAX + 1)]
-    for key in keys:
-        inbox.feed(key, "old", slot=1)
-        inbox.feed(key, "other", slot=2)
-    batches = []
+async def test_state_replaces_only_one_that_no_other_input_has_followed():
+    inbox = Inbox(LoopClock())
+    inbox.feed_last("a", 1)
+    inbox.append("a", "request")
+    inbox.append("a", "request")
+    inbox.feed_last("a", 2)
+    inbox.feed_last("a", 3)
+    inbox.close()
+
+    (batch,) = [batch async for batch in inbox]
+    assert [update for _, update in batch] == [1, "request", "request", 3]
+
+
+async def test_long_backlog_stays_in_order_and_takes_turns_with_other_keys():
+    inbox = Inbox(LoopClock())
+    for number in range(BATCH_INPUTS_MAX + 1):
+        inbox.append("busy", number)
+    inbox.append("other", "input")
+    inbox.close()
+
+    first, second = [batch async for batch in inbox]
+    assert first == [("busy", number) for number in range(BATCH_INPUTS_MAX)]
+    assert second == [("other", "input"), ("busy", BATCH_INPUTS_MAX)]
+
+
+async def test_slow_inputs_get_small_batches():
+    inbox = Inbox(LoopClock())
+    for number in range(BATCH_INPUTS_MAX + 4):
+        inbox.append("busy", number)
+    inbox.close()
+
+    sizes = []
     async for batch in inbox:
-        if not batches:
-            inbox.feed(keys[0], "new", slot=1)
-            inbox.feed(keys[-1], "new", slot=1)
-            inbox.close()
-        batches.append(batch)
-    assert [len(batch) for batch in batches] == [2 * BATCH_KEYS_MAX, 2 * BATCH_KEYS_MAX, 3]
-    assert batches[0][:2] == [(keys[0], "old"), (keys[0], "other")]
-    assert batches[2] == [(keys[-1], "other"), (keys[-1], "new"), (keys[0], "new")]
+        sizes.append(len(batch))
+        await asyncio.sleep(len(batch) * BATCH_SECONDS / 2)
+    assert sizes == [BATCH_INPUTS_MAX, 2, 2]
 
 
 async def test_priority_key_is_processed_first() -> None:
     inbox: Inbox[str] = Inbox(LoopClock())
-    for number in range(2 * BATCH_KEYS_MAX):
+    for number in range(2 * BATCH_INPUTS_MAX):
         inbox.feed(f"key {number}", "input")
     inbox.urgent_keys |= {"hurry", "idle"}
     inbox.feed("hurry", "input")
     inbox.close()
     batches = [batch async for batch in inbox]
     assert batches[0][0] == ("hurry", "input")
-    assert [len(batch) for batch in batches] == [1, BATCH_KEYS_MAX, BATCH_KEYS_MAX]
-    assert len({key for batch in batches for key, _ in batch}) == 2 * BATCH_KEYS_MAX + 1
+    assert [len(batch) for batch in batches] == [1, BATCH_INPUTS_MAX, BATCH_INPUTS_MAX]
+    assert len({key for batch in batches for key, _ in batch}) == 2 * BATCH_INPUTS_MAX + 1
 
 
 async def test_rescheduled_timer_ticks_only_at_the_new_time() -> None:

@@ -295,3 +295,23 @@ async def test_committed_rows_survive_sigkill(tmp_path: Path) -> None:
         (row,) = await journal.rows()
         assert row.state is not None
         assert row.state.number >= committed
+
+
+async def test_journal_counts_as_incomplete_until_a_later_run_has_recovered(tmp_path, monkeypatch):
+    monkeypatch.setattr(sqlite, "CLOSE_SECONDS", 0)
+    async with open_journal(tmp_path) as journal:
+        journal.current_connection = "7-2"
+        await execute(journal, "PRAGMA query_only = true")
+        await journal.commit([make_row(1)])
+        await until(lambda: journal.problem)
+    monkeypatch.undo()
+
+    for recovers in (False, True):
+        async with open_journal(tmp_path) as journal:
+            assert (journal.was_complete, journal.synced_connection) == (False, "7-2")
+            if recovers:
+                journal.mark_recovered()
+            await journal.commit([make_row(2)])
+
+    async with open_journal(tmp_path) as journal:
+        assert journal.was_complete

@@ -15,6 +15,7 @@ from tests.bus_recorder import BusRecorder
 
 from evictd.app.extensions import NodeExtensions
 from evictd.core.effects import WakeAt
+from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.infra import logs
 from evictd.infra.bus import Delivery, Router
 from evictd.infra.bus.receive_queue import CONGESTED_LENGTH, ReceiveQueue
@@ -140,3 +141,18 @@ async def test_blocked_log_output_drops_and_counts_lines(
             while await asyncio.to_thread(reader.readline) != "resumed\n":
                 pass
     assert re.fullmatch(r"log output was blocked; \d+ lines lost\n", line)
+
+
+def test_withdrawal_overtakes_no_earlier_report_or_request_of_the_evictor():
+    queue, names = fill_queue(CONGESTED_LENGTH)
+    earlier = [
+        EVICTION + "/responders/acme.io/drain",
+        *(f"{ROOT}/evictions/shop/{n}/responders/{DEFAULT_RESPONDER}" for n in range(500)),
+    ]
+    withdrawal = ROOT + "/evictionrequests/acme.io/mover/shop/web"
+    for topic in (*earlier, withdrawal):
+        queue.put(Delivery(topic=topic, payload=b"{"))
+
+    taken = [queue.take().topic for _ in (*names, *earlier, withdrawal)]
+
+    assert {*earlier, PRESSURE_REQUEST} <= set(taken[: taken.index(withdrawal)])

@@ -199,7 +199,7 @@ class ConditionStatus(StrEnum):
 class ConditionReason(StrEnum):
     """Reasons for the Failed and TargetEvicted conditions.
 
-    `DRY_RUN` and `EXPIRED` are evictd extensions.
+    `DRY_RUN`, `EXPIRED` and `UNCONFIRMED` are evictd extensions.
     """
 
     AWAITING = "AwaitingEviction"
@@ -212,6 +212,7 @@ class ConditionReason(StrEnum):
     EVICTION_FAILED = "EvictionFailed"
     DRY_RUN = "DryRun"
     EXPIRED = "Expired"
+    UNCONFIRMED = "Unconfirmed"
 
 
 class InterruptionReason(StrEnum):

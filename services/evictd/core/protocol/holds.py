@@ -1,10 +1,11 @@
 """Define operator commands and the rules for holds.
 
-A hold is an operator command that pauses evictions. The evictor and the responder both use these
-rules, so they cannot disagree.
+A hold is an operator command that pauses evictions. The evictor and the responder both know every
+hold, from the bus and from the hold file, and `find_hold` alone decides whether one applies.
 """
 
-from collections.abc import Iterable
+import re
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -14,8 +15,10 @@ import msgspec
 from evictd.core import structs
 from evictd.core.signals.quantities import DurationError, parse_duration
 from evictd.core.time import add_seconds, in_utc
+from evictd.core.validation import fields
 from evictd.core.validation.decoding import decode
 from evictd.core.validation.misspelled_safety_fields import is_target_mistyped
+from evictd.core.validation.problem import Problem
 from evictd.core.workloads.identity import matches_name, matches_workload
 from evictd.core.workloads.names import qualified_name
 from evictd_schemas import OperatorCommand, Pod
@@ -25,6 +28,8 @@ FILE_HOLD_SECONDS_MAX = 86_400.0
 must not disable evictions forever.
 """
 
+_TARGET = re.compile(r"[^/\s]+/[^/\s]+")
+
 
 class CommandVerb(StrEnum):
     """The operation that an operator command requests."""
@@ -32,6 +37,16 @@ class CommandVerb(StrEnum):
     HOLD = "Hold"
     RESTORE = "Restore"
     FORGET = "Forget"
+
+
+def command_problems(sender: str, command: OperatorCommand) -> Iterator[Problem]:
+    """Validate a command and the name of its sender."""
+    yield from fields.participant_problems("topic", sender, outsider=False)
+    yield from fields.enum_problems("verb", command.verb, CommandVerb)
+    if command.target is not None and _TARGET.fullmatch(command.target) is None:
+        yield fields.invalid("target", f"{command.target[:80]!r} is not in the form namespace/name")
+    if command.target is None and command.verb == CommandVerb.FORGET:
+        yield fields.invalid("target", "Forget requires a target in the form namespace/name")
 
 
 def is_hold_active(command: OperatorCommand, utc: datetime) -> bool:

@@ -36,6 +36,7 @@ FAILURES: dict[str, str] = {
     ConditionReason.NO_FURTHER_RESPONDER: "no responder stopped it",
     ConditionReason.EVICTION_FAILED: "it was not stopped",
     ConditionReason.EXPIRED: "the request expired",
+    ConditionReason.UNCONFIRMED: "the request must be published again",
 }
 INTERRUPTIONS: dict[str, str] = {
     InterruptionReason.HARD: "the eviction could not wait any longer",

@@ -10,7 +10,7 @@ from msgspec import Struct, field
 
 from evictd.core import structs
 from evictd.core.effects import BusEffect
-from evictd.core.protocol.holds import find_hold
+from evictd.core.protocol.holds import CommandVerb, find_hold
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
 from evictd.eviction_manager.state import ENTRIES_MAX as ENTRIES_MAX
@@ -41,10 +41,17 @@ from evictd_schemas.concerns import Concern
 
 
 class CommandRecords(Struct, frozen=True, kw_only=True):
-    """Operator commands and their statuses, by topic."""
+    """Operator commands and their statuses by topic, and the holds of the hold file."""
 
     received: dict[str, OperatorCommand] = {}
     statuses: dict[str, OperatorCommandStatus] = {}
+    file_holds: tuple[OperatorCommand, ...] = ()
+
+    @property
+    def holds(self) -> tuple[OperatorCommand, ...]:
+        """Every hold, wherever it was made. Some may have expired."""
+        sent = (item for item in self.received.values() if item.verb == CommandVerb.HOLD)
+        return (*sent, *self.file_holds)
 
 
 class EvictorState(ManagerState, frozen=True, kw_only=True):
@@ -79,18 +86,17 @@ class EvictorState(ManagerState, frozen=True, kw_only=True):
 
     def hold(self, pod: Pod | PodReference, *, hard: bool, now: Now) -> OperatorCommand | None:
         """Return the operator's Hold command that prevents the pod's eviction, if any."""
-        if not (commands := self.commands.received):
+        if not (holds := self.commands.holds):
             return None
         workload: Pod | str = pod if isinstance(pod, Pod) else qualified_name(pod)
         if isinstance(pod, PodReference):
             running = (item for item in self.last_pass.workloads or () if item.uid == pod.uid)
             workload = next(running, workload)
-        return find_hold(commands.values(), workload, hard=hard, utc=now.utc)
+        return find_hold(holds, workload, hard=hard, utc=now.utc)
 
     def with_holds(self, holds: Iterable[OperatorCommand]) -> EvictorState:
-        """Return a copy that also obeys holds which have no topic, for display only."""
-        added = {f"hold {index}": hold for index, hold in enumerate(holds)}
-        return self.with_commands(received={**self.commands.received, **added})
+        """Return a copy that also obeys these holds, for display only."""
+        return self.with_commands(file_holds=(*self.commands.file_holds, *holds))
 
     def with_published_growth(self, decision: Decision | None) -> EvictorState:
         """Return a copy with the disk growth published in a Decision, for display only.

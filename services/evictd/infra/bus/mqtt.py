@@ -10,7 +10,7 @@ brokers deliver retained messages asynchronously, so it then waits until they st
 
 import asyncio
 import random
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from uuid import uuid4
 
@@ -36,7 +36,13 @@ from evictd.infra.bus.client import (
     wait_for_snapshot,
     wait_until_quiet,
 )
-from evictd.infra.bus.presence import NodeTaken, Presence, ProcessIdentity, Replaced
+from evictd.infra.bus.presence import (
+    NodeTaken,
+    Presence,
+    ProcessIdentity,
+    Replaced,
+    name_connection,
+)
 from evictd.infra.bus.read_pause import ReadPause
 from evictd.infra.bus.receive_queue import ReceiveQueue
 from evictd.infra.bus.retained_loss_detection import Revision, RevisionLedger
@@ -64,6 +70,8 @@ REFETCH_TOPICS_MAX = 16
 """Topics fetched at a time, few enough to fit in the broker's queue even at 1 MiB each."""
 ALL_REQUESTS = REQUEST.everywhere().removeprefix(f"{ROOT}/+")
 
+RECOVERY_SECONDS = 1.0
+"""The time that the workers get to apply a snapshot."""
 PUBLISH_SECONDS = 60.0
 """Publish timeout. Longer than the keepalive, so that the keepalive detects dead connections."""
 SNAPSHOT_TIMEOUT_SECONDS = 30.0
@@ -139,6 +147,7 @@ class MqttLink:
         self._received_at = 0.0
         self.read_pause = ReadPause(None)
         """Of the current connection."""
+        self.on_synced: Callable[[str], None] = lambda _connection: None
         self.outbox = Outbox(is_urgent)
         self.ledger = RevisionLedger(known)
         self.intake = Intake(
@@ -361,9 +370,18 @@ class MqttLink:
         tasks.start_soon(sender.run)
         tasks.start_soon(self._ping_broker, client, sender)
         tasks.start_soon(self._refresh_status, client)
+        tasks.start_soon(self._report_synced)
         while True:
             await self._resubscribe.wait()
             await self._load_snapshot(client, PresenceStatus.READY)
+
+    async def _report_synced(self) -> None:
+        """Call `on_synced` once the broker has the workers' corrections to its snapshot."""
+        if self._presence is not None:
+            name = name_connection(self._presence.epoch.epoch, self._presence.connection)
+            await anyio.sleep(RECOVERY_SECONDS)
+            await self.outbox.drained()
+            self.on_synced(name)
 
     async def _wait_for_own_status(self) -> None:
         """Wait briefly for this process's retained status message after connecting to the broker.
@@ -401,11 +419,11 @@ class MqttLink:
         """Subscribe briefly to each expected topic that is missing, before it counts as deleted.
 
         A broker silently drops the retained messages that overflow its queue. Expected topics are
-        those received earlier, and those for which this process publishes a status.
+        those received earlier, those that a worker has named, and those that have a status.
         """
         router = self._router
         known = {*router.retained, *router.uncached.sizes}
-        known |= {topic.removesuffix("/status") for topic in known & router.own}
+        known |= {topic.removesuffix("/status") for topic in known}
         subscribed = (*presence.identity.peer_topics, *filters)
         missing = [
             topic

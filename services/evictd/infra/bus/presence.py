@@ -102,6 +102,8 @@ class Presence:
         self.identity = identity
         self.epoch = epoch
         self.connection = 0
+        self.ended_connections: frozenset[str] = frozenset()
+        """The connections of earlier processes whose will or last status the broker has."""
         self.read_statistics: Callable[[], Mapping[str, float]] = dict
         """Delays and other statistics to include in the status, by name."""
         self.faults: tuple[WorkerFault, ...] = ()
@@ -140,6 +142,8 @@ class Presence:
                     f"{self.identity.topic} if the other machine no longer exists"
                 )
             self.epoch.raise_above(status.epoch)
+            if status.status not in ONLINE_STATUSES:
+                self.ended_connections |= {name_connection(status.epoch, status.connection)}
 
     def will(self) -> bytes:
         """Return the MQTT will payload, which the broker publishes if the connection is lost."""
@@ -206,6 +210,11 @@ class Presence:
                 stale_proxies=workloads.stale_proxies,
             )
         )
+
+
+def name_connection(epoch: int, connection: int) -> str:
+    """Return a name for one broker connection of one process."""
+    return f"{epoch}-{connection}"
 
 
 def read_status(payload: bytes) -> WorkerStatus | None:

@@ -2,13 +2,14 @@
 
 A broker sends a client's messages in one sequence. To reach an urgent message behind a flood, the
 process moves that sequence into this queue without decoding it, and then serves each flow (a class
-of topics) in turn. Messages on one topic always stay in order.
+of topics) in turn. Messages on one topic always stay in order. So do requests and reports, except
+that those of the evictor and the built-in responder can overtake the others.
 """
 
 import asyncio
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, PRESSURE_REQUESTERS
 from evictd.infra.bus.router import Delivery
@@ -26,6 +27,10 @@ _KINDS = frozenset(kind.levels[0] for kind in topics.TOPICS)
 _LATEST_ONLY = (topics.OBSERVATION.path, topics.PRESSURE.path)
 """Flows in which each message supersedes the earlier ones."""
 _PRESSURE_PREFIXES = tuple(f"{requester}/" for requester in PRESSURE_REQUESTERS)
+_REQUESTS_AND_REPORTS = "requests and reports"
+_PRESSURE_REQUESTS = "pressure requests"
+_BUILTIN_REPORTS = "built-in responder"
+_OVERTAKING = (_PRESSURE_REQUESTS, _BUILTIN_REPORTS)
 
 
 class ReceiveQueue:
@@ -57,10 +62,12 @@ class ReceiveQueue:
 
     def take(self) -> Delivery:
         """Remove the next message. The queue must not be empty."""
-        if self._is_congested():
-            name = next(iter(self._flows))
-        else:
-            name = min(self._flows, key=lambda name: self._flows[name][0][0])
+        name = next(iter(self._flows))
+        if not self._is_congested():
+            name = self._find_oldest(self._flows)
+        elif name == _REQUESTS_AND_REPORTS:
+            name = self._find_oldest(self._flows.keys() & {name, *_OVERTAKING})
+
         flow = self._flows.pop(name)
         _, delivery = flow.popleft()
         if flow:
@@ -84,6 +91,10 @@ class ReceiveQueue:
             if self._length:
                 await asyncio.sleep(SLICE_SECONDS if is_flooded else 0)
 
+    def _find_oldest(self, names: Iterable[str]) -> str:
+        """Return the flow whose next message arrived first."""
+        return min(names, key=lambda name: self._flows[name][0][0])
+
     def _is_congested(self) -> bool:
         """Return whether to reorder. Nothing may overtake a snapshot, least of all its marker."""
         is_long = self._length > CONGESTED_LENGTH or self.is_full
@@ -99,9 +110,9 @@ class ReceiveQueue:
             return "other"
         kind, _, rest = topic.removeprefix(self._prefix).partition("/")
         if rest.startswith(_PRESSURE_PREFIXES):
-            return "pressure requests"
+            return _PRESSURE_REQUESTS
         if rest.endswith(DEFAULT_RESPONDER):
-            return "built-in responder"
-        if "/responders/" in rest:
-            return "reports"
+            return _BUILTIN_REPORTS
+        if "/responders/" in rest or kind == topics.REQUEST.levels[0]:
+            return _REQUESTS_AND_REPORTS
         return kind if kind in _KINDS else "other"

@@ -54,6 +54,14 @@ def read_revision(parsed_topic: topics.ParsedTopic[Any], payload: bytes) -> Revi
     )
 
 
+def is_outside_request(topic: str) -> bool:
+    """Return whether a topic is that of a request from anyone but the evictor."""
+    parsed = topics.parse(topic)
+    if parsed is None or parsed.kind is not topics.REQUEST:
+        return False
+    return parsed.participant not in PRESSURE_REQUESTERS
+
+
 class RevisionLedger:
     """Detects broker data loss by comparing acknowledged and currently retained message versions.
 
@@ -126,6 +134,13 @@ class RevisionLedger:
             if any(topics.matches(topic_filter, topic) for topic_filter in filters)
         )
 
+    def is_request_deleted(self, topic: str) -> bool:
+        """Return whether a topic that the broker lacks is that of a request which was deleted.
+
+        Its status proves that, since the controller always publishes a request before its status.
+        """
+        return is_outside_request(topic) and f"{topic}/status" in self._received
+
     def _is_request_lost(self, topic: str) -> bool:
         """Return whether `topic` is a request's status, and the broker has neither of the two.
 
@@ -134,12 +149,7 @@ class RevisionLedger:
         """
         if topic in self._received or topic.removesuffix("/status") in self._received:
             return False
-        parsed = topics.parse(topic)
-        return (
-            parsed is not None
-            and parsed.kind is topics.REQUEST_STATUS
-            and parsed.participant not in PRESSURE_REQUESTERS
-        )
+        return topic.endswith("/status") and is_outside_request(topic.removesuffix("/status"))
 
     def _has(self, topic: str, revision: Revision) -> bool:
         received = self._received.get(topic)

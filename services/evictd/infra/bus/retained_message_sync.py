@@ -19,7 +19,12 @@ from evictd.core.protocol.constants import CLI_PARTICIPANT
 from evictd.core.validation.authorship import OUTPUT_TOPICS
 from evictd.infra.bus.presence import Presence, StatusVerdict
 from evictd.infra.bus.receive_queue import CONGESTED_LENGTH
-from evictd.infra.bus.retained_loss_detection import Revision, RevisionLedger, read_revision
+from evictd.infra.bus.retained_loss_detection import (
+    Revision,
+    RevisionLedger,
+    is_outside_request,
+    read_revision,
+)
 from evictd.infra.bus.router import Delivery, RetainedSnapshot, Router
 from evictd_schemas import topics
 from evictd_schemas.topics import PAYLOAD_BYTES_MAX, ParsedTopic
@@ -88,6 +93,9 @@ class Outbox:
 
     def __len__(self) -> int:
         return len(self._waiting) + self._in_flight
+
+    def __contains__(self, topic: str) -> bool:
+        return topic in self._waiting
 
     def put(self, topic: str, payload: bytes, *, retain: bool) -> None:
         """Queue a retained message or an event for the broker."""
@@ -247,7 +255,7 @@ class Intake:
     def finish_snapshot(self, filters: Sequence[str]) -> None:
         """Reconcile with the broker once it has sent all its retained messages.
 
-        Clears topics deleted in the meantime, republishes owned topics and notifies the listeners.
+        Clears topics deleted in the meantime, notifies the listeners and republishes owned topics.
         """
         own_status = () if self._presence is None else (self._presence.identity.topic,)
         if self._authoritative is None:
@@ -259,14 +267,13 @@ class Intake:
         missing = [topic for topic in missing if topic not in own_status]
         if not self._authoritative:
             self._unconfirmed.update(missing)
+        self._unconfirmed -= {topic for topic in missing if self._ledger.is_request_deleted(topic)}
         unconfirmed = frozenset(self._unconfirmed.intersection(missing))
         for topic in missing:
             if topic not in unconfirmed:
                 delivery = Delivery(topic=topic, payload=b"", listed=True)
                 self._router.incoming(delivery, retain=True)
-        for topic in tuple(self._router.own):
-            if topic in self._router.retained or topic in self._ledger.received:
-                self._republish(topic)
+
         superseded, self._superseded = self._superseded, {}
         statuses, self._superseded_statuses = self._superseded_statuses, {}
         self._router.listing(
@@ -275,8 +282,20 @@ class Intake:
                 unconfirmed=unconfirmed,
                 superseded=superseded,
                 superseded_statuses=statuses,
+                ended_connections=(
+                    frozenset() if self._presence is None else self._presence.ended_connections
+                ),
             )
         )
+
+        # A status without its request means a deletion, so the controller's copy must go first.
+        early = {f"{topic}/status" for topic in unconfirmed if self._awaits_copy(topic)}
+        for topic in self._router.own - early:
+            if topic in self._router.retained or topic in self._ledger.received:
+                self._republish(topic)
+
+    def _awaits_copy(self, topic: str) -> bool:
+        return is_outside_request(topic) and topic not in self._outbox
 
     def _handle_external(self, topic: str, payload: bytes, *, listed: bool) -> None:
         """Forward a workload's message or a bridge's state to listeners, without retaining it."""

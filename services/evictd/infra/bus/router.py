@@ -40,18 +40,21 @@ class RetainedSnapshot(Struct, frozen=True, kw_only=True):
     each.
 
     `unconfirmed` lists other writers' topics that went missing when the broker lost data. Their
-    last messages stay valid until their owners publish again. Workers with a journal remember this
-    across restarts.
+    last messages stay valid until they are published again.
 
     `superseded` has, by topic, the Decisions that the broker still held although this process had
     already published its own. They are not delivered, and are about to be overwritten.
     `superseded_statuses` has the same for the statuses of requests.
+
+    `ended_connections` names the connections of this process's predecessors whose end the broker
+    has on record. It therefore also has everything that they published.
     """
 
     authoritative: bool
     unconfirmed: frozenset[str] = frozenset()
     superseded: dict[str, bytes] = {}
     superseded_statuses: dict[str, bytes] = {}
+    ended_connections: frozenset[str] = frozenset()
 
 
 class Listener(Protocol):
@@ -102,6 +105,10 @@ class Bus(Protocol):
         """
         ...
 
+    def expect(self, topic: str) -> None:
+        """Ask the broker again for a retained message if the next snapshot omits it."""
+        ...
+
     def attach(self, listener: Listener) -> None:
         """Subscribe a listener: deliver retained messages, call `listed`, then live ones."""
         ...
@@ -134,7 +141,7 @@ class Router:
         """The cleared topics in `own`, which stale retained messages must not revive."""
         self._cached = ByteBudget(CACHE_BYTES_MAX)
         self.uncached = ByteBudget(CACHE_BYTES_MAX)
-        """Retained topics whose payloads did not fit in `retained`."""
+        """Retained topics whose payloads did not fit in `retained`, or have not arrived yet."""
         self._listeners: list[tuple[Listener, re.Pattern[str]]] = []
         self._link: BrokerLink | None = None
 
@@ -168,6 +175,10 @@ class Router:
         if retain:
             self._cache(delivery.topic, delivery.payload)
         self._dispatch(delivery, exclude=None)
+
+    def expect(self, topic: str) -> None:
+        if topic not in self.retained:
+            self.uncached.reserve(topic, 0)
 
     def disown(self, topic: str) -> None:
         """Give up ownership of a topic, so that other writers' messages on it are accepted."""

@@ -68,6 +68,15 @@ def split_records[S, E](row: Row[S, E]) -> tuple[Row[S, E], dict[str, OwnedMessa
 class Journal[S, E](Protocol):
     """Storage for worker state and selected retained messages that survives a crash."""
 
+    was_complete: bool
+    """False if an earlier run went on after its commits had failed, as on a full disk."""
+    synced_connection: str
+    """In that case, the last broker connection that received that run's whole state, if any."""
+
+    def mark_recovered(self) -> None:
+        """Let the journal count as complete again, once the commits up to the next are written."""
+        ...
+
     async def rows(self) -> Sequence[Row[S, E]]:
         """Load each object's saved state and pending actions at startup, oldest commit first."""
         ...
@@ -95,6 +104,11 @@ class MemoryJournal[S, E]:
         self.kept: dict[str, Row[S, E]] = {}
         self._finished: dict[str, None] = {}
         self._records: dict[str, OwnedMessage] = {}
+        self.was_complete = True
+        self.synced_connection = ""
+
+    def mark_recovered(self) -> None:
+        """Do nothing, since a commit to memory cannot fail."""
 
     async def rows(self) -> Sequence[Row[S, E]]:
         return tuple(self.kept.values())

@@ -21,6 +21,7 @@ from evictd.core.bounded import drop_oldest, keep_newest
 from evictd.core.effects import Emit, OwnedMessage, SaveToHistory, without_revision
 from evictd.infra.bus.retained_loss_detection import Revision
 from evictd.infra.concurrency import cancel_and_wait, seconds_until_tick
+from evictd.infra.journal.completeness import CompletenessFile
 from evictd.infra.journal.interface import (
     ROW_DECODE_ERRORS,
     Codec,
@@ -101,6 +102,13 @@ class SqliteJournal[S, E]:
         """The error from the last commit, or empty if it succeeded."""
         self.damage = ""
         """Describes damage until the operator deletes the quarantined copy; otherwise empty."""
+        self._completeness = CompletenessFile(path)
+        self._is_recovered = False
+        self._epoch: int | None = None
+        self.was_complete = True
+        self.synced_connection = ""
+        self.current_connection = ""
+        """The last broker connection that has received this run's whole state, if any."""
         self.former_epoch = 0
         self.known: Mapping[str, Revision] = {}
         """The revision of each topic that the broker acknowledged before this process started."""
@@ -116,6 +124,9 @@ class SqliteJournal[S, E]:
         await self._in_thread(self._store.open)
         await self._decode("history", await self._in_thread(self._store.history), _check_history)
         self.damage = await self._in_thread(self._store.describe_damage)
+        await self._in_thread(self._completeness.open)
+        self.was_complete = self._is_recovered = self._completeness.is_complete
+        self.synced_connection = self._completeness.connection
         self.former_epoch = await self._in_thread(self._store.epoch)
         self.known = await self._in_thread(self._store.revisions)
         # Start the checkpoint thread now, because the host may run out of PIDs later.
@@ -189,9 +200,14 @@ class SqliteJournal[S, E]:
         """
         self._pending.revisions.update(revisions)
         if epoch is not None:
-            self._pending.epoch = epoch
+            self._pending.epoch = self._epoch = epoch
         if self._pending:
             self._start_writer()
+
+    def mark_recovered(self) -> None:
+        if not self._is_recovered:
+            self._is_recovered = True
+            self.note({}, self._epoch)  # The next successful write renames the file.
 
     def hold(self, topic: str, message: OwnedMessage | None) -> None:
         text = None if message is None else msgspec.json.encode(without_revision(message))
@@ -227,6 +243,9 @@ class SqliteJournal[S, E]:
                 await self._in_thread(partial(self._write_batch, batch))
             except WRITE_ERRORS as error:
                 self._pending = batch.merge(self._pending)
+                if self._pending.rows or self._pending.records:
+                    mark = partial(self._completeness.mark_incomplete, self.current_connection)
+                    await self._in_thread(mark)
                 self._report_failure(
                     await self._in_thread(partial(self._store.explain_failure, error))
                 )
@@ -240,6 +259,8 @@ class SqliteJournal[S, E]:
                 self.problem = ""
                 self._behind_since = started
                 self._needs_checkpoint = True
+                if self._is_recovered and not (self._pending or self._completeness.is_complete):
+                    await self._in_thread(self._completeness.mark_complete)
         self._behind_since = None
 
     def _write_batch(self, batch: _Batch[S, E]) -> None:

@@ -10,7 +10,6 @@ from evictd.core.effects import Emit, Tick
 from evictd.core.time import Now
 from evictd.infra.journal.interface import Row
 from evictd.infra.worker.context import WorkerContext
-from evictd.infra.worker.inbox import BATCH_KEYS_MAX
 from evictd.infra.worker.publisher import IS_REPLAYING
 
 type Step[S, G, E] = Callable[[str, S, G | Tick, Now], tuple[S, Sequence[E]]]
@@ -25,6 +24,7 @@ async def run_steps[S, G, E](
     states: dict[str, S] | None = None,
     *,
     needs_commit: Callable[[Row[S, E]], bool] = lambda _row: True,
+    saved_rows: Sequence[Row[S, E]] | None = None,
 ) -> None:
     """Apply `step` to each input, save the new state and perform the effects.
 
@@ -34,9 +34,10 @@ async def run_steps[S, G, E](
     Each key (a node, a target UID or an Eviction) has its own state, which begins as `start` and is
     dropped when it equals `start` again. Pass `states` to read the current states from outside the
     loop. `needs_commit` may exempt steps that have no visible effect and recur after a restart.
+    `saved_rows` replaces the journal's rows, for a worker that first checks them.
     """
     states = {} if states is None else states
-    for row in await context.journal.rows():
+    for row in await context.journal.rows() if saved_rows is None else saved_rows:
         if row.state is not None:
             states[row.key] = row.state
         for effect in row.effects:  # A crash may have prevented these from running.
@@ -54,9 +55,6 @@ async def run_steps[S, G, E](
         for key, effects in effects_by_key.items():
             for effect in effects:
                 await perform(key, effect)
-
-        if context.inbox.gathers_bursts and len(states) > BATCH_KEYS_MAX:
-            await context.inbox.gather()
 
 
 def _apply_batch[S, G, E](

@@ -8,11 +8,16 @@ from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.infra.bus import Delivery, RetainedSnapshot
 from evictd.infra.bus.presence import read_status
 from evictd.infra.bus.retained_loss_detection import Revision
+from evictd.infra.ignored_message_events import Notices
 from evictd_schemas import WorkerStatus, topics
 from evictd_schemas.topics import ALL, WORKER, Role
 
 NODES_MAX = 100
-"""Number of nodes one worker can serve. Messages for further nodes are dropped and counted."""
+"""Number of nodes one worker can serve. Messages for further nodes are dropped, with a notice."""
+LIMIT_REACHED = (
+    f"evictd already serves {NODES_MAX} nodes; to make room for this one, clear the retained"
+    " observation of a node that you no longer need"
+)
 TRACKED_NODES_MAX = 10_000
 """Number of remote nodes whose workers are tracked. Further nodes count as having no workers."""
 
@@ -21,25 +26,33 @@ class ServedNodes:
     """Limits a worker to the configured nodes, up to `NODES_MAX`.
 
     `active` is a live view of the nodes for which the worker has state. The local node is exempt
-    from the limit.
+    from the limit. `notices` tells the sender of a message for a further node.
     """
 
     def __init__(
-        self, local_node: str, rules: Callable[[str], Rules | None], active: Collection[str]
+        self,
+        local_node: str,
+        rules: Callable[[str], Rules | None],
+        active: Collection[str],
+        notices: Notices | None = None,
     ) -> None:
         self._local_node = local_node
         self._rules = rules
         self._active = active
+        self._notices = notices
         self.refused = 0
         """Number of messages dropped because the worker already serves `NODES_MAX` nodes."""
 
-    def accepts(self, node: str) -> bool:
-        """Return whether the worker should process a message for this node."""
+    def accepts(self, node: str, topic: str) -> bool:
+        """Return whether the worker should process a message on one of this node's topics."""
         if self._rules(node) is None:
             return False
         if node == self._local_node or node in self._active or len(self._active) < NODES_MAX:
             return True
+
         self.refused += 1
+        if self._notices is not None:
+            self._notices.publish(topic, "UnservedNode", LIMIT_REACHED)
         return False
 
 

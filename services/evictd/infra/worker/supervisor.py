@@ -47,7 +47,7 @@ from evictd.infra.worker.health import (
 )
 from evictd.infra.worker.inbox import Inbox
 from evictd.infra.worker.node_ownership import NodeOwnership
-from evictd_schemas import GatewayStatus, topics
+from evictd_schemas import GatewayStatus, OperatorCommand, topics
 from evictd_schemas.events import WorkerFault
 from evictd_schemas.topics import ALL, ParsedTopic, Role
 
@@ -58,8 +58,6 @@ Together with disconnecting from the broker and the last journal commit, this mu
 """
 
 EVICTION_ROLES = frozenset((Role.EVALUATOR, Role.EVICTOR, Role.CONTROLLER, Role.RESPONDER))
-PER_TARGET_ROLES = (Role.CONTROLLER, Role.RESPONDER)
-"""The workers whose inbox has a key for each target, and marks the urgent ones."""
 BREACH_PAUSE_SECONDS = 0.05
 """How long copies for the broker wait after a breach, if one process has all `EVICTION_ROLES`.
 
@@ -103,6 +101,15 @@ class GatewayReporter(Protocol):
 
     def get_gateway_status(self) -> GatewayStatus:
         """Return the current state without blocking."""
+        ...
+
+
+@runtime_checkable
+class FileHoldsListener(Protocol):
+    """A worker that obeys the hold file, which the responder reads."""
+
+    def observe_file_holds(self, holds: tuple[OperatorCommand, ...]) -> None:
+        """Take note of the file's holds without blocking."""
         ...
 
 
@@ -239,10 +246,7 @@ class _Supervisor:
             if self._served
             else Router()
         )
-        self._inboxes = {
-            spec.role.value: Inbox[Any](clock, gathers_bursts=spec.role in PER_TARGET_ROLES)
-            for spec in specs
-        }
+        self._inboxes = {spec.role.value: Inbox[Any](clock) for spec in specs}
         self._liveness = Liveness(process.runtime_directory, self._inboxes, clock)
         self._notifier = SystemdNotifier()
         self._presence = Presence(self._build_identity(), self._epoch)
@@ -288,6 +292,7 @@ class _Supervisor:
                     if stopping is None:
                         background.start_soon(requests.watch_signal)
                 if self._link is not None:
+                    self._link.on_synced = self._save_connection
                     background.start_soon(self._link.run)
                     background.start_soon(self._monitor_topics)
                     background.start_soon(self._monitor_retain_flags)
@@ -393,6 +398,10 @@ class _Supervisor:
             presence.gateway,
             presence.workloads,
         ) = status
+        evictor = self._workers.get(Role.EVICTOR)
+        if isinstance(evictor, FileHoldsListener) and presence.file_holds is not None:
+            evictor.observe_file_holds(presence.file_holds)
+
         presence.message_time = (presence.message_time or self._clock.now().utc) if faults else None
         self._notifier.notify(STATUS=presence.message or "healthy")
         if self._link is not None:
@@ -513,6 +522,10 @@ class _Supervisor:
     def _save_epoch(self) -> None:
         for journal in self._journals.values():
             journal.note({}, self._epoch.epoch)
+
+    def _save_connection(self, name: str) -> None:
+        for journal in self._journals.values():
+            journal.current_connection = name
 
     def _save_revisions(self) -> None:
         """Save the revisions that the broker acknowledged, to detect loss after a restart."""

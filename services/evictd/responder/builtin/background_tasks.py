@@ -26,7 +26,7 @@ from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.address_monitor import AddressMonitor
 from evictd.responder.builtin.disk_reclaim import ReclaimExecutor
-from evictd.responder.builtin.hold_file import WHOLE_NODE, HoldFile
+from evictd.responder.builtin.hold_file import WHOLE_NODE, Holds
 from evictd.responder.builtin.outage_monitor import OutageMonitor
 from evictd.responder.builtin.policy import orders
 from evictd.responder.builtin.policy.disruption_budgets import is_for_node_pressure
@@ -86,7 +86,7 @@ class OrderTasks:
         publisher: Publisher,
         reattacher: NetworkReattacher,
         reclaimer: ReclaimExecutor,
-        hold_file: HoldFile,
+        holds: Holds,
         *,
         addresses: AddressMonitor,
         outages: OutageMonitor,
@@ -97,7 +97,7 @@ class OrderTasks:
         self.restorer = RestoreExecutor(
             context, publisher, reattacher, self.moment, addresses=addresses, outages=outages
         )
-        self._hold_file = hold_file
+        self._holds = holds
         self._scopes: dict[str, tuple[str, anyio.CancelScope]] = {}
         self.boot_id: str | None = None
 
@@ -166,10 +166,8 @@ class OrderTasks:
         so it is blocked only by a node-wide pause that also covers hard evictions.
         """
         if order.kind == OrderKind.RESTORE and order.target is not None:
-            return await self._hold_file.hold_reason(
-                self.restorer.identify(order.target), hard=False
-            )
-        return await self._hold_file.hold_reason(WHOLE_NODE, hard=True)
+            return await self._holds.hold_reason(self.restorer.identify(order.target), hard=False)
+        return await self._holds.hold_reason(WHOLE_NODE, hard=True)
 
     def moment(self) -> Moment:
         """Return the current time, with boot ID and uptime if an Observation supplied a boot ID."""
@@ -192,7 +190,7 @@ class RuntimeTasks:
         self,
         context: WorkerContext[StopState, ResponderInput, ResponderEffect],
         reattacher: NetworkReattacher,
-        hold_file: HoldFile,
+        holds: Holds,
         states: Mapping[str, StopState],
         restorer: RestoreExecutor,
     ) -> None:
@@ -200,7 +198,7 @@ class RuntimeTasks:
         self._context = context
         self._executor = reattacher.executor
         self._reattacher = reattacher
-        self._hold_file = hold_file
+        self._holds = holds
         self._states = states
         self.statistics: Mapping[str, PodStatistics] = {}
         """The latest statistics of each workload, by UID."""
@@ -364,7 +362,7 @@ class RuntimeTasks:
         state = self._states.get(key)
         eviction = None if state is None else state.eviction
         workload = found or (state and state.pod) or qualified_name(target)
-        return await self._hold_file.hold_reason(workload, hard=is_hard(eviction))
+        return await self._holds.hold_reason(workload, hard=is_hard(eviction))
 
     def _check_mode(self) -> str | None:
         """Return why the node's current mode forbids stops and starts, or None."""

@@ -1,8 +1,13 @@
-"""Read the hold file, which lets an operator pause evictions even when the broker is down."""
+"""Decide whether a hold pauses a stop, start or cleanup, wherever the operator has set it.
+
+The hold file works even when the broker is down. `bus_holds` follows all other holds.
+"""
 
 import asyncio
 import itertools
 from collections.abc import Sequence
+from datetime import datetime
+from functools import partial
 from pathlib import Path
 
 import anyio
@@ -21,6 +26,7 @@ from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking, seconds_until_tick
 from evictd.infra.files import modification_time
 from evictd.infra.scheduling import SharedRead
+from evictd.responder.builtin.bus_holds import BusHolds, StoredHolds
 from evictd_schemas import OperatorCommand, Pod
 
 HOLD_FILE_NAME = "hold"
@@ -41,13 +47,20 @@ WHOLE_NODE = ""
 log = structlog.get_logger(__name__)
 
 
-class HoldFile:
-    """The file in which an operator pauses evictions, reread before each stop or restore.
+class Holds:
+    """The holds on the bus, and those of a file that is reread before each stop or restore.
 
-    A `path` of None disables it.
+    A `path` of None disables the file.
     """
 
-    def __init__(self, path: Path | None, run_blocking: RunBlocking, clock: Clock) -> None:
+    def __init__(
+        self,
+        path: Path | None,
+        run_blocking: RunBlocking,
+        clock: Clock,
+        on_bus: BusHolds | None = None,
+    ) -> None:
+        self._on_bus = on_bus or BusHolds()
         self._path = path
         self._run_blocking = run_blocking
         self._clock = clock
@@ -67,7 +80,7 @@ class HoldFile:
             await anyio.sleep(seconds_until_tick(WATCH_SECONDS))
 
     def list_holds(self) -> tuple[OperatorCommand, ...] | None:
-        """Return the unexpired holds of the last successful read, or None before the first."""
+        """Return the file's unexpired holds as last read, or None before the first."""
         if self._holds is None:
             return None
         now = self._clock.now().utc
@@ -78,8 +91,9 @@ class HoldFile:
         )[:REPORTED_HOLDS_MAX]
 
     def find_known_hold(self, workload: Pod | str, *, hard: bool) -> OperatorCommand | None:
-        """Return the hold on a workload as of the last successful read."""
-        return find_hold(self._holds or (), workload, hard=hard, utc=self._clock.now().utc)
+        """Return the hold on a workload, without reading the file again."""
+        holds = itertools.chain(self._holds or (), self._on_bus)
+        return find_hold(holds, workload, hard=hard, utc=self._clock.now().utc)
 
     async def hold_reason(self, workload: Pod | str, *, hard: bool) -> str | None:
         """Reread the file, and return why evictions of a workload are paused, or else None.
@@ -88,13 +102,14 @@ class HoldFile:
         that is unreadable, or has never been read, may contain a hold, so soft evictions wait. Hard
         evictions always follow the last successful read: a failing disk must not disable them.
         """
-        if self._path is None:
-            return None
-        problem = await self._refresh()
+        problem = None if self._path is None else await self._refresh()
         if problem is not None and not hard:
             return f"postponed until the hold file {self._path} can be read: {problem}"
         hold = self.find_known_hold(workload, hard=hard)
-        return None if hold is None else f"held {format_hold_expiry(hold)} by the file {self._path}"
+        if hold is None:
+            return None
+        source = f"the file {self._path}" if hold in (self._holds or ()) else "an operator"
+        return f"held {format_hold_expiry(hold)} by {source}"
 
     async def _reload_in_time(self) -> str | None:
         """Reload the holds and return any problem. A hung read is not repeated or awaited again."""
@@ -109,17 +124,24 @@ class HoldFile:
 
     async def _reload(self) -> str | None:
         """Read the file and return any error. A read that a later one has overtaken is dropped."""
-        number, holds, problem = next(self._read_numbers), None, None
+        number = next(self._read_numbers)
+        holds, stored, problem = self._holds, self._on_bus.stored, None
         try:
-            holds = await self._run_blocking(self._read)
+            holds, stored = await self._run_blocking(
+                partial(self._read_both, self._clock.now().utc)
+            )
         except OSError as error:
             problem = error.strerror or str(error)
         except HostError as error:
             problem = str(error)
         if number > self._applied_number:
             self._applied_number, self._problem = number, problem
-            self._holds = self._holds if holds is None else holds
+            if problem is None:
+                self._holds, self._on_bus.stored = holds, stored
         return problem
+
+    def _read_both(self, now: datetime) -> tuple[Sequence[OperatorCommand], StoredHolds]:
+        return self._read(), self._on_bus.read_stored(now)
 
     def _read(self) -> Sequence[OperatorCommand]:
         """Parse the holds in the hold file; a missing file contains none.

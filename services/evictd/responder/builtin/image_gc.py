@@ -22,7 +22,7 @@ from evictd.core.text.reclaim_descriptions import describe_dry_run, describe_fre
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.disk_reclaim import Disks, FreeSpace, ReclaimExecutor
-from evictd.responder.builtin.hold_file import WHOLE_NODE, HoldFile
+from evictd.responder.builtin.hold_file import WHOLE_NODE, Holds
 from evictd_schemas import Order, StepOutcome
 from evictd_schemas.topics import Role
 
@@ -45,13 +45,13 @@ class ImageGarbageCollector:
         publisher: Publisher,
         reclaimer: ReclaimExecutor,
         disks: Disks,
-        hold_file: HoldFile,
+        holds: Holds,
     ) -> None:
         self._context = context
         self._publisher = publisher
         self._reclaimer = reclaimer
         self._disks = disks
-        self._hold_file = hold_file
+        self._holds = holds
         self._reported: list[tuple[str | None, set[str]]] | None = None
         """The last errors and reasons for keeping images, which are not reported again."""
         self._reloaded = asyncio.Event()
@@ -86,7 +86,7 @@ class ImageGarbageCollector:
             has_risen = usage_percent(free.bytes, free.capacity) > tried_percent
             if not (has_risen or anyio.current_time() >= retry_at):
                 continue
-            if await self._hold_file.hold_reason(WHOLE_NODE, hard=True) is not None:
+            if await self._holds.hold_reason(WHOLE_NODE, hard=True) is not None:
                 continue
             after = await self._collect(signal, policy, rules.mode, free)
             is_still_due = policy.is_due(after.bytes, after.capacity)

@@ -16,7 +16,12 @@ from evictd.core.workloads.classification import CONTAINER_RUNTIMES
 from evictd.core.workloads.identity import identify_stopped, index_by_name
 from evictd.core.workloads.label_hashes import hash_labels
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.restore_waits import Surroundings, find_wait, is_superseded
+from evictd.core.workloads.restore_waits import (
+    Surroundings,
+    SurroundingsQuery,
+    find_wait,
+    is_superseded,
+)
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.address_monitor import AddressMonitor
@@ -161,13 +166,13 @@ class RestoreExecutor:
     async def check_wanted(self, record: Stopped) -> RestoreWait | None:
         """Return why a start must wait, or None. Call it just before every automatic start."""
         return find_wait(
-            record, await self._executor.read_surroundings(record, self._list_evicted())
+            record, await self._executor.read_surroundings(record, self._start_query())
         )
 
-    def _list_evicted(self) -> set[str]:
-        """Return the runtime IDs of the workloads that evictd has stopped."""
+    def _start_query(self) -> SurroundingsQuery:
         records = self._publisher.published.values()
-        return {record.runtime_id for record in records if isinstance(record, Stopped)}
+        evicted = (record.runtime_id for record in records if isinstance(record, Stopped))
+        return SurroundingsQuery(frozenset(evicted))
 
     def _record_wait(self, topic: str, record: Stopped, wait: RestoreWait | None) -> Stopped:
         """Return the record with this wait, and publish it if that is a change."""
@@ -207,14 +212,14 @@ class RestoreExecutor:
         """Clear the `Stopped` records of removed workloads, and update the waits of the others."""
         self._checking = True
         try:
-            evicted = self._list_evicted()
+            query = self._start_query()
             for topic, target, record in self._records():
                 exists = await self._executor.exists(target, record.runtime_id)
                 missed = self._missed.get(topic, 0) + 1 if exists is False else 0
                 self._missed[topic] = missed
                 surroundings = Surroundings()
                 if exists:
-                    surroundings = await self._executor.read_surroundings(record, evicted)
+                    surroundings = await self._executor.read_surroundings(record, query)
                 if self._publisher.published.get(topic) != record:
                     continue
                 if exists:

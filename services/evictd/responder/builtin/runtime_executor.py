@@ -8,7 +8,7 @@ one. `NetworkReattacher` queues a restart for each under its own inbox key. The 
 before the container is stopped, and continues even if the caller stops waiting.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -23,7 +23,7 @@ from evictd.core.workloads.identity import refers_to
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import ExitKind, ExitStatus
 from evictd.core.workloads.pods import pod_reference
-from evictd.core.workloads.restore_waits import Surroundings
+from evictd.core.workloads.restore_waits import Surroundings, SurroundingsQuery
 from evictd.infra.instance_map import InstanceMap
 from evictd.infra.scheduling import SharedRead, Throttle
 from evictd.infra.worker.context import WorkerContext
@@ -235,12 +235,12 @@ class RuntimeExecutor:
                     return ExitStatus(kind=ExitKind.FAILED if exists else ExitKind.REMOVED)
         return None
 
-    async def read_surroundings(self, record: Stopped, evicted: Collection[str]) -> Surroundings:
+    async def read_surroundings(self, record: Stopped, query: SurroundingsQuery) -> Surroundings:
         """Describe a stopped workload's neighbors. The result is empty if no runtime can."""
         for runtime in self._runtimes:
             if isinstance(runtime, SurroundingsReporter):
                 with suppress(EvictdError), anyio.move_on_after(SURROUNDINGS_SECONDS):
-                    if surroundings := await runtime.read_surroundings(record, evicted):
+                    if surroundings := await runtime.read_surroundings(record, query):
                         return surroundings
         return Surroundings()
 

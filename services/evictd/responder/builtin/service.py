@@ -6,6 +6,7 @@ The worker serves only the local node.
 """
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -16,6 +17,7 @@ from anyio.abc import TaskGroup
 from evictd.core import structs
 from evictd.core.effects import Assigned, OwnedMessage, Publish, Stop, Tick
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd.core.protocol.holds import command_problems
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.time import Now
 from evictd.core.validation import fields
@@ -32,8 +34,9 @@ from evictd.infra.worker.loop import run_steps
 from evictd.infra.worker.publisher import Publisher
 from evictd.responder.builtin.address_monitor import AddressMonitor
 from evictd.responder.builtin.background_tasks import OrderTasks, RuntimeTasks, urgency_of
+from evictd.responder.builtin.bus_holds import BusHolds, StoredHolds
 from evictd.responder.builtin.disk_reclaim import Disks, ReclaimExecutor
-from evictd.responder.builtin.hold_file import HoldFile
+from evictd.responder.builtin.hold_file import Holds
 from evictd.responder.builtin.image_gc import ImageGarbageCollector
 from evictd.responder.builtin.outage_monitor import OutageMonitor
 from evictd.responder.builtin.policy import outages
@@ -143,7 +146,9 @@ class UnavailableWorkloads:
 
 
 def validate_message(parsed_topic: ParsedTopic[Any], message: Any) -> Sequence[Problem]:
-    """Return the validation errors of an Eviction or Order; empty if it is valid."""
+    """Return the validation errors of an Eviction, Order or command; empty if it is valid."""
+    if isinstance(message, OperatorCommand):
+        return tuple(command_problems(parsed_topic.participant, message))
     if isinstance(message, Eviction) and parsed_topic.kind is topics.EVICTION:
         return _eviction_problems(parsed_topic, message)
     if isinstance(message, Order) and parsed_topic.kind is topics.ORDER and not message.uid:
@@ -199,6 +204,7 @@ class DefaultResponder:
         *,
         addresses_file: Path | None = None,
         restarts_file: Path | None = None,
+        read_stored_holds: Callable[[datetime], StoredHolds] = lambda _now: {},
     ) -> None:
         self._context = context
         self.publisher = Publisher(
@@ -212,7 +218,8 @@ class DefaultResponder:
         self.executor = self._process_stops.executor
         self.states: dict[str, StopState] = {}
         """The current state of each inbox key."""
-        self._hold_file = HoldFile(hold_file, context.run_blocking, context.clock)
+        self._bus_holds = BusHolds(read_stored_holds)
+        self._holds = Holds(hold_file, context.run_blocking, context.clock, self._bus_holds)
         self.reattacher = NetworkReattacher(context, self.executor)
         self.unavailable = UnavailableWorkloads(self.publisher.published)
         self._disks = disks = disks or Disks(None)
@@ -220,7 +227,7 @@ class DefaultResponder:
             runtimes, disks, self.unavailable.runtime_ids, self.unavailable.list_stopped_for_disk
         )
         self._image_gc = ImageGarbageCollector(
-            context, self.publisher, self.reclaimer, disks, self._hold_file
+            context, self.publisher, self.reclaimer, disks, self._holds
         )
         self._addresses = AddressMonitor(context, self.publisher, runtimes, addresses_file)
         self._outages = OutageMonitor(context, self.publisher, self.executor, restarts_file)
@@ -229,14 +236,14 @@ class DefaultResponder:
             self.publisher,
             self.reattacher,
             self.reclaimer,
-            self._hold_file,
+            self._holds,
             addresses=self._addresses,
             outages=self._outages,
         )
         self.runtime_tasks = RuntimeTasks(
-            context, self.reattacher, self._hold_file, self.states, self.order_tasks.restorer
+            context, self.reattacher, self._holds, self.states, self.order_tasks.restorer
         )
-        self._steering = Steering(context, self.publisher, self._hold_file, scores_file)
+        self._steering = Steering(context, self.publisher, self._holds, scores_file)
         self.refused = 0
         """Number of Evictions ignored because `EVICTIONS_MAX` was reached."""
         self._assigned: set[str] = set()
@@ -256,6 +263,7 @@ class DefaultResponder:
             topics.ORDER.everywhere(node),
             topics.OBSERVATION.everywhere(node),
             topics.DECISION.at(node),
+            topics.OPERATOR_COMMAND.everywhere(node),
             topics.REPORT.everywhere(node, **topics.levels(DEFAULT_RESPONDER)),
             topics.ORDER_STATUS.everywhere(node),
             topics.STOPPED.everywhere(node),
@@ -266,7 +274,7 @@ class DefaultResponder:
 
     def list_file_holds(self) -> tuple[OperatorCommand, ...] | None:
         """Return the holds in the hold file, for the worker status."""
-        return self._hold_file.list_holds()
+        return self._holds.list_holds()
 
     def list_unready_restarts(self) -> tuple[UnreadyRestart, ...]:
         """Return the restarted workloads that are not ready, for the worker status."""
@@ -298,7 +306,7 @@ class DefaultResponder:
             self._tasks = tasks
             tasks.start_soon(self.reclaimer.track_usage)
             tasks.start_soon(self._image_gc.run)
-            tasks.start_soon(self._hold_file.watch)
+            tasks.start_soon(self._holds.watch)
             tasks.start_soon(self._steering.run)
             tasks.start_soon(self._addresses.run)
             tasks.start_soon(self._outages.run)
@@ -319,7 +327,7 @@ class DefaultResponder:
                 tasks.cancel_scope.cancel()
 
     def _republish_records(self, records: Mapping[str, OwnedMessage]) -> None:
-        """Republish the retained messages saved on disk, in case the broker lost them.
+        """Republish the `Stopped` records saved on disk, in case the broker lost them.
 
         Their topics are rebuilt with the current node name, which may have changed.
         """
@@ -350,6 +358,8 @@ class DefaultResponder:
             self._observe(decoded)
         elif kind is topics.ORDER:
             self._receive_order(decoded)
+        elif kind is topics.OPERATOR_COMMAND:
+            self._bus_holds.receive(delivery.topic, decoded)
         elif kind is topics.DECISION:
             if not decoded.listed:  # a retained one may be from before a crash
                 self._steering.follow(decoded.message)
@@ -365,6 +375,8 @@ class DefaultResponder:
         Only then is it known which of them already finished. A known Eviction that the broker did
         not send counts as deleted, unless the broker may have lost its retained messages.
         """
+        self._context.journal.mark_recovered()
+        self._bus_holds.record_snapshot(listing.unconfirmed)
         self.unavailable.synced = True
         for name, order in self._retained_orders.items():
             self._submit_order(name, order)

@@ -30,7 +30,7 @@ from evictd.infra.kernel_values import read_boot_id
 from evictd.infra.state_file import StateFile
 from evictd.infra.worker.context import WorkerContext
 from evictd.infra.worker.publisher import Publisher
-from evictd.responder.builtin.hold_file import HoldFile
+from evictd.responder.builtin.hold_file import Holds
 from evictd.runtimes.oom_scores import RaisedScore, plan_scores, raise_scores, restore_scores
 from evictd.runtimes.processes import OWN_PROC
 from evictd_schemas import Cause, Decision, Observation, Pod, PodReference
@@ -66,13 +66,13 @@ class Steering:
         self,
         context: WorkerContext[Any, Any, Any],
         publisher: Publisher,
-        hold_file: HoldFile,
+        holds: Holds,
         path: Path | None,
         proc: Path = OWN_PROC,
     ) -> None:
         self._context = context
         self._publisher = publisher
-        self._hold_file = hold_file
+        self._holds = holds
         self._is_enabled = path is not None
         self._file = StateFile(path, context.run_blocking)
         self._proc = proc
@@ -144,7 +144,7 @@ class Steering:
             (pod, cause)
             for target, cause in tuple(self._causes.items())
             if (pod := pods.get(target.uid)) is not None and not forbids_steering(pod)
-            if not self._hold_file.find_known_hold(pod, hard=is_host_process(pod))
+            if not self._holds.find_known_hold(pod, hard=is_host_process(pod))
         ]
 
     @property

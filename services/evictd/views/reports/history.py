@@ -30,6 +30,7 @@ from evictd.eviction_requests.state import TargetState
 from evictd.infra.files import find_quarantined
 from evictd.infra.journal.store import read_events as read_journal_events
 from evictd.infra.journal.store import read_history, read_states
+from evictd.infra.storage import locate_worker_state
 from evictd.views.reports.eviction_counts import classify_eviction
 from evictd.views.reports.restart_outcomes import (
     PastStop,
@@ -102,12 +103,8 @@ def find_node_journal(configuration: Configuration, node: str | None) -> Path:
 
 
 def find_journal(state_directory: Path, role: Role) -> Path:
-    """Return the path of a worker's journal, which may not exist.
-
-    Under Compose each worker has its own volume, mounted at `$EVICTD_WORKER_STATE/ROLE`.
-    """
-    volumes = os.environ.get("EVICTD_WORKER_STATE")
-    return (Path(volumes, role) if volumes else state_directory) / f"{role}.journal"
+    """Return the path of a worker's journal, which may not exist."""
+    return locate_worker_state(state_directory, role) / f"{role}.journal"
 
 
 def is_readable(journal: Path) -> bool:

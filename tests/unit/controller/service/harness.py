@@ -56,6 +56,9 @@ class CrashingJournal:
     def __init__(self, inner: MemoryJournal[TargetState, Any], injector: CrashInjector) -> None:
         self._inner = inner
         self._injector = injector
+        self.was_complete = inner.was_complete
+        self.synced_connection = inner.synced_connection
+        self.mark_recovered = inner.mark_recovered
 
     async def rows(self) -> Sequence[Row[TargetState, Any]]:
         return await self._inner.rows()
@@ -87,6 +90,9 @@ class CrashingBus:
 
     def relay(self, topic: str, payload: bytes, *, retain: bool) -> None:
         self._inner.relay(topic, payload, retain=retain)
+
+    def expect(self, topic: str) -> None:
+        self._inner.expect(topic)
 
     def attach(self, listener: Listener) -> None:
         self._inner.attach(listener)

@@ -1,9 +1,13 @@
 """Limits on the size of outside input and on the rate of rejections."""
 
+from unittest.mock import Mock
+
 import pytest
 from tests.unit.controller.service.harness import DEFAULT, ControllerHarness, request_topic
 
-from evictd.controller import message_routing, service
+from evictd.controller import message_routing
+from evictd.eviction_requests import reconcile
+from evictd.infra.worker import node_ownership
 from evictd.infra.worker.decoder import REJECTIONS_BURST
 
 pytestmark = pytest.mark.looptime
@@ -15,7 +19,6 @@ LARGE = {"message": "x" * 10_000}
 def small_budgets(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(message_routing, "REQUEST_BYTES_MAX", 25_000)
     monkeypatch.setattr(message_routing, "REGISTRATION_BYTES_MAX", 700)
-    monkeypatch.setattr(service, "BUFFER_BYTES_MAX", 45_000)
 
 
 async def test_budget_refuses_growth_until_a_request_is_deleted(harness: ControllerHarness) -> None:
@@ -35,11 +38,11 @@ async def test_budget_applies_to_retained_requests(harness: ControllerHarness) -
     for name in "abcde":
         await harness.request(name, reason=LARGE)
     await harness.begin()
-    accepted = [name for name in "abcde" if harness.status(name)]
+    accepted = [name for name in "abcde" if harness.status(name).generation]
     assert len(accepted) == 2
     await harness.kill()
     await harness.start()
-    assert [name for name in "abcde" if harness.status(name)] == accepted
+    assert [name for name in "abcde" if harness.status(name).generation] == accepted
 
 
 async def test_registrations_have_a_budget(harness: ControllerHarness) -> None:
@@ -72,3 +75,23 @@ async def test_deleting_requests_does_not_evade_the_budget(
     await harness.advance(61)
     await harness.request("b")
     assert harness.status("b") is not None
+
+
+async def test_message_for_a_node_beyond_the_limit_is_answered(harness, monkeypatch):
+    monkeypatch.setattr(node_ownership, "NODES_MAX", 1)
+    await harness.begin()
+    await harness.publish(request_topic("move", "acme.io/mover").replace("edge", "other"), {})
+
+    notice = harness.event("MessageIgnored")["data"]
+    assert (notice["cause"], notice["topic"].split("/")[2]) == ("UnservedNode", "other")
+
+
+async def test_withdrawal_syncs_only_its_own_request(harness, monkeypatch):
+    await harness.begin()
+    for number in range(20):
+        await harness.request(f"move-{number}")
+    monkeypatch.setattr(reconcile, "sync_request", sync := Mock(wraps=reconcile.sync_request))
+
+    await harness.request("move-7", intent="Withdrawn")
+
+    assert sync.call_count == 1

@@ -90,7 +90,7 @@ async def test_canceled_eviction_is_kept_for_an_undo_while_its_target_runs(node,
     assert node.eviction() is None
 
 
-@pytest.mark.parametrize("field", ["Restart", "restarts", "restart_after", "resart"])
+@pytest.mark.parametrize("field", ["Restart", "restarts", "resart"])
 async def test_misspelled_restart_stops_nothing(node, field):
     await begin(node)
     await node.request(**{field: True})

@@ -16,7 +16,7 @@ from tests.unit.controller.service.harness import (
 )
 
 from evictd.core.protocol.constants import SUCCESS_KEPT_SECONDS
-from evictd.infra.worker.inbox import BATCH_KEYS_MAX
+from evictd.infra.worker.inbox import BATCH_INPUTS_MAX
 
 pytestmark = pytest.mark.looptime
 
@@ -273,7 +273,7 @@ async def test_hard_request_from_unauthorized_requester_is_rejected(
 ) -> None:
     await harness.begin()
     await harness.request(type="Hard")
-    assert harness.status() is None
+    assert harness.request_result() == ("True", "EvictionInvalid")
     problem = harness.event("MessageRejected")["data"]
     assert problem["field"] == "spec.type"
 
@@ -385,7 +385,7 @@ async def test_pressure_request_is_served_before_earlier_requests(
     harness: ControllerHarness,
 ) -> None:
     await harness.begin()
-    for number in range(3 * BATCH_KEYS_MAX):
+    for number in range(3 * BATCH_INPUTS_MAX):
         requester = "acme.io/mover"
         target = {"pod": {"name": f"p{number}", "uid": OTHER}}
         body = {"target": target, "requester": requester, "intent": "Eviction"}
@@ -396,7 +396,7 @@ async def test_pressure_request_is_served_before_earlier_requests(
         item["data"]["requester"] for item in harness.recorder.events if "requester" in item["data"]
     ]
     assert requesters[0] == "evictd.io/node-pressure"
-    assert len(requesters) == 3 * BATCH_KEYS_MAX + 1
+    assert len(requesters) == 3 * BATCH_INPUTS_MAX + 1
 
 
 async def test_queue_priority_survives_restart_and_ends_with_pressure_request(

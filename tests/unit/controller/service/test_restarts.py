@@ -269,55 +269,139 @@ async def test_request_missing_from_authoritative_snapshot_is_withdrawn(
     assert harness.eviction_result() == ("True", "CanceledDueToNoRequesters")
 
 
-async def test_broker_data_loss_withdraws_no_request(harness: ControllerHarness) -> None:
-    await harness.begin()
-    await harness.request()
+async def restart_without_snapshot(harness, *, loses_data=False):
+    """Restart the controller on a broker that does not answer until the test lets it."""
     await harness.kill()
-    harness.router = Router()
-    harness.router.attach(harness.recorder)
+    if loses_data:
+        harness.router = Router()
+        harness.router.attach(harness.recorder)
     harness.router.attach_link(SilentBroker())
     await harness.start()
-    assert harness.states() == {DEFAULT: "Active"}, "the Eviction is republished immediately"
-    harness.router.listing(RetainedSnapshot(authoritative=False))
+
+
+async def finish_snapshot(harness, **fields):
+    harness.router.listing(RetainedSnapshot(**{"authoritative": False} | fields))
+    await harness.settle()
+
+
+async def test_complete_journal_restores_what_the_broker_has_lost(harness):
+    await harness.begin()
+    await harness.request()
+    eviction, status = harness.eviction(), harness.status()
+
+    await restart_without_snapshot(harness, loses_data=True)
+    await finish_snapshot(harness)
+
+    assert request_topic("move", "acme.io/mover") in harness.router.retained
+    assert (harness.eviction().metadata, harness.status().uid) == (eviction.metadata, status.uid)
+    assert harness.states() == {DEFAULT: "Active"}
+
+
+async def test_request_fails_if_the_journal_and_the_broker_have_both_lost_data(harness):
+    await harness.begin()
+    await harness.request()
+    harness.journal.was_complete = False
+
+    await restart_without_snapshot(harness, loses_data=True)
+    await finish_snapshot(harness)
+    assert harness.request_result() == ("True", "Unconfirmed")
+    assert harness.states() == {DEFAULT: "Canceled"}
+
+    harness.journal.was_complete = True
+    await restart_without_snapshot(harness)
+    await finish_snapshot(harness, authoritative=True)
+    assert harness.request_result() == ("True", "Unconfirmed")
+
+    await harness.request()
+    assert harness.states("pod-2-web") == {DEFAULT: "Active"}
+
+
+async def test_incomplete_journal_yields_to_a_broker_that_saw_the_run_end(harness):
+    await harness.begin()
+    await harness.request()
+    harness.journal.was_complete, harness.journal.synced_connection = False, "1-1"
+
+    await restart_without_snapshot(harness)
+    await finish_snapshot(harness, ended_connections=frozenset({"1-1"}))
+
+    assert harness.states() == {DEFAULT: "Active"}
+
+
+async def test_outdated_journal_does_not_revive_a_deleted_request(harness):
+    await harness.begin()
+    await harness.observe(web_with_drain())
+    await harness.request()
+    rows = dict(harness.journal.kept)
+    await harness.withdraw()
+    await harness.kill()
+
+    harness.journal = MemoryJournal()
+    harness.journal.kept = rows
+    await harness.start()
+
+    assert harness.states() == {DRAIN: "Canceled", DEFAULT: "Inactive"}
+    assert harness.status() is None
+
+
+async def test_topic_that_was_reused_during_a_restart_holds_a_new_request(harness):
+    await harness.begin()
+    await harness.observe(web(), web(OTHER, name="api"))
+    await harness.request()
+    await harness.kill()
+    await harness.withdraw()
+    await harness.request(uid=OTHER, pod="api")
+
+    await harness.start()
+
+    assert harness.states() == {DEFAULT: "Canceled"}
+    assert harness.status().eviction.name == "pod-1-api"
+
+
+async def test_deadline_waits_for_the_snapshot(harness):
+    await harness.begin()
+    await harness.observe(web_with_drain())
+    await harness.request(type="SoftWithDeadline", deadlineSeconds=6)
+
+    await restart_without_snapshot(harness)
+    await harness.advance(60)
+    assert harness.states()[DRAIN] == "Active"
+
+    await finish_snapshot(harness, authoritative=True)
+    assert harness.states() == {DRAIN: "Interrupted", DEFAULT: "Active"}
+
+
+async def test_slow_start_without_a_journal_keeps_the_retained_eviction(harness):
+    await harness.begin()
+    await harness.observe(web_with_drain())
+    await harness.request()
+    eviction = harness.eviction()
+    harness.journal = MemoryJournal()
+
+    await restart_without_snapshot(harness)
+    await harness.request()
+    await harness.request("second", intent="Withdrawn")
     await harness.advance(20)
-    assert harness.eviction_result() == ("False", "AwaitingEviction")
-    await harness.kill()
-    await harness.start()
-    harness.router.listing(RetainedSnapshot(authoritative=True))
-    await harness.advance(1)
-    assert harness.eviction_result() == ("False", "AwaitingEviction"), (
-        "an unconfirmed request stays in force"
-    )
-    await harness.request()
-    await harness.withdraw()
-    assert harness.eviction_result() == ("True", "CanceledDueToNoRequesters")
+    await harness.observe()
+    await finish_snapshot(harness, authoritative=True)
+
+    assert harness.names() == ["pod-1-web"]
+    assert harness.eviction().metadata.uid == eviction.metadata.uid
+    assert harness.states() == {DRAIN: "Active", DEFAULT: "Inactive"}
 
 
-async def test_request_unconfirmed_after_reconnect_survives_restart(
-    harness: ControllerHarness,
-) -> None:
-    """The broker lost its data; the next snapshot is authoritative but still lacks the request."""
-    harness.router.attach_link(SilentBroker())
+async def test_eviction_past_its_point_of_no_return_does_not_wait_for_the_snapshot(harness):
     await harness.begin()
-    harness.router.listing(RetainedSnapshot(authoritative=True))
+    await harness.observe(web_with_drain())
     await harness.request()
-    lost = frozenset({request_topic("move", "acme.io/mover")})
-    harness.router.listing(RetainedSnapshot(authoritative=False, unconfirmed=lost))
-    await harness.advance(1)
-    await harness.kill()
-    harness.router = Router()
-    harness.router.attach(harness.recorder)
-    harness.router.attach_link(SilentBroker())
-    await harness.start()
-    harness.router.listing(RetainedSnapshot(authoritative=True))
-    await harness.advance(1)
-    assert harness.eviction_result() == ("False", "AwaitingEviction")
-    await harness.request()
-    await harness.withdraw()
-    assert harness.eviction_result() == ("True", "CanceledDueToNoRequesters")
+    await harness.report(DRAIN, pointOfNoReturn=True)
+
+    await restart_without_snapshot(harness)
+    await harness.report(DRAIN, completionTime=harness.time())
+
+    assert harness.states() == {DRAIN: "Completed", DEFAULT: "Active"}
 
 
-async def test_report_before_first_snapshot_is_not_rejected(harness: ControllerHarness) -> None:
+async def test_report_is_rejected_only_after_the_first_snapshot(harness: ControllerHarness) -> None:
     """The report's Eviction may be missing from the journal but still be on the broker."""
     harness.router.attach_link(SilentBroker())
     await harness.begin()
@@ -328,11 +412,11 @@ async def test_report_before_first_snapshot_is_not_rejected(harness: ControllerH
     assert harness.event("MessageRejected")["data"]["field"] == "topic"
 
 
-async def test_unresponsive_broker_delays_retained_request_by_two_seconds() -> None:
+async def test_unresponsive_broker_delays_the_evictors_retained_request_by_two_seconds() -> None:
     harness = ControllerHarness()
     harness.router.attach_link(SilentBroker())
     await harness.observe(web())
-    await harness.request()
+    await harness.request(requester="evictd.io/node-pressure")
     await harness.start()
     await harness.observe(web())
     assert harness.names() == []
@@ -341,11 +425,13 @@ async def test_unresponsive_broker_delays_retained_request_by_two_seconds() -> N
     await harness.kill()
 
 
-async def test_live_request_does_not_wait_for_snapshot() -> None:
+async def test_only_the_evictors_live_request_does_not_wait_for_the_snapshot() -> None:
     harness = ControllerHarness()
     harness.router.attach_link(SilentBroker())
     await harness.begin()
     await harness.request()
+    assert harness.names() == []
+    await harness.request(requester="evictd.io/node-pressure")
     assert harness.states() == {DEFAULT: "Active"}
     await harness.kill()
 

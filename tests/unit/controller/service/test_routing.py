@@ -54,7 +54,7 @@ async def test_request_that_contradicts_its_topic_is_rejected(harness: Controlle
     )
     problems = harness.event("MessageRejected")["data"]["problems"]
     assert {item["field"] for item in problems} == {"metadata.name", "spec.requester"}
-    assert harness.status() is None
+    assert harness.request_result() == ("True", "EvictionInvalid")
 
 
 async def test_repeated_invalid_payload_gets_one_rejection_event(
@@ -158,7 +158,7 @@ async def test_requests_per_target_are_limited(harness: ControllerHarness) -> No
     assert "MessageRejected" not in harness.reasons()
     await harness.request(name="one-too-many")
     assert harness.event("MessageRejected")["data"]["field"] == "spec.target"
-    assert harness.status("one-too-many") is None
+    assert harness.request_result("one-too-many") == ("True", "EvictionInvalid")
     await harness.withdraw(name="move-7")
     await harness.request(name="another")
     assert harness.request_result("another") == ("False", "AwaitingEviction")

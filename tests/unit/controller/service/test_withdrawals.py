@@ -44,7 +44,7 @@ async def test_only_an_accepted_message_is_retained(
         await deliver(harness, payload)
         if not is_flag_first:
             observe(harness, payload, is_retained=False)
-        assert harness.router.retained[TOPIC] == withdrawal
+        assert msgspec.json.decode(harness.router.retained[TOPIC])["spec"]["intent"] == "Withdrawn"
 
 
 async def test_renewal_that_the_controllers_copy_overwrites_is_retained_again(

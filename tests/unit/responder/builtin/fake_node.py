@@ -11,6 +11,7 @@ import msgspec
 
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd.eviction_requests.progress_report_merging import with_responder_status
 from evictd.infra.bus import Delivery, RetainedSnapshot, Router
 from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline
@@ -92,6 +93,7 @@ class FakeNode:
         self.disks: Disks | None = None
         self.received: list[Delivery] = []
         self.runs = 0
+        self.has_controller = True
         self.bus.attach(self)
 
     def forget_journal(self) -> None:
@@ -100,6 +102,20 @@ class FakeNode:
 
     def deliver(self, delivery: Delivery) -> None:
         self.received.append(delivery)
+        if self.has_controller and delivery.topic.endswith(DEFAULT_RESPONDER) and delivery.payload:
+            asyncio.get_running_loop().call_soon(self.confirm_report, delivery.topic)
+
+    def confirm_report(self, where):
+        """Copy a report's point of no return to a requested Eviction, as the controller does."""
+        eviction_topic = where.partition("/responders/")[0]
+        current, report = self.retained(eviction_topic, Eviction), self.retained(where, Report)
+        if current is None or report is None or not current.status.requesters:
+            return
+
+        entry = current.status.responders[-1]
+        if entry.point_of_no_return != report.point_of_no_return:
+            entry = msgspec.structs.replace(entry, point_of_no_return=report.point_of_no_return)
+            self.publish(with_responder_status(current, entry), eviction_topic)
 
     def listed(self, listing: RetainedSnapshot) -> None:
         """Ignore the end of the retained snapshot."""

@@ -12,7 +12,7 @@ from tests.waiting import until
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
 from evictd.infra.scheduling import THREADS_PER_URGENCY, URGENCY, SharedRead, Urgency, limit_threads
-from evictd.responder.builtin.hold_file import HoldFile
+from evictd.responder.builtin.hold_file import Holds
 
 
 async def test_runtime_without_lookup_is_listed_once_for_many_stops() -> None:
@@ -29,7 +29,7 @@ async def test_runtime_without_lookup_is_listed_once_for_many_stops() -> None:
 async def test_burst_is_held_by_one_read_of_the_hold_file(tmp_path: Path) -> None:
     await in_thread(lambda: (tmp_path / "hold").write_text("2h"))
     run_blocking = AsyncMock(wraps=in_thread)
-    file = HoldFile(tmp_path / "hold", run_blocking, SystemClock())
+    file = Holds(tmp_path / "hold", run_blocking, SystemClock())
     assert all(await asyncio.gather(*(file.hold_reason(f"a/{n}", hard=False) for n in range(1000))))
     assert run_blocking.call_count == 1
 

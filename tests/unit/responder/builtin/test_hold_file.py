@@ -14,7 +14,7 @@ from evictd.infra import files
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread
 from evictd.responder.builtin import hold_file
-from evictd.responder.builtin.hold_file import HoldFile
+from evictd.responder.builtin.hold_file import Holds
 from evictd_schemas import OperatorCommand
 
 MODIFIED = datetime(2026, 1, 1, tzinfo=UTC)
@@ -68,7 +68,7 @@ def test_hold_blocks_hard_stops_only_with_include_hard() -> None:
 
 async def test_file_is_reread_for_every_check(tmp_path: Path) -> None:
     path = tmp_path / "hold"
-    file = HoldFile(path, in_thread, SystemClock())
+    file = Holds(path, in_thread, SystemClock())
     assert await file.hold_reason("shop/web", hard=False) is None
     await in_thread(path.touch)
     assert str(path) in (await file.hold_reason("shop/web", hard=False) or "")
@@ -87,14 +87,13 @@ async def test_far_future_modification_time_still_holds(tmp_path: Path) -> None:
     await in_thread(lambda: os.utime(path, ns=(1 << 62, 1 << 62)))
     assert (await in_thread(lambda: files.modification_time(path))).year == 2116
     assert (
-        await HoldFile(path, in_thread, SystemClock()).hold_reason("shop/web", hard=False)
-        is not None
+        await Holds(path, in_thread, SystemClock()).hold_reason("shop/web", hard=False) is not None
     )
     assert add_seconds(files.UNIX_EPOCH, 1e18).year == 9999
 
 
 async def test_nothing_is_held_without_a_path() -> None:
-    assert await HoldFile(None, in_thread, SystemClock()).hold_reason("a/b", hard=False) is None
+    assert await Holds(None, in_thread, SystemClock()).hold_reason("a/b", hard=False) is None
 
 
 async def test_slow_first_read_postpones_only_soft_stops(
@@ -105,7 +104,7 @@ async def test_slow_first_read_postpones_only_soft_stops(
         return function()
 
     monkeypatch.setattr(hold_file, "READ_SECONDS", 0.01)
-    file = HoldFile(tmp_path, hung, SystemClock())
+    file = Holds(tmp_path, hung, SystemClock())
     assert "can be read: timed out" in (await file.hold_reason("a/b", hard=False) or "")
     assert await file.hold_reason("a/b", hard=True) is None
 
@@ -120,7 +119,7 @@ async def test_slow_read_leaves_the_last_one_in_effect(tmp_path, monkeypatch, is
 
     if is_held:
         await in_thread(path.touch)
-    file = HoldFile(path, run_blocking, SystemClock())
+    file = Holds(path, run_blocking, SystemClock())
     responds.set()
     reason = await file.hold_reason("a/b", hard=False)
     assert (reason is not None) is is_held
@@ -139,7 +138,7 @@ async def test_late_read_does_not_replace_a_newer_one(tmp_path):
             await may_return.wait()
         return result
 
-    file = HoldFile(path, run_blocking, SystemClock())
+    file = Holds(path, run_blocking, SystemClock())
     watching = asyncio.create_task(file.watch())
     await has_read.wait()
     await in_thread(path.touch)
@@ -153,7 +152,7 @@ async def test_late_read_does_not_replace_a_newer_one(tmp_path):
 async def test_failed_stat_postpones_soft_stops_until_repaired(tmp_path: Path) -> None:
     path = tmp_path / "hold"
     await in_thread(lambda: path.symlink_to(path))
-    file = HoldFile(path, in_thread, SystemClock())
+    file = Holds(path, in_thread, SystemClock())
     assert "postponed" in (await file.hold_reason("a/b", hard=False) or "")
     assert await file.hold_reason("a/b", hard=True) is None
     await in_thread(path.unlink)
@@ -163,7 +162,7 @@ async def test_failed_stat_postpones_soft_stops_until_repaired(tmp_path: Path) -
 async def test_known_hold_on_hard_stops_survives_a_failed_read(tmp_path: Path) -> None:
     path = tmp_path / "hold"
     await in_thread(lambda: path.write_text('{"verb": "Hold", "includeHard": true}'))
-    file = HoldFile(path, in_thread, SystemClock())
+    file = Holds(path, in_thread, SystemClock())
     reason = await file.hold_reason("a/b", hard=True)
     assert reason is not None
     await in_thread(path.unlink)

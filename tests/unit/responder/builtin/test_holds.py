@@ -11,7 +11,7 @@ from tests.unit.responder.builtin.restore_orders import RECORD, observation, ord
 
 from evictd.core.compiled_config import Mode
 from evictd.core.protocol.holds import parse_hold_file
-from evictd.responder.builtin.hold_file import HoldFile
+from evictd.responder.builtin.hold_file import Holds
 from evictd_schemas import Eviction, OperatorCommand, Order, OrderStatus, PodReference, topics
 
 pytestmark = pytest.mark.looptime
@@ -38,7 +38,7 @@ class FakeHoldFile:
 @pytest.fixture
 def hold_file(monkeypatch: pytest.MonkeyPatch) -> FakeHoldFile:
     hold_file = FakeHoldFile()
-    monkeypatch.setattr(HoldFile, "_read", lambda _: hold_file.holds)
+    monkeypatch.setattr(Holds, "_read", lambda _: hold_file.holds)
     return hold_file
 
 

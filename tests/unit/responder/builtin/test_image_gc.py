@@ -15,7 +15,7 @@ from evictd.core.compiled_config import Mode
 from evictd.core.disk.image_gc import ImageGCPolicy
 from evictd.core.protocol.holds import parse_hold_file
 from evictd.responder.builtin.disk_reclaim import FreeSpace
-from evictd.responder.builtin.hold_file import HoldFile
+from evictd.responder.builtin.hold_file import Holds
 from evictd.runtimes import ShouldContinue
 from evictd_schemas import Kept, Layout, Observation, StepOutcome, topics
 
@@ -126,7 +126,7 @@ async def test_nothing_is_collected_without_a_policy() -> None:
 
 async def test_hold_file_pauses_collection(monkeypatch: pytest.MonkeyPatch) -> None:
     holds = parse_hold_file('{"verb": "Hold", "includeHard": true}', START)
-    monkeypatch.setattr(HoldFile, "_read", lambda _: holds)
+    monkeypatch.setattr(Holds, "_read", lambda _: holds)
     node, store = build_node(10, 200)
     node.hold_file = Path("hold")
     assert (await run_for_an_hour(node), store.runs) == ([], 0)

@@ -17,7 +17,7 @@ from evictd.infra.clock import LoopClock, SystemClock
 from evictd.infra.concurrency import inline
 from evictd.infra.state_file import StateFile
 from evictd.responder.builtin import steering
-from evictd.responder.builtin.hold_file import HoldFile
+from evictd.responder.builtin.hold_file import Holds
 from evictd.runtimes.oom_scores import RaisedScore
 from evictd_schemas import Cause, Observation, Pod, TrackedProcess
 
@@ -79,7 +79,7 @@ async def test_score_stays_raised_until_a_hold_is_read(tmp_path, raised, fault):
         await is_healthy.wait()
         return await inline(function)
 
-    hold_file = HoldFile(path, read, SystemClock())
+    hold_file = Holds(path, read, SystemClock())
     service = build_steering(tmp_path / steering.FILE_NAME, hold_file)
     is_healthy.set()
     tasks = [asyncio.create_task(item) for item in (hold_file.watch(), service.run())]
@@ -102,7 +102,7 @@ async def test_score_stays_raised_until_a_hold_is_read(tmp_path, raised, fault):
 @pytest.mark.usefixtures("raised")
 async def test_event_names_the_service_that_systemd_would_stop(tmp_path):
     process, publisher = TrackedProcess(name="node", pid=70, uid="2", unit="pm2.service"), Mock()
-    hold_file = HoldFile(None, inline, LoopClock())
+    hold_file = Holds(None, inline, LoopClock())
     service = build_steering(tmp_path / "scores", hold_file, process=process, publisher=publisher)
     task = asyncio.create_task(service.run())
     await asyncio.sleep(1)
@@ -125,7 +125,7 @@ async def test_slow_write_finishes_after_the_raise(tmp_path, monkeypatch):
     monkeypatch.setattr(steering, "plan_scores", lambda *_: was_planned.append(True) or [RAISED])
     monkeypatch.setattr(steering, "raise_scores", lambda *_: was_recorded.append(file.exists()))
     monkeypatch.setattr(steering, "restore_scores", lambda *_: 0)
-    service = build_steering(file, HoldFile(None, inline, LoopClock()), run_blocking)
+    service = build_steering(file, Holds(None, inline, LoopClock()), run_blocking)
 
     task = asyncio.create_task(service.run())
     await asyncio.sleep(2 * THREAD_DELAY_SECONDS)
@@ -142,7 +142,7 @@ async def test_slow_write_finishes_after_the_raise(tmp_path, monkeypatch):
 async def test_score_stays_raised_until_a_complete_list_lacks_the_cause(
     tmp_path, monkeypatch, raised, process
 ):
-    publisher, hold_file = Mock(), HoldFile(None, inline, LoopClock())
+    publisher, hold_file = Mock(), Holds(None, inline, LoopClock())
     planned = RaisedScore(
         target=pod_reference(process_pod(process) if process else POD), score=989, original=0
     )
@@ -166,7 +166,7 @@ async def test_score_stays_raised_until_a_complete_list_lacks_the_cause(
 async def test_score_from_before_a_crash_stays_until_it_is_known_to_be_unwanted(
     tmp_path, monkeypatch, raised, end
 ):
-    file, hold_file = tmp_path / "scores", HoldFile(None, inline, LoopClock())
+    file, hold_file = tmp_path / "scores", Holds(None, inline, LoopClock())
     monkeypatch.setattr(steering, "read_boot_id", lambda _: "boot")
     file.write_bytes(msgspec.json.encode({"bootId": "boot", "raised": [RAISED]}))
     raised.add(RAISED)
@@ -188,7 +188,7 @@ async def test_child_forked_during_a_raise_is_covered_at_once(tmp_path, monkeypa
     unraised, publisher = [30, 1], Mock()
     monkeypatch.setattr(steering, "plan_scores", lambda *_: [])
     monkeypatch.setattr(steering, "raise_scores", lambda *_: unraised.pop(0) if unraised else 0)
-    hold_file = HoldFile(None, inline, LoopClock())
+    hold_file = Holds(None, inline, LoopClock())
     service = build_steering(tmp_path / "scores", hold_file, publisher=publisher)
     task = asyncio.create_task(service.run())
     await asyncio.sleep(1)

@@ -158,7 +158,7 @@ def _report_filling(
     context: PassContext, state: EvictorState, item: GrowthForecast, urgency: Urgency
 ) -> Emit:
     seconds = (item.expected_time - context.now.utc).total_seconds()
-    holds = state.commands.received.values()
+    holds = state.commands.holds
     described = describe_forecast(item, seconds, holds, pods=context.active_pods)
     remedies = []
     writer = next((pod for pod in context.active_pods if pod.uid == item.pod.uid), None)

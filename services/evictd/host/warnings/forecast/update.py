@@ -58,10 +58,7 @@ def update_forecasts(
         tuple((disk.signal, bool(disk.headroom), trend) for disk, trend in disks),
         context.rules.mode,
         len(context.active_pods),
-        tuple(
-            (item.target, item.until, item.include_hard)
-            for item in state.commands.received.values()
-        ),
+        tuple((item.target, item.until, item.include_hard) for item in state.commands.holds),
         tuple(item.topic for item in state.evictions.requests),
     )
     if basis == earlier.basis and now.boot_seconds < earlier.renewal_boot_seconds:

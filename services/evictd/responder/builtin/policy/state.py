@@ -41,6 +41,7 @@ class StopState(Struct, frozen=True, kw_only=True):
 
     - `pod`: the target as last listed by its runtime.
     - `grace_seconds`: the grace period of the current stop; None uses the workload's own.
+    - `is_tentative`: the stop waits for the controller; see `commitment`.
     - `signalled`: an earlier, failed stop may have delivered a signal.
     - `terminating`: the API server has marked the Kubernetes pod for deletion.
     - `withheld`: a disruption budget blocked the last attempt.
@@ -58,6 +59,7 @@ class StopState(Struct, frozen=True, kw_only=True):
     began_boot_seconds: float = 0.0
     next_boot_seconds: float = 0.0
     heartbeat_boot_seconds: float = 0.0
+    is_tentative: bool = False
     signalled: bool = False
     terminating: bool = False
     withheld: bool = False

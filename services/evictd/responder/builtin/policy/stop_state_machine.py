@@ -32,6 +32,7 @@ from evictd.core.workloads.pods import is_critical, is_never_evicted, known_grac
 from evictd.core.workloads.policy import has_restart_policy
 from evictd.core.workloads.processes import is_process, is_workload_process
 from evictd.responder.builtin.policy import (
+    commitment,
     disruption_budgets,
     eviction_actions,
     network_reattach,
@@ -57,6 +58,8 @@ from evictd_schemas import Eviction, Pod
 
 Step = tuple[StopState, tuple[ResponderEffect, ...]]
 
+CHECKS_VALID_SECONDS = 5.0
+"""A stop that has waited longer for the controller checks its workload and budgets again."""
 EXPIRED_RECHECK_SECONDS = 5.0
 """The controller normally cancels an expired Eviction sooner. This covers a corrected clock."""
 
@@ -68,7 +71,7 @@ def _replace_eviction(state: StopState, eviction: Eviction, now: Now) -> StopSta
     stop that may have sent a signal. Results for a different instance are ignored by UID.
     """
     new = StopState(eviction=eviction)
-    if state.pod is None or state.target != new.target or pod_eviction.awaits_controller(state):
+    if state.pod is None or state.target != new.target or commitment.awaits_controller(state):
         return new
     if state.phase in (Phase.STOPPING, Phase.STARTING):
         return _transfer_progress(state, eviction, now)
@@ -151,9 +154,9 @@ def _on_eviction(rules: Rules, state: StopState, eviction: Eviction | None, now:
     other_node = eviction.status.node not in ("", rules.node)
     if other_node or state.target is None:
         return StopState(), ()
-    if state.phase is Phase.STOPPING and (
-        state.active or not pod_eviction.awaits_controller(state)
-    ):
+    if state.phase is Phase.STOPPING and state.is_tentative and state.active:
+        state = _follow_agreement(state, now)
+    if state.phase is Phase.STOPPING and (state.active or not commitment.awaits_controller(state)):
         return _reconcile(rules, _shorten_grace_period(rules, state, now), now)
     if state.phase is Phase.STARTING:
         return _reconcile(rules, state, now)
@@ -170,13 +173,22 @@ def _on_eviction(rules: Rules, state: StopState, eviction: Eviction | None, now:
     return _reconcile(rules, state, now)
 
 
+def _follow_agreement(state: StopState, now: Now) -> StopState:
+    """Let a tentative stop begin once it can no longer be canceled, or repeat outdated checks."""
+    if commitment.needs_agreement(state):
+        return state
+
+    waited_seconds = now.boot_seconds - state.began_boot_seconds
+    if not 0 <= waited_seconds <= CHECKS_VALID_SECONDS or _has_expired(state.eviction, now):
+        return structs.replace(state, phase=Phase.LOOKING, is_tentative=False)
+    return structs.replace(state, is_tentative=False, began_boot_seconds=now.boot_seconds)
+
+
 def _on_eviction_deleted(rules: Rules, state: StopState, now: Now) -> Step:
     """Clear a deleted Eviction's report and state, once any stop or start has finished."""
     if state.eviction is None:
         return StopState(), ()
-    if state.phase in (Phase.STOPPING, Phase.STARTING) and not pod_eviction.awaits_controller(
-        state
-    ):
+    if state.phase in (Phase.STOPPING, Phase.STARTING) and not commitment.awaits_controller(state):
         return _reconcile(rules, structs.replace(state, dismissed=True), now)
     deleted = structs.replace(state, dismissed=True)
     if deleted.doubtful:
@@ -280,6 +292,7 @@ def _try_stop(rules: Rules, state: StopState, pod: Pod, lookup: LookupResult, no
         began_boot_seconds=now.boot_seconds,
         found_gone=gone and not state.signalled,
         left_boot_seconds=None,
+        is_tentative=not (gone or state.is_kubernetes_pod) and commitment.needs_agreement(state),
     )
     if state.is_kubernetes_pod:
         stopping = structs.replace(stopping, grace_seconds=requested)
@@ -366,6 +379,8 @@ def _on_stop_failure(
         return _reconcile(rules, state, now)
     cause = RetryCause.FAILED if was_tried else RetryCause.REFUSED
     state = structs.replace(state, signalled=state.signalled or was_tried)
+    if not state.signalled:
+        state = commitment.without_agreement(state)
     state = progress_reports.report_failure(state, cause, name, outcome.why, now)
     if state.doubtful:
         return _track_unconfirmed_stop(rules, state, now)
@@ -457,7 +472,7 @@ def _reconcile(rules: Rules, state: StopState, now: Now) -> Step:
     if state.phase is Phase.LOOKING and target is not None:
         list_all = state.doubtful or disruption_budgets.are_enforced(rules, state.eviction)
         effects.append(LookUpWorkload(pod=target, everyone=list_all))
-    if state.phase is Phase.STOPPING and target and not pod_eviction.awaits_controller(state):
+    if state.phase is Phase.STOPPING and target and not commitment.awaits_controller(state):
         remaining = state.rest_seconds(now.boot_seconds)
         effects.append(
             Stop(pod=target, grace_seconds=remaining, signal=progress_reports.signal_of(state))

@@ -231,7 +231,7 @@ def test_retry_succeeds_once_enough_pods_are_healthy() -> None:
     responder(Tick(), after=5)
     both = NodeWorkloads(pods=(LABELLED, pod(2)))
     effects = responder(LookupResult(uid=UID, pod=LABELLED, neighbours=both))
-    assert len(only(effects, Stop)) == 1
+    assert report(effects).point_of_no_return
 
 
 def test_node_pressure_ignores_budgets_and_reports_it() -> None:
