@@ -1,0 +1,38 @@
+"""Requests mean the same in bursts, across crashes, and when the broker or the disk loses data.
+
+`PROTOCOL_SEEDS=START:END` selects other seeds. A failure lists the actions of its run.
+"""
+
+import logging
+import os
+
+import pytest
+from tests.simulation.protocol.faults import FAULTS
+from tests.simulation.protocol.scenario import run_seed
+
+SEEDS = range(*map(int, os.environ.get("PROTOCOL_SEEDS", "0:60").split(":")))
+
+
+@pytest.fixture(autouse=True)
+def forbid_blocking_calls():
+    """Allow them here, since the journals are written without threads."""
+
+
+@pytest.fixture(autouse=True)
+def silent_log():
+    logging.disable()
+    yield
+    logging.disable(logging.NOTSET)
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_run_keeps_the_protocol(seed):
+    violations, actions = run_seed(seed)
+    assert not violations, "\n".join((*actions, "", *violations))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("inject", FAULTS)
+def test_simulation_finds_a_fault(inject, monkeypatch):
+    inject(monkeypatch)
+    assert any(run_seed(seed)[0] for seed in range(500))
