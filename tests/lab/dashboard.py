@@ -42,9 +42,16 @@ def run_evictd(
 
 
 @pytest.fixture(autouse=True)
-def evictd() -> Iterator[WorkerProcesses]:
-    """Run evictd. As an autouse fixture it outlives the page, which would log its shutdown."""
-    with tempfile.TemporaryDirectory() as directory, run_evictd(Path(directory)) as processes:
+def evictd(request: pytest.FixtureRequest) -> Iterator[WorkerProcesses]:
+    """Run evictd, with the settings of an indirect parameter.
+
+    As an autouse fixture it outlives the page, which would log its shutdown.
+    """
+    extra = getattr(request, "param", None)
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        run_evictd(Path(directory), extra) as processes,
+    ):
         yield processes
 
 

@@ -38,7 +38,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(180)]
 
 def tab_to(page: Page, target: Locator) -> None:
     expect(target).to_be_visible()
-    for _ in range(40):
+    stops = page.locator("a, button, input, select, summary, [tabindex]").count()
+    for _ in range(stops + 1):  # One round also passes the browser's own controls.
         page.keyboard.press("Tab")
         if target.evaluate("element => element === document.activeElement"):
             return

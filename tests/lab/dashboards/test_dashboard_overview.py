@@ -61,7 +61,7 @@ def observe(evictd: WorkerProcesses, *pods: Json, **fields: Any) -> None:
     evictd.send(f"{ROOT}/observation", {"signals": SIGNALS, "pods": pods, **fields}, retain=False)
 
 
-def amend_response(page: Page, path: str, amend: Callable[[Json], None]) -> None:
+def amend_response(page: Page, path: str, amend: Callable[[Json], None], node: str = NODE) -> None:
     """Add what takes minutes of real growth to a response of the gateway."""
 
     def handle(route: Route) -> None:
@@ -69,7 +69,7 @@ def amend_response(page: Page, path: str, amend: Callable[[Json], None]) -> None
         amend(body)
         route.fulfill(json=body)
 
-    page.route(f"**/api/v1/nodes/{NODE}{path}", handle)
+    page.route(f"**/api/v1/nodes/{node}{path}", handle)
 
 
 def add_forecast(detail: Json, name: str, *, is_victim: bool = False, **fields: str) -> None:
@@ -332,6 +332,14 @@ def test_node_with_a_stuck_workload_is_not_healthy(page: Page, evictd: WorkerPro
     expect(panel(page, "Health")).to_contain_text("Workload stuckUrgent: shop/api hangs")
 
 
+SERVED_NODE = {
+    "serve": ["edge-7"],
+    "nodes": [{"match": "edge-7", "mode": "act"}],
+    "lastResort": "none",
+}
+
+
+@pytest.mark.parametrize("evictd", [SERVED_NODE], indirect=True, ids=["edge-7"])
 def test_read_only_page_shows_commands_in_place_of_buttons(
     page: Page, evictd: WorkerProcesses
 ) -> None:
@@ -340,14 +348,16 @@ def test_read_only_page_shows_commands_in_place_of_buttons(
         forecast = detail["status"]["forecasts"][0]["forecast"]
         detail["forecastActions"] = [forecast | {"actions": ["Restart"]}]
 
-    observe(evictd, make_pod("app", 450))
+    node = "edge-7"  # A demo node always has buttons.
+    observation = {"signals": SIGNALS, "pods": [make_pod("app", 450)]}
+    evictd.send(f"evictd/v1/{node}/observation", observation, retain=False)
     stopped = {"uid": str(uuid.uuid4()), "time": ago(60), "restore": "manual"}
-    evictd.send(f"{ROOT}/stopped/shop/it's;<b>", stopped, retain=True)
-    amend_response(page, "", offer_restart)
-    visit(page, evictd, f"node={NODE}")
-    command = f"evictd request --restart --node={NODE} shop/app"
+    evictd.send(f"evictd/v1/{node}/stopped/shop/it's;<b>", stopped, retain=True)
+    amend_response(page, "", offer_restart, node)
+    visit(page, evictd, f"node={node}")
+    command = f"evictd request --restart --node={node} shop/app"
     expect(panel(page, "Forecast").locator("code")).to_have_text(command)
     restore = panel(page, "Stopped workloads").locator(".command").inner_text()
-    assert shlex.split(restore) == ["evictd", "restore", f"--node={NODE}", "shop/it's;<b>"]
+    assert shlex.split(restore) == ["evictd", "restore", f"--node={node}", "shop/it's;<b>"]
     expect(panel(page, "Workloads")).to_contain_text("gateway.allowWrites: true")
     check_layout(page, "read-only")
