@@ -17,7 +17,6 @@ from lab.worker_processes import until
 
 IMAGE = "evictd:local"
 FULL = ("docker-compose.yml",)
-SMALL = ("compose.small.yml",)
 WITH_PROXY = (*FULL, "deploy/compose.socket-proxy.yml")
 BUILD_OVERRIDE = "lab/engine/compose.build.yml"
 WORKERS = ("collector", "evaluator", "evictor", "controller", "responder", "gateway")
@@ -41,17 +40,14 @@ class ComposeStack:
     files: tuple[str, ...] = FULL
     project: str = "evictd-lab"
     checkout: Path = ROOT
+    workers: tuple[str, ...] = WORKERS
+    """The services that run evictd."""
 
     @property
     def command(self) -> tuple[str, ...]:
         """The Compose command with its project and file options."""
         files = (word for file in self.files for word in ("--file", file))
         return (*self.tool, "--project-name", self.project, *files)
-
-    @property
-    def workers(self) -> tuple[str, ...]:
-        """The services that run evictd."""
-        return ("evictd",) if self.files[:1] == SMALL else WORKERS
 
     @contextmanager
     def up(self) -> Iterator[ComposeStack]:

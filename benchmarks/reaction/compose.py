@@ -20,7 +20,7 @@ from typing import Any
 from benchmarks import comparison
 from benchmarks.deployment import NODE
 from benchmarks.workloads import Launcher
-from lab.compose_stack import FULL, IMAGE, SMALL, TOPICS, ComposeStack, build_checkout, build_image
+from lab.compose_stack import FULL, IMAGE, TOPICS, ComposeStack, build_checkout, build_image
 from lab.docker_engine import ENGINE_CACHE, PREPARATION_SECONDS, DockerEngine, run_builder
 from lab.paths import ROOT
 
@@ -46,7 +46,7 @@ class ComposeDeployment:
 def parse_options(parser: argparse.ArgumentParser) -> argparse.Namespace:
     """Parse the command line with the options that select what runs, and build any images."""
     add = parser.add_argument
-    files = (*FULL, *SMALL, SINGLE)
+    files = (*FULL, SINGLE)
     add("--compose", nargs="?", const=FULL[0], choices=files, help="run a Compose file")
     add("--images", type=Path, metavar="FILE", help="keep the Compose images here for later runs")
     add(

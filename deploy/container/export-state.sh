@@ -17,14 +17,14 @@ fail() {
 [ -d "$TARGET" ] || fail "$TARGET is missing; add -v evictd-state:$TARGET"
 [ -z "$(ls -A "$TARGET")" ] ||
   fail "the volume is not empty; to replace its state, run \`docker volume rm evictd-state\` first"
-[ -s /auth/operator.password ] || fail "found no state; run this in the stack's own Compose project"
+[ -n "$(find /state -maxdepth 2 -name controller.journal)" ] ||
+  fail "found no state; run this in the stack's own Compose project, and for compose.small.yml add -v PROJECT_state:/state/small"
 if evictd get workers --timeout 2s >/dev/null 2>&1; then
   fail "the stack is still running; run \`docker compose -p NAME stop\` with its name from \`docker compose ls\`"
 fi
 
-# docker-compose.yml has a volume for each worker, and compose.small.yml has one for all. The saved
-# configuration stays behind, because it names files of the stack.
-for directory in /var/lib/evictd ${EVICTD_WORKER_STATE:+"$EVICTD_WORKER_STATE"/*}; do
+# Each worker has a volume. The saved configuration stays behind, because it names files of the stack.
+for directory in /state/*; do
   tar --create --directory "$directory" --exclude '*.last-valid-*.json' \
     --exclude ./configuration-file --exclude ./.prepared --file /tmp/state.tar .
   tar --extract --directory "$TARGET" --no-same-owner --no-overwrite-dir --file /tmp/state.tar

@@ -12,7 +12,6 @@ from evictd.infra.broker import USERS, access_list
 
 ROOT = Path(__file__).parents[2]
 SYSTEM = "docker-compose.yml"
-SMALL = "compose.small.yml"
 SINGLE = "deploy/compose.single.yml"
 SOCKET = "/var/run/docker.sock"
 ONE_SHOT = {"bus-acl", "bus-init", "node-name"}
@@ -33,11 +32,7 @@ def engine_users(file: str) -> set[str]:
     }
 
 
-EACH_SERVICE = [
-    pytest.param(service, id=f"{file}: {name}")
-    for file in (SYSTEM, SMALL)
-    for name, service in services(file).items()
-]
+EACH_SERVICE = [pytest.param(service, id=name) for name, service in services(SYSTEM).items()]
 
 
 @pytest.mark.parametrize("service", EACH_SERVICE)
@@ -63,12 +58,11 @@ def test_services_set_no_new_privs_themselves(service: dict[str, Any]) -> None:
     assert [*service.get("entrypoint", default), *service["command"]][:2] == ["setpriv", "--nnp"]
 
 
-@pytest.mark.parametrize("file", [SYSTEM, SMALL])
-def test_only_engine_clients_run_without_apparmor(file: str) -> None:
+def test_only_engine_clients_run_without_apparmor() -> None:
     """Docker's default profile would deny the collector its PSI trigger."""
-    options = {name: item.get("security_opt", []) for name, item in services(file).items()}
+    options = {name: item.get("security_opt", []) for name, item in services(SYSTEM).items()}
     unconfined = {name for name in options if "apparmor:unconfined" in options[name]}
-    assert unconfined == engine_users(file)
+    assert unconfined == engine_users(SYSTEM)
 
 
 @pytest.mark.parametrize("service", EACH_SERVICE)
@@ -77,34 +71,29 @@ def test_services_share_the_user_namespace_of_the_host(service: dict[str, Any]) 
 
 
 def test_only_setup_cli_and_engine_clients_run_as_root() -> None:
-    for file in (SYSTEM, SMALL):
-        users = {name: service.get("user") for name, service in services(file).items()}
-        root = {"bus-acl", "bus-init", "cli"}
-        state_readers = {"config-check", "startup-check", "ready"} if file == SMALL else set()
-        holders = (engine_users(file) | state_readers) - root
-        assert {name for name, user in users.items() if user == "0:0"} == root
-        assert {users[name] for name in holders} == {"${EVICTD_ENGINE_USER:-0:0}"}
-        assert {users[name] for name in set(users) - holders - root - {"bus"}} <= {None}
+    users = {name: service.get("user") for name, service in services(SYSTEM).items()}
+    root = {"bus-acl", "bus-init", "cli"}
+    holders = engine_users(SYSTEM) - root
+    assert {name for name, user in users.items() if user == "0:0"} == root
+    assert {users[name] for name in holders} == {"${EVICTD_ENGINE_USER:-0:0}"}
+    assert {users[name] for name in set(users) - holders - root - {"bus"}} <= {None}
 
 
 def test_workers_share_one_image_and_the_broker_is_pinned() -> None:
-    full, small = services(SYSTEM), services(SMALL)
+    full = services(SYSTEM)
     assert {tuple(full[worker]["command"][:2]) for worker in WORKERS} == {
         ("run", worker) for worker in WORKERS
     }
     assert full["demo"]["profiles"] == ["demo"]
-    assert small["evictd"]["command"][0] == "up"
-    for file in (full, small):
-        brokers = {file[name]["image"] for name in ("bus", "bus-init")}
-        assert brokers == {"eclipse-mosquitto:2.1.4-alpine"}
-        images = {item["image"] for name, item in file.items() if name not in ("bus", "bus-init")}
-        assert images == {"${EVICTD_IMAGE:-evictd:local}"}
+    brokers = {full[name]["image"] for name in ("bus", "bus-init")}
+    assert brokers == {"eclipse-mosquitto:2.1.4-alpine"}
+    images = {item["image"] for name, item in full.items() if name not in ("bus", "bus-init")}
+    assert images == {"${EVICTD_IMAGE:-evictd:local}"}
     assert "\nARG BASE=python:3.15-slim\n" in (ROOT / "Dockerfile").read_text()
 
 
-@pytest.mark.parametrize("file", [SYSTEM, SMALL])
-def test_collector_sources_match_its_host_mounts(file: str) -> None:
-    collector = services(file)["collector" if file == SYSTEM else "evictd"]
+def test_collector_sources_match_its_host_mounts() -> None:
+    collector = services(SYSTEM)["collector"]
     mounts = dict(volume.removesuffix(":ro").rsplit(":", 1) for volume in collector["volumes"])
     seen = {source: target for source, target in mounts.items() if target.startswith("/host/")}
     assert seen == {
@@ -125,25 +114,23 @@ def test_collector_sources_match_its_host_mounts(file: str) -> None:
     assert collector["pid"] == "host"
 
 
-@pytest.mark.parametrize("file", [SYSTEM, SMALL])
-def test_host_mounts_are_read_only_and_state_uses_named_volumes(file: str) -> None:
+def test_host_mounts_are_read_only_and_state_uses_named_volumes() -> None:
     """The engine socket is exempt, because `:ro` does not restrict a socket."""
-    volumes = yaml.safe_load((ROOT / file).read_text())["volumes"]
-    for name, service in services(file).items():
+    volumes = yaml.safe_load((ROOT / SYSTEM).read_text())["volumes"]
+    for name, service in services(SYSTEM).items():
         for volume in service.get("volumes", []):
             source = str(volume).removesuffix(":ro").rsplit(":", 1)[0]
             may_write = source in volumes or (name, volume) == ("cli", ".:/project")
             assert may_write or str(volume).endswith((":ro", ":ro,z", SOCKET)), f"{name}: {volume}"
-    for name in WORKERS if file == SYSTEM else ["evictd"]:
-        state = "state" if file == SMALL else f"{name}-state"
-        assert f"{state}:/var/lib/evictd" in services(file)[name]["volumes"]
-        prepared = [volume.split(":")[0] for volume in services(file)["bus-init"]["volumes"]]
+    for name in WORKERS:
+        state = f"{name}-state"
+        assert f"{state}:/var/lib/evictd" in services(SYSTEM)[name]["volumes"]
+        prepared = [volume.split(":")[0] for volume in services(SYSTEM)["bus-init"]["volumes"]]
         assert state in prepared, "bus-init sets the owner of a new volume"
 
 
-@pytest.mark.parametrize("file", [SYSTEM, SMALL])
-def test_node_and_broker_can_be_set_in_the_environment(file: str) -> None:
-    everything = services(file)
+def test_node_and_broker_can_be_set_in_the_environment() -> None:
+    everything = services(SYSTEM)
     resolver = everything["node-name"]
     assert resolver["command"] == ["node-name", "--write", "/run/node/name"]
     assert resolver["environment"] == {"EVICTD_NODE": "${EVICTD_NODE:-}"}
@@ -154,11 +141,10 @@ def test_node_and_broker_can_be_set_in_the_environment(file: str) -> None:
         assert "node:/run/node:ro" in everything[name]["volumes"]
 
 
-@pytest.mark.parametrize("file", [SYSTEM, SMALL])
-def test_engine_socket_is_mounted_only_where_needed(file: str) -> None:
+def test_engine_socket_is_mounted_only_where_needed() -> None:
     """Access to the socket is equivalent to root on the host."""
-    workers = {"collector", "responder"} if file == SYSTEM else {"evictd"}
-    assert engine_users(file) == {"node-name", "oom-guard", "cli", *workers}
+    workers = {"collector", "responder"}
+    assert engine_users(SYSTEM) == {"node-name", "oom-guard", "cli", *workers}
 
 
 def test_shipped_acl_is_up_to_date() -> None:
@@ -166,14 +152,13 @@ def test_shipped_acl_is_up_to_date() -> None:
     assert (ROOT / "deploy/mosquitto/acl").read_text() == access_list()
 
 
-@pytest.mark.parametrize("file", [SYSTEM, SMALL])
-def test_broker_user_matches_the_password_file(file: str) -> None:
+def test_broker_user_matches_the_password_file() -> None:
     """The user is explicit so that `evictd status` can log in from a worker's container."""
-    environments = [service.get("environment", {}) for service in services(file).values()]
+    environments = [service.get("environment", {}) for service in services(SYSTEM).values()]
     logins = [
         environment for environment in environments if "EVICTD_BROKERPASSWORD_FILE" in environment
     ]
-    assert len(logins) == (11 if file == SYSTEM else 5)
+    assert len(logins) == 11
     for environment in logins:
         assert (
             Path(environment["EVICTD_BROKERPASSWORD_FILE"]).stem == environment["EVICTD_BROKERUSER"]
@@ -181,15 +166,14 @@ def test_broker_user_matches_the_password_file(file: str) -> None:
 
 
 def test_cli_service_uses_the_operator_login_and_collector_mounts() -> None:
-    for file in (SYSTEM, SMALL):
-        service = services(file)["cli"]
-        assert service["profiles"] == ["cli"]
-        assert service["environment"]["EVICTD_BROKERUSER"] == "operator"
-        assert "depends_on" not in service
-        collector = services(file)["collector" if file == SYSTEM else "evictd"]
-        assert {v for v in collector["volumes"] if ":/host/" in v} <= set(service["volumes"])
-        for variable in ("EVICTD_SOURCES", "EVICTD_CONFIG"):
-            assert service["environment"][variable] == collector["environment"][variable]
+    service = services(SYSTEM)["cli"]
+    assert service["profiles"] == ["cli"]
+    assert service["environment"]["EVICTD_BROKERUSER"] == "operator"
+    assert "depends_on" not in service
+    collector = services(SYSTEM)["collector"]
+    assert {v for v in collector["volumes"] if ":/host/" in v} <= set(service["volumes"])
+    for variable in ("EVICTD_SOURCES", "EVICTD_CONFIG"):
+        assert service["environment"][variable] == collector["environment"][variable]
 
 
 def test_bus_init_creates_every_acl_user() -> None:
@@ -197,7 +181,7 @@ def test_bus_init_creates_every_acl_user() -> None:
     assert all(re.search(rf"\b{user}\b", script) for user in USERS)
 
 
-@pytest.mark.parametrize("file", [SYSTEM, SMALL, SINGLE])
+@pytest.mark.parametrize("file", [SYSTEM, SINGLE])
 def test_long_running_services_have_a_health_check_every_minute(file: str) -> None:
     checks = {
         name: service.get("healthcheck")
@@ -209,7 +193,7 @@ def test_long_running_services_have_a_health_check_every_minute(file: str) -> No
     assert all("start_period" in check for check in checks.values() if check)
 
 
-@pytest.mark.parametrize("file", [SYSTEM, SMALL, SINGLE])
+@pytest.mark.parametrize("file", [SYSTEM, SINGLE])
 def test_locally_built_image_is_not_pulled(file: str) -> None:
     """A failed pull would cancel those of the project's other services."""
     local = [item for item in services(file).values() if "evictd:local" in item["image"]]
@@ -219,25 +203,15 @@ def test_locally_built_image_is_not_pulled(file: str) -> None:
     )
 
 
-def test_both_compose_files_have_the_same_broker() -> None:
-    """The definition is duplicated because docker-compose 1.29 has no `include`."""
-    full, small = services(SYSTEM), services(SMALL)
-    for init in (full["bus-init"], small["bus-init"]):
-        init["volumes"] = [volume for volume in init["volumes"] if "state/" not in volume]
-    for name in ("bus", "oom-guard", *ONE_SHOT):
-        assert full[name] == small[name]
-
-
-@pytest.mark.parametrize("file", [SYSTEM, SMALL])
-def test_ports_are_fixed_and_published_on_loopback_only(file: str) -> None:
-    published = [port for service in services(file).values() for port in service.get("ports", [])]
+def test_ports_are_fixed_and_published_on_loopback_only() -> None:
+    published = [port for service in services(SYSTEM).values() for port in service.get("ports", [])]
     assert published == [
         "127.0.0.1:${EVICTD_PORT:-18830}:1883",
         "${EVICTD_GATEWAY_ADDRESS:-127.0.0.1}:${EVICTD_GATEWAY_PORT:-18880}:18880",
     ]
 
 
-@pytest.mark.parametrize("file", [SYSTEM, SMALL, SINGLE, "deploy/compose.socket-proxy.yml"])
+@pytest.mark.parametrize("file", [SYSTEM, SINGLE, "deploy/compose.socket-proxy.yml"])
 def test_files_are_compatible_with_compose_v1(file: str) -> None:
     """`start_interval` and `include` are refused by docker-compose 1.29; `version` is obsolete."""
     text = (ROOT / file).read_text()
@@ -271,7 +245,7 @@ def test_checkout_has_unix_line_endings_on_every_platform() -> None:
 
 
 def test_every_compose_variable_is_documented() -> None:
-    text = "".join((ROOT / file).read_text() for file in (SYSTEM, SMALL))
+    text = (ROOT / SYSTEM).read_text()
     documented = re.findall(
         r"^\| `([A-Z_]+)`",
         (ROOT / "docs/deployments/the-compose-stack.md").read_text(),

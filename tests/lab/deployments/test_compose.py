@@ -21,7 +21,6 @@ from lab.compose_stack import (
     FULL,
     IMAGE,
     ONE_SHOT,
-    SMALL,
     TOPICS,
     WITH_PROXY,
     WORKERS,
@@ -70,22 +69,17 @@ def fill(docker_engine: Any) -> Iterator[Callable[..., None]]:
 
 
 @pytest.mark.parametrize("tool", COMPOSE.values(), ids=COMPOSE)
-@pytest.mark.parametrize("files", [FULL, SMALL, WITH_PROXY], ids=" with ".join)
+@pytest.mark.parametrize("files", [FULL, WITH_PROXY], ids=" with ".join)
 def test_compose_files_parse_with_v1_and_v2(
     docker_engine: Any, tool: tuple[str, ...], files: tuple[str, ...]
 ) -> None:
-    printed = ComposeStack(engine=docker_engine, variables={}, tool=tool, files=files).compose(
-        "config"
-    )
+    printed = ComposeStack(engine=docker_engine, variables={}, tool=tool).compose("config")
     assert "eclipse-mosquitto:2.1.4-alpine" in printed
 
 
-@pytest.mark.parametrize("files", [FULL, SMALL], ids=" with ".join)
 @pytest.mark.parametrize("tool", COMPOSE.values(), ids=COMPOSE)
-def test_stack_starts_healthy_without_restarts(
-    system: ComposeStack, tool: tuple[str, ...], files: tuple[str, ...]
-) -> None:
-    with replace(system, tool=tool, files=files).up() as running:
+def test_stack_starts_healthy_without_restarts(system: ComposeStack, tool: tuple[str, ...]) -> None:
+    with replace(system, tool=tool).up() as running:
         states = running.containers()
         assert set(states) == {"bus", "oom-guard", "ready", *running.workers, *ONE_SHOT}
         assert all(states[service].startswith("Exited (0)") for service in ONE_SHOT)
@@ -101,17 +95,16 @@ def test_stack_starts_healthy_without_restarts(
         assert logs.count("cannot lock memory") <= 1
 
 
-@pytest.mark.parametrize("files", [FULL, SMALL], ids=" with ".join)
 @pytest.mark.parametrize("tool", COMPOSE.values(), ids=COMPOSE)
 def test_first_up_builds_the_image_without_errors(
-    system: ComposeStack, tool: tuple[str, ...], files: tuple[str, ...], tmp_path: Path
+    system: ComposeStack, tool: tuple[str, ...], tmp_path: Path
 ) -> None:
     """The engine has no network, so the build only derives an image from the finished one."""
     shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
-    shutil.copy(ROOT / files[0], tmp_path)
+    shutil.copy(ROOT / FULL[0], tmp_path)
     (tmp_path / "Dockerfile").write_text(f"FROM {IMAGE}\nLABEL built=here\n")
     variables = {**system.variables, "EVICTD_IMAGE": "evictd:first"}
-    stack = replace(system, tool=tool, files=files, checkout=tmp_path, variables=variables)
+    stack = replace(system, tool=tool, checkout=tmp_path, variables=variables)
     try:
         first = stack.attempt(*stack.command, "up", "-d")
         assert first.returncode == 0, first.stderr
@@ -167,11 +160,8 @@ def test_workers_start_although_the_dashboard_port_is_taken(system: ComposeStack
         stack.compose("down", "--volumes", "--timeout", "0")
 
 
-@pytest.mark.parametrize("files", [FULL, SMALL], ids=" with ".join)
-def test_published_observation_causes_an_eviction(
-    system: ComposeStack, files: tuple[str, ...], tmp_path: Path
-) -> None:
-    with replace(system, files=files).up() as running, running.subscribe(tmp_path) as reasons:
+def test_published_observation_causes_an_eviction(system: ComposeStack, tmp_path: Path) -> None:
+    with system.up() as running, running.subscribe(tmp_path) as reasons:
         running.publish(f"{TOPICS}/{NODE}/observation", observation())
         running.until("the eviction starts", lambda: "ResponderActive" in reasons())
         running.publish(f"{TOPICS}/{NODE}/observation", observation(*OTHERS, mebibytes=912))
@@ -183,19 +173,15 @@ def test_published_observation_causes_an_eviction(
         assert _condition(running) == "True", "pressure lasts for the transition period"
 
 
-@pytest.mark.parametrize("files", [FULL, SMALL], ids=" with ".join)
-def test_cli_works_in_the_cli_service_and_in_worker_containers(
-    system: ComposeStack, files: tuple[str, ...]
-) -> None:
-    with replace(system, files=files).up() as running:
+def test_cli_works_in_the_cli_service_and_in_worker_containers(system: ComposeStack) -> None:
+    with system.up() as running:
         running.publish(f"{TOPICS}/{NODE}/observation", observation())
         running.until("MemoryPressure is set", lambda: _condition(running) == "True")
         cli = ("run", "--rm", "-T", "cli")
         assert NODE in running.compose(*cli, "get", "nodes", "-o", "name").split()
         output = running.compose(*cli, "request", "shop/cache", "--reason", "moving")
         assert f"{TOPICS}/{NODE}/evictionrequests/evictd.io/cli/shop/cache-" in output
-        worker = "evictd" if files == SMALL else "controller"
-        inside = ("exec", "-T", worker, "evictd")
+        inside = ("exec", "-T", "controller", "evictd")
         assert NODE in running.compose(*inside, "get", "nodes", "-o", "name").split()
         running.until(
             "the workload is evicted", lambda: "cache" in running.compose(*inside, "history")

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from lab.compose_stack import COMPOSE, FULL, SMALL, TOPICS, WITH_PROXY, ComposeStack, build_stack
+from lab.compose_stack import COMPOSE, FULL, TOPICS, WITH_PROXY, ComposeStack, build_stack
 from lab.docker_engine import PREPARATION_SECONDS, make_engine
 from lab.observations import NODE, OTHERS, observation
 
@@ -39,8 +39,8 @@ def remapped(
 
 @pytest.mark.parametrize(
     ("files", "tool"),
-    [(FULL, "Compose v2"), (SMALL, "docker-compose 1.29"), (WITH_PROXY, "docker-compose 1.29")],
-    ids=["full", "small", "proxy"],
+    [(FULL, "Compose v2"), (WITH_PROXY, "docker-compose 1.29")],
+    ids=["full", "proxy"],
 )
 def test_stack_evicts_and_stores_its_state_with_userns_remap(
     remapped: ComposeStack, files: tuple[str, ...], tool: str, tmp_path: Path

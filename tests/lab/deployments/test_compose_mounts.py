@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from lab.compose_stack import FULL, SMALL, TOPICS, WITH_PROXY, ComposeStack, build_stack
+from lab.compose_stack import FULL, TOPICS, WITH_PROXY, ComposeStack, build_stack
 from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(400, func_only=True)
@@ -70,7 +70,7 @@ def test_single_container_names_a_wrong_socket_path(blind: ComposeStack, tmp_pat
 
 @pytest.mark.parametrize(
     ("files", "target"),
-    [(FULL, None), (WITH_PROXY, None), (SMALL, "/dev/shm")],  # noqa: S108 - a separate file system
+    [(FULL, None), (WITH_PROXY, None), (FULL, "/dev/shm")],  # noqa: S108 - a separate file system
     ids=["default", "proxy", "link"],
 )
 def test_nodefs_is_measured(

@@ -31,12 +31,13 @@ from tests.lab.compose_checkout import (
 from tests.lab.single_container import CONNECT, SingleContainer, find_example, run_single_container
 from tests.pressure_examples import WALKTHROUGH
 
-from lab.compose_stack import FULL, SMALL, ComposeStack, build_stack
+from lab.compose_stack import FULL, ComposeStack, build_stack
 from lab.docker_engine import ENGINE_SCRIPT
 from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(600, func_only=True)
 
+SMALL = "compose.small.yml"
 MANUAL = (ROOT / "docs/deployments/the-single-container.md").read_text()
 SETTLING_TIME = timedelta(seconds=40)
 """Keeps a leak apart from the growth at start-up, so that the normal usage is known."""
@@ -224,22 +225,31 @@ def test_asks_for_the_missing_host_volume(built: ComposeStack) -> None:
     assert (started.returncode, "add the volume /:/host:ro" in started.stderr) == (3, True)
 
 
-@pytest.mark.parametrize("files", [FULL, SMALL], ids="".join)
+@pytest.mark.parametrize("is_small", [False, True], ids=["full", "small"])
 def test_moving_from_a_stack_keeps_history_stopped_workloads_and_logins(
-    built: ComposeStack, files: tuple[str, ...], tmp_path: Path
+    built: ComposeStack, is_small: bool, tmp_path: Path
 ) -> None:
+    """Releases up to 0.9.0 also had the small stack, whose file is gone after the pull."""
     checkout, home = tmp_path / "checkout", tmp_path / "home"
     shutil.copytree(ROOT / "deploy", checkout / "deploy")
-    shutil.copy(ROOT / files[0], checkout)
+    shutil.copy(ROOT / FULL[0], checkout)
     variables = built.variables | {
         "COMPOSE_PROJECT_NAME": built.project,
-        "COMPOSE_FILE": files[0],
         "XDG_CONFIG_HOME": str(tmp_path / "clients"),
     }
-    stack = replace(built, files=files, checkout=checkout, variables=variables)
+    stack = pulled = replace(built, checkout=checkout, variables=variables)
     write_configuration(stack)
-    export = re.findall(r"^docker compose .*export-state.sh$", MANUAL, re.MULTILINE)[0]
-    export = export.replace("/path/to/evictd", str(checkout))
+
+    (export,) = re.findall(r"^docker compose .*export-state.sh$", MANUAL, re.MULTILINE)
+    export = incomplete_export = export.replace("/path/to/evictd", str(checkout))
+    (down,) = re.findall(r"^docker compose .* down --remove-orphans$", MANUAL, re.MULTILINE)
+    if is_small:
+        shutil.copy(ROOT / "tests/fixtures/docker" / SMALL, checkout)
+        variables = variables | {"COMPOSE_FILE": SMALL}
+        stack = replace(stack, files=(SMALL,), workers=("evictd",), variables=variables)
+        (option,) = re.findall(r"`(-v PROJECT_state:\S+)`", MANUAL)
+        export = export.replace("--rm", f"--rm {option.replace('PROJECT', built.project)}")
+
     start_workload(stack, "stopped")
     try:
         with stack.up():
@@ -249,10 +259,13 @@ def test_moving_from_a_stack_keeps_history_stopped_workloads_and_logins(
             run_cli(stack, "hold", "1h")
             history = run_cli(stack, "history", "-o", "json")
             assert "stopped" in history
-            assert "still running" in stack.attempt("sh", "-c", export).stderr
-            stack.compose("stop")
-            run_on_host(stack, export)
-            assert "not empty" in stack.attempt("sh", "-c", export).stderr
+            assert "still running" in pulled.attempt("sh", "-c", export).stderr
+
+            run_on_host(pulled, down.replace("/path/to/evictd", str(checkout)))
+            if is_small:
+                assert "found no state" in pulled.attempt("sh", "-c", incomplete_export).stderr
+            run_on_host(pulled, export)
+            assert "not empty" in pulled.attempt("sh", "-c", export).stderr
 
         (home / "evictd-config").mkdir(parents=True)
         shutil.copy(checkout / "deploy/evictd.yaml", home / "evictd-config")
@@ -268,5 +281,6 @@ def test_moving_from_a_stack_keeps_history_stopped_workloads_and_logins(
             single.evictd("restore", "stopped")
             assert running_workloads(single) == {"stopped"}
     finally:
+        pulled.compose("down", "--volumes")
         stack.engine.docker("rm", "--force", "stopped")
         stack.engine.docker("volume", "rm", "--force", "evictd-state")

@@ -21,7 +21,7 @@ from tests.lab.compose_checkout import (
 )
 from tests.lab.single_container import CONNECT, SINGLE, run_single_container
 
-from lab.compose_stack import FULL, SMALL, WITH_PROXY, ComposeStack, build_stack
+from lab.compose_stack import FULL, WITH_PROXY, ComposeStack, build_stack
 from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 from lab.paths import ROOT
 
@@ -95,7 +95,7 @@ def test_single_container_reconnects(built: ComposeStack, tmp_path: Path, defini
         assert re.search(r"^ok +engine  ", doctor, re.MULTILINE), doctor
 
 
-@pytest.mark.parametrize("files", [FULL, SMALL, WITH_PROXY], ids=["full", "small", "proxy"])
+@pytest.mark.parametrize("files", [FULL, WITH_PROXY], ids=["full", "proxy"])
 def test_stack_reconnects(built: ComposeStack, tmp_path: Path, files: tuple[str, ...]) -> None:
     shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
     shutil.copy(ROOT / files[0], tmp_path)

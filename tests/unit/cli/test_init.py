@@ -459,7 +459,7 @@ def read_demo_rules(file: Path) -> Any:
     return rules_for(load(file, variables=os.environ).configuration, "edge", "demo-1")
 
 
-@pytest.mark.parametrize("compose", [None, "docker-compose.yml", "compose.small.yml"])
+@pytest.mark.parametrize("compose", [None, "docker-compose.yml"])
 @pytest.mark.parametrize(
     "arguments",
     [
