@@ -6,9 +6,10 @@ import click
 
 from evictd.app import gateway_token
 from evictd.app.credentials import state_directory_of
-from evictd.cli.config_loading import load_client_config
+from evictd.cli.config_loading import load_client_config, load_startup_config
 from evictd.cli.options import config_option
 from evictd.cli.output import print_notice
+from evictd.config import ConfigurationError
 from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core.errors import HostError, InputError
 from evictd.views.reports.history import find_journal
@@ -24,7 +25,10 @@ def sign_in_command(*, file: Path | None, prints_token: bool) -> None:
 
     The link works once, within 5 minutes. Behind a tunnel or a proxy, replace its address.
     """
-    configuration = load_client_config(file, None)
+    try:
+        configuration = load_client_config(file, None)
+    except ConfigurationError:  # The gateway may run with the valid sections, to show the error.
+        configuration = load_startup_config(file, only_reports=True)[0].configuration
     settings = configuration.gateway
     token = find_token(configuration)
     if prints_token:

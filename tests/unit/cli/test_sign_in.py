@@ -38,3 +38,10 @@ def test_missing_token_names_the_place_and_the_remedy(run, tmp_path):
     error = run("sign-in").exception
     assert isinstance(error, HostError)
     assert f"{tmp_path}; start evictd" in str(error)
+
+
+def test_typo_in_a_new_file_does_not_lock_the_dashboard(run, tmp_path, monkeypatch):
+    monkeypatch.setenv("EVICTD_KEEP_LAST_VALID_CONFIG", "true")
+    file = tmp_path / "evictd.yaml"
+    file.write_text("mdoe: act\ngateway: {token: configured}\n")
+    assert run("sign-in", "--token", "--config", file).stdout == "configured\n"
