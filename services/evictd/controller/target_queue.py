@@ -2,15 +2,19 @@
 
 from collections import Counter
 from collections.abc import Hashable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from evictd.controller.message_routing import InboxEntry
+from evictd.core.protocol.constants import RequestType
 from evictd.eviction_requests.conditions import is_pressure_request
 from evictd.eviction_requests.state import (
     ControllerInput,
     EvictionsRecovered,
     PodObserved,
     RegistrationUpdate,
+    RequestChange,
+    RequestChanges,
+    RequestDeleted,
     RequestUpdate,
     TargetState,
 )
@@ -18,6 +22,9 @@ from evictd.infra.bus import Delivery
 from evictd.infra.limits import ENTRY_BYTES
 from evictd.infra.worker.decoder import DecodedMessage
 from evictd.infra.worker.inbox import Inbox
+
+CHANGES_MAX = 25
+"""The most request changes in one step, which an urgent input may have to wait for."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -36,7 +43,15 @@ class QueuedInput:
     message: ReceivedMessage
 
 
-type QueueItem = ControllerInput | QueuedInput
+@dataclass(kw_only=True)
+class QueuedChanges:
+    """Consecutive changes to different requests of one target, by topic, and their size."""
+
+    changes: dict[str, RequestChange] = field(default_factory=dict)
+    size_bytes: int = 0
+
+
+type QueueItem = ControllerInput | QueuedInput | QueuedChanges
 
 
 def measure_delivery(delivery: Delivery) -> int:
@@ -52,6 +67,8 @@ class TargetQueue:
         self._pressure_requests: Counter[str] = Counter()
         self._paused: dict[str, dict[Hashable, ControllerInput]] = {}
         """By paused target, its latest observation and registrations."""
+        self._last_changes: dict[str, QueuedChanges] = {}
+        """By target, the changes that are last in its queue."""
         self.size_bytes = 0
 
     def add(self, entries: Iterable[InboxEntry], message: ReceivedMessage | None = None) -> None:
@@ -62,6 +79,7 @@ class TargetQueue:
                 self._pressure_requests[key] += 1
                 self._inbox.urgent_keys.add(key)
 
+            last_changes = self._last_changes.pop(key, None)
             if key in self._paused:
                 responder = update.responder if isinstance(update, RegistrationUpdate) else None
                 self._paused[key][type(update), responder] = update
@@ -69,12 +87,32 @@ class TargetQueue:
                 self._inbox.feed_last(key, update)
             elif message is None:
                 self._inbox.append(key, update)
+            elif isinstance(update, RequestChange) and _may_share_step(update):
+                self._add_change(key, update, message.delivery, last_changes)
             else:
                 self.size_bytes += measure_delivery(message.delivery)
                 self._inbox.append(key, QueuedInput(update=update, message=message))
 
-    def take(self, key: str, item: QueueItem) -> ControllerInput:
+    def _add_change(
+        self, key: str, change: RequestChange, delivery: Delivery, last: QueuedChanges | None
+    ) -> None:
+        if last is None or delivery.topic in last.changes or len(last.changes) == CHANGES_MAX:
+            last = QueuedChanges()
+            self._inbox.append(key, last)
+        self._last_changes[key] = last
+
+        last.changes[delivery.topic] = change
+        last.size_bytes += measure_delivery(delivery)
+        self.size_bytes += measure_delivery(delivery)
+
+    def take(self, key: str, item: QueueItem) -> ControllerInput | RequestChanges:
         """Return the input of an item that the inbox has yielded, and stop counting it."""
+        if isinstance(item, QueuedChanges):
+            if self._last_changes.get(key) is item:
+                del self._last_changes[key]
+            self.size_bytes -= item.size_bytes
+            return RequestChanges(changes=tuple(item.changes.values()))
+
         if isinstance(item, QueuedInput):
             self.size_bytes -= measure_delivery(item.message.delivery)
             item = item.update
@@ -106,6 +144,14 @@ class TargetQueue:
             self._inbox.urgent_keys.add(key)
         else:
             self._inbox.urgent_keys.discard(key)
+
+
+def _may_share_step(change: RequestChange) -> bool:
+    """Return whether a change cannot end the responder chain, as a Hard request does."""
+    if isinstance(change, RequestUpdate):
+        request = change.request
+        return request.spec.type != RequestType.HARD and not is_pressure_request(request)
+    return isinstance(change, RequestDeleted)
 
 
 def _has_pressure_request(update: ControllerInput) -> bool:

@@ -83,7 +83,10 @@ TERMINAL = success(ConditionReason.POD_TERMINAL, "Pod has reached terminal state
 
 
 def find_condition(conditions: Sequence[Condition], kind: str) -> Condition | None:
-    return next((condition for condition in conditions if condition.type == kind), None)
+    for condition in conditions:
+        if condition.type == kind:
+            return condition
+    return None
 
 
 def is_condition_true(conditions: Sequence[Condition], kind: str) -> bool:

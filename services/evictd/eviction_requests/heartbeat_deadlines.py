@@ -28,7 +28,7 @@ from evictd.eviction_requests.state import (
     TargetState,
     evictions_of_kind,
     find_running,
-    participating_requests,
+    standing_requests,
     with_eviction_intent,
 )
 from evictd_schemas import Eviction, ResponderStatus
@@ -148,7 +148,7 @@ def _wake_times(rules: ControllerRules, state: TargetState, now: Now) -> Iterato
         current = find_running(evictions_of_kind(state, is_dry=is_dry))
         if current is not None:
             yield from _running_wake_times(rules, state, current, now)
-        elif with_eviction_intent(participating_requests(rules, state, is_dry=is_dry)):
+        elif standing_requests(rules, state, is_dry=is_dry):
             last, may_create = select_relevant_eviction(evictions_of_kind(state, is_dry=is_dry))
             if last is not None and may_create:
                 yield backoff_end(rules.policy, last)

@@ -4,7 +4,7 @@ Upstream has three work queues: for requests, for Evictions and for their metada
 each other through the API server. Here, one call repeats all three until nothing changes.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Protocol
 
 from evictd.core.compiled_config import ControllerRules
@@ -22,12 +22,13 @@ from evictd.eviction_requests.eviction_sync import (
 from evictd.eviction_requests.garbage_collection import collect_garbage
 from evictd.eviction_requests.heartbeat_deadlines import next_reconcile_time
 from evictd.eviction_requests.request_expiry import expire_requests, next_expiration_time
-from evictd.eviction_requests.request_sync import list_unsynced, sync_request
+from evictd.eviction_requests.request_sync import count_shared_changes, list_unsynced, sync_request
 from evictd.eviction_requests.state import (
     ControllerInput,
     EvictionsRecovered,
     ReportUpdate,
     RequestChange,
+    RequestChanges,
     TargetState,
     get_eviction,
 )
@@ -55,7 +56,7 @@ class SimulatedResponder(Protocol):
 def reconcile(
     rules: ControllerRules,
     state: TargetState,
-    update: ControllerInput,
+    update: ControllerInput | RequestChanges,
     now: Now,
     simulated: SimulatedResponder | None = None,
 ) -> tuple[TargetState, tuple[ControllerEffect, ...]]:
@@ -64,19 +65,46 @@ def reconcile(
     Return the new state and the actions for the caller to perform, such as publishing MQTT messages
     and setting a timer. `simulated` is None on a real node.
     """
-    # 1. Follow a jump of the wall clock.
-    published = state
-    state, update = compensate_clock_jumps(rules, state, update, now)
+    effects: list[ControllerEffect] = []
+    if isinstance(update, RequestChanges):
+        changes = update.changes
+        while changes:  # A sync visits every request, so changes share one where they can.
+            count = count_shared_changes(state, changes)
+            state, new_effects = _apply_and_sync(rules, state, changes[:count], now, simulated)
+            effects += new_effects
+            changes = changes[count:]
+    else:
+        state, effects = _apply_and_sync(rules, state, (update,), now, simulated)
 
-    # 2. Record the input.
-    synced = state if isinstance(update, RequestChange | ReportUpdate) else TargetState()
-    if simulated is not None:
-        state = simulated.restart(state, update)
     if isinstance(update, EvictionsRecovered):
-        published = state = adopt_recovered(rules, state, update, now)  # They had their events.
-    state = apply_input(rules, state, update, now)
+        effects += announce_recovered(rules.node, state)
 
-    # 3. Sync until nothing changes. Each pass is published separately, so that subscribers see
+    # Drop a target that has nothing left, or set a timer for its next deadline.
+    if not state.requests and not state.evictions:
+        return TargetState(), tuple(effects)
+    return state, (*effects, *_timer(rules, state, now))
+
+
+def _apply_and_sync(
+    rules: ControllerRules,
+    state: TargetState,
+    updates: Sequence[ControllerInput],
+    now: Now,
+    simulated: SimulatedResponder | None,
+) -> tuple[TargetState, list[ControllerEffect]]:
+    # 1. Follow a jump of the wall clock, and record the inputs.
+    published = synced = state
+    for received in updates:
+        state, update = compensate_clock_jumps(rules, state, received, now)
+        if not isinstance(update, RequestChange | ReportUpdate):
+            synced = TargetState()
+        if simulated is not None:
+            state = simulated.restart(state, update)
+        if isinstance(update, EvictionsRecovered):
+            published = state = adopt_recovered(rules, state, update, now)  # They had their events.
+        state = apply_input(rules, state, update, now)
+
+    # 2. Sync until nothing changes. Each pass is published separately, so that subscribers see
     # only status transitions that the Kubernetes API allows.
     effects: list[ControllerEffect] = []
     outlook = None if simulated is None else simulated.add_outlook
@@ -86,17 +114,9 @@ def reconcile(
         effects += effects_of_change(rules, published, state, now, outlook)
         published = state
         if state == before:
-            break
-    else:
-        raise Bug(f"reconcile did not converge on node {rules.node}: {state.requests[:1]!r}")
+            return state, effects
 
-    if isinstance(update, EvictionsRecovered):
-        effects += announce_recovered(rules.node, state)
-
-    # 4. Drop a target that has nothing left, or set a timer for its next deadline.
-    if not state.requests and not state.evictions:
-        return TargetState(), tuple(effects)
-    return state, (*effects, *_timer(rules, state, now))
+    raise Bug(f"reconcile did not converge on node {rules.node}: {state.requests[:1]!r}")
 
 
 def _sync_once(

@@ -55,13 +55,14 @@ from evictd.eviction_requests.responders import (
 )
 from evictd.eviction_requests.state import (
     ReceivedRequest,
+    RequestChange,
     TargetState,
     evictions_of_kind,
     find_own_eviction,
     find_running,
     is_dry_run,
-    participating_requests,
     protocol_time,
+    standing_requests,
     with_eviction,
     with_eviction_intent,
     with_request,
@@ -119,7 +120,7 @@ def sync_request(
     is_dry = is_dry_run(rules, tracked.request)
     real = find_running(evictions_of_kind(state, is_dry=False))
     if is_dry and real is not None:
-        real_requests = with_eviction_intent(participating_requests(rules, state, is_dry=False))
+        real_requests = standing_requests(rules, state, is_dry=False)
         desired = PENDING
         if real_requests or is_past_point_of_no_return(real.status):
             desired = failure(ConditionReason.DRY_RUN, REAL_EVICTION_RUNNING)
@@ -153,6 +154,27 @@ def list_unsynced(state: TargetState, synced: TargetState) -> Sequence[ReceivedR
 
     uid = running.metadata.uid
     return [tracked for tracked in state.requests if not _shows_eviction(tracked, uid)]
+
+
+def count_shared_changes(state: TargetState, changes: Sequence[RequestChange]) -> int:
+    """Return how many of the first changes can share one sync, which is at least one.
+
+    They can as long as a request that none of them concerns keeps the Eviction running.
+    """
+    running = find_running(evictions_of_kind(state, is_dry=False))
+    if running is None:
+        return 1
+
+    unchanged = {
+        tracked.topic_levels
+        for tracked in with_eviction_intent(state.requests)
+        if _shows_eviction(tracked, running.metadata.uid)
+    }
+    for count, change in enumerate(changes):
+        unchanged.discard((change.requester, change.namespace, change.name))
+        if not unchanged:
+            return max(count, 1)
+    return len(changes)
 
 
 def _shows_eviction(tracked: ReceivedRequest, uid: str) -> bool:
@@ -371,7 +393,7 @@ def is_real_eviction_due(rules: ControllerRules, state: TargetState, now: Now) -
     """Return whether a request that is not a dry run is ready to start an Eviction."""
     real = [
         tracked
-        for tracked in with_eviction_intent(participating_requests(rules, state, is_dry=False))
+        for tracked in standing_requests(rules, state, is_dry=False)
         if not is_settled(tracked)
         and check_acceptance(rules, state, tracked).outcome is AcceptanceOutcome.ACCEPTED
     ]
@@ -471,7 +493,7 @@ def _is_eviction_due(
     A dry run does not start while a real Eviction is due.
     """
     is_dry = is_dry_run(rules, tracked.request)
-    requests = with_eviction_intent(participating_requests(rules, state, is_dry=is_dry))
+    requests = standing_requests(rules, state, is_dry=is_dry)
 
     # A dry run leaves its target running, so each generation of a request gets only one.
     if is_dry:

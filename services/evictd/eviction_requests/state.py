@@ -83,6 +83,12 @@ class RequestUnconfirmed(Struct, frozen=True, kw_only=True):
 RequestChange = RequestUpdate | RequestDeleted | RequestUnconfirmed
 
 
+class RequestChanges(Struct, frozen=True, kw_only=True):
+    """Changes to different requests of one target, in the order in which they arrived."""
+
+    changes: tuple[RequestChange, ...]
+
+
 class ReportUpdate(Struct, frozen=True, kw_only=True):
     """A responder's progress report.
 
@@ -272,12 +278,20 @@ def participating_requests(
     Unlike upstream, a refused request does not count. Its terms would otherwise apply to the
     Eviction of a valid request.
     """
-    return tuple(
-        tracked
-        for tracked in state.requests
-        if is_dry_run(rules, tracked.request) == is_dry
-        and (rules.policy.counts_refused_requests or not is_refused(tracked))
-    )
+    return tuple(item for item in state.requests if _participates(rules, item, is_dry=is_dry))
+
+
+def standing_requests(
+    rules: ControllerRules, state: TargetState, *, is_dry: bool
+) -> tuple[ReceivedRequest, ...]:
+    """Return the participating requests that still want the eviction."""
+    wanting = with_eviction_intent(state.requests)
+    return tuple(item for item in wanting if _participates(rules, item, is_dry=is_dry))
+
+
+def _participates(rules: ControllerRules, tracked: ReceivedRequest, *, is_dry: bool) -> bool:
+    is_counted = rules.policy.counts_refused_requests or not is_refused(tracked)
+    return is_counted and is_dry_run(rules, tracked.request) == is_dry
 
 
 def with_eviction_intent(requests: Iterable[ReceivedRequest]) -> tuple[ReceivedRequest, ...]:
@@ -319,12 +333,8 @@ def with_eviction(state: TargetState, eviction: Eviction) -> TargetState:
 
 def with_request(state: TargetState, tracked: ReceivedRequest) -> TargetState:
     """Return a copy of a workload's controller state with the EvictionRequest added or replaced."""
-    if not any(item.topic_levels == tracked.topic_levels for item in state.requests):
-        return structs.replace(state, requests=(*state.requests, tracked))
-    merged = tuple(
-        tracked if item.topic_levels == tracked.topic_levels else item for item in state.requests
-    )
-    return structs.replace(state, requests=merged)
+    requests = {item.topic_levels: item for item in (*state.requests, tracked)}
+    return structs.replace(state, requests=tuple(requests.values()))
 
 
 def get_eviction(state: TargetState, uid: str) -> Eviction:

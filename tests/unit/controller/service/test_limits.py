@@ -95,3 +95,23 @@ async def test_withdrawal_syncs_only_its_own_request(harness, monkeypatch):
     await harness.request("move-7", intent="Withdrawn")
 
     assert sync.call_count == 1
+
+
+async def test_burst_of_requests_shares_syncs_and_keeps_every_event(harness, monkeypatch):
+    await harness.begin()
+    requesters = [f"acme.io/team-{number}" for number in range(20)]
+    monkeypatch.setattr(reconcile, "sync_metadata", sync := Mock(wraps=reconcile.sync_metadata))
+
+    with harness.in_one_read():
+        for requester in requesters:
+            await harness.request(requester=requester)
+        for requester in requesters:
+            await harness.request(requester=requester, intent="Withdrawn")
+        await harness.request(requester="acme.io/late")
+    await harness.settle()
+
+    assert sync.call_count < len(requesters)
+    assert harness.reasons().count("EvictionRequested") == 21
+    assert harness.reasons().count("RequesterWithdrew") == 19
+    assert harness.eviction_result("pod-1-web") == ("True", "CanceledDueToNoRequesters")
+    assert harness.eviction_result("pod-2-web")[0] == "False"
