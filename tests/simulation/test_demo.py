@@ -33,5 +33,6 @@ async def test_demo_prints_events_in_order_within_a_minute() -> None:
     assert clock.now().boot_seconds - began_seconds < 60
     rest = iter(output)
     for reason, text in EXPECTED_EVENTS:
-        assert any(f" {event_title(reason)} " in line and text in line for line in rest), reason
-    assert sum(" Restored " in line for line in output) == 1
+        title = event_title(reason, is_restart=reason == "Restored")  # It returns within a minute.
+        assert any(f" {title} " in line and text in line for line in rest), reason
+    assert sum(" Restarted " in line for line in output) == 1

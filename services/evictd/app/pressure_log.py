@@ -24,7 +24,7 @@ from evictd.core.compiled_config import Mode
 from evictd.core.events.cleanups import CleanupEvent, ReclaimFinished
 from evictd.core.events.definition import EventData, ReportRole, SignalEvent, find_definition
 from evictd.core.events.envelope import read_data
-from evictd.core.events.evictions import Evicted, EvictionRequested, EvictionResult
+from evictd.core.events.evictions import EvictionRequested, EvictionResult
 from evictd.core.events.kernel import SystemOOM
 from evictd.core.events.pressure import ThresholdEvent, WouldEvict
 from evictd.core.events.warnings import DiskFilling
@@ -260,14 +260,13 @@ def _build_activity(node: str, event: Event) -> Activity | None:
         signal=data.signal if isinstance(data, SignalEvent) else None,
         at_own_limit=any(item.at_limit for item in offenders),
         offenders=offenders,
+        restarting=data.is_restart,
     )
     match data:
         case EvictionRequested(dry_run=True):
             return structs.replace(activity, reason=WouldEvict.reason)
         case EvictionResult(dry_run=True) if event.subject:
             return None  # The outcome of a dry-run eviction adds nothing to its request.
-        case Evicted():
-            return structs.replace(activity, restarting=data.restarting)
         case ThresholdEvent():
             return structs.replace(activity, hard=data.hard)
         case CleanupEvent():

@@ -441,15 +441,19 @@ def add_outlook(event: Evicted, eviction: Eviction, target: TargetState) -> Evic
     if workload is None or event.restarting:
         return event
 
+    reason = eviction.status.reason or Reason()
     restore, text = describe_outlook(
         workload,
-        eviction.status.reason or Reason(),
+        reason,
         is_stopped_by_evictd=_was_stopped_by_evictd(eviction, workload),
         own_exit=_describe_own_exit(eviction, workload, target.pod),
     )
     text = text[:EXPLANATION_LENGTH_MAX]
     message = f"{event.message}; {text}" if text else event.message
-    return structs.replace(event, message=message, restore=restore, outlook=text)
+    returns_soon = restore is Outlook.AUTOMATIC and read_annotations(reason).returns_soon
+    return structs.replace(
+        event, message=message, restore=restore, outlook=text, returns_soon=returns_soon
+    )
 
 
 def _was_stopped_by_evictd(eviction: Eviction, workload: Pod) -> bool:

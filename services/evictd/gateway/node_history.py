@@ -184,7 +184,7 @@ def build_node_event(node: str, topic: str, event: Event) -> NodeEvent:
         node=node,
         topic=topic,
         event=event,
-        title=event_title(reason, read_data(event)),
+        title=event_title(reason, is_restart=read_data(event).is_restart),
         shows_pressure=definition.shows_pressure,
         ends_stop=definition.ends_stop,
     )

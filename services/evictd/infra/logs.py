@@ -178,7 +178,7 @@ def _describe_event(
         if event.time < start_time:
             place += f" at {event.time.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}, before evictd started"
         data = read_data(event)
-        title = event_title(data.reason, data)
+        title = event_title(data.reason, is_restart=data.is_restart)
         line["event"] = f"{title}{place}: {data.message.removeprefix(f'{title} ')}"
     return line
 

@@ -219,7 +219,7 @@ class EventPrinter:
                 self._record_memory(message)
             case Event():
                 data = read_data(message)
-                self.print_row(event_title(data.reason, data), data.message)
+                self.print_row(event_title(data.reason, is_restart=data.is_restart), data.message)
             case _:
                 if message.message:
                     self.print_row(name_participant(parsed.participant), message.message)

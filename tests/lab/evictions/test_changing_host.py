@@ -120,7 +120,7 @@ def check_leak(operator: Operator, name: str, port: int, *, is_listed: bool = Fa
         seconds=90,
     )
     log = host.read_log().removeprefix(log)
-    assert re.findall(r"Evicted: .*?(\S+) was evicted", log) == [name], log
+    assert re.findall(r"(?:Evicted|Restarting): .*?(\S+) was evicted", log) == [name], log
     assert ("covered automatically" in log) != is_listed, log
     # The engine knows its own kills. The log also has those of other tests on the same kernel.
     kills = f"docker events --filter event=oom --since {began} --until {time.time()}"

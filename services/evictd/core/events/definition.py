@@ -45,6 +45,8 @@ class EventData(Struct, frozen=True, kw_only=True, rename="camel"):
     reason: ClassVar[str]
     """The name of the class, which is part of the topic and so can never change."""
     title: ClassVar[str]
+    restart_title: ClassVar[str] = ""
+    """The title of an occurrence that `is_restart`."""
     severity: ClassVar[Level] = Level.INFO
     """The level at which it is logged."""
     notification: ClassVar[NotificationKind | None] = None
@@ -95,6 +97,11 @@ class EventData(Struct, frozen=True, kw_only=True, rename="camel"):
         return self.report_role is not None
 
     @property
+    def is_restart(self) -> bool:
+        """Whether this occurrence is the stop or the start of a restart."""
+        return False
+
+    @property
     def is_routine(self) -> bool:
         """Whether the text format of the log leaves this occurrence out."""
         return False
@@ -135,11 +142,8 @@ def find_definition(reason: str) -> type[EventData]:
     return DEFINITIONS.get(reason, UnknownEvent)
 
 
-def event_title(reason: str, occurrence: object = None) -> str:
-    """Return the title of an event. A reason from another program or release keeps its name.
-
-    An `occurrence` that is `restarting` its workload is named for that.
-    """
-    if getattr(occurrence, "restarting", False):
-        return "Restarting"
-    return DEFINITIONS[reason].title if reason in DEFINITIONS else reason
+def event_title(reason: str, *, is_restart: bool = False) -> str:
+    """Return the title of an event. A reason from another program or release keeps its name."""
+    if (definition := DEFINITIONS.get(reason)) is None:
+        return reason
+    return definition.restart_title if is_restart else definition.title

@@ -128,6 +128,7 @@ class Evicted(EvictionResult, frozen=True, kw_only=True):
     """The target of an Eviction has terminated."""
 
     title = "Evicted"
+    restart_title = "Restarting"
     notification = "evicted"
     is_always_news = True
     incident_nouns = ("eviction", "evictions")
@@ -159,6 +160,8 @@ class Evicted(EvictionResult, frozen=True, kw_only=True):
     warnings: tuple[str, ...] = ()
     """Why work may have been lost; empty after a clean stop."""
     restarting: bool = False
+    returns_soon: IfSet[bool] = False
+    """The evictor plans to restore it at once, which amounts to a restart."""
     restore: IfSet[Outlook | None] = None
     outlook: str | None = None
     """A clause that says when or how it runs again, or empty. None in earlier releases."""
@@ -170,6 +173,10 @@ class Evicted(EvictionResult, frozen=True, kw_only=True):
     forced: Forced | None = None
     took_seconds: float = 0
     simulated: IfSet[bool] = False
+
+    @property
+    def is_restart(self) -> bool:
+        return self.restarting or self.returns_soon
 
 
 class ProcessEvicted(SignalEvent, frozen=True, kw_only=True):

@@ -4,6 +4,9 @@ from evictd.core.events.definition import EventData, IfSet, Level, ReportRole, S
 from evictd_schemas import AddressChange, PodReference
 from evictd_schemas.integrations import NotificationKind
 
+RESTART_SECONDS_MAX = 60.0
+"""A victim that evictd restores within this time counts as restarted."""
+
 
 class StoppedEvent(SignalEvent, frozen=True, kw_only=True):
     """An event about a workload that evictd has stopped, for `signal` or on request."""
@@ -16,6 +19,7 @@ class Restored(StoppedEvent, frozen=True, kw_only=True):
     """The workload runs again, `seconds` after its stop."""
 
     title = "Restored"
+    restart_title = "Restarted"
     notification = "restored"
     is_always_news = True
     report_role = ReportRole.OUTCOME
@@ -28,6 +32,10 @@ class Restored(StoppedEvent, frozen=True, kw_only=True):
     address_changes: IfSet[tuple[AddressChange, ...]] = ()
     drain: IfSet[str | None] = None
     """The reason of the drain that had stopped it."""
+
+    @property
+    def is_restart(self) -> bool:
+        return self.ordered and self.signal is not None and self.seconds <= RESTART_SECONDS_MAX
 
 
 class StillStopped(StoppedEvent, frozen=True, kw_only=True):

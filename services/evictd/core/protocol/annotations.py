@@ -60,6 +60,8 @@ class RequestAnnotations(Struct, frozen=True, kw_only=True):
     """An `EvictionAction` that overrides the workload's own for this eviction."""
     restore: str | None = None
     """When the workload starts again, such as `as soon as it fits`. None without a plan."""
+    returns_soon: bool = False
+    """It starts again without waiting for room, a back-off or a hold, so the stop is a restart."""
     back_off: str = ""
     """Why the cause backs off. Empty if it does not, or only briefly."""
     frees_space: bool = False
@@ -163,13 +165,15 @@ class _Codec(NamedTuple):
 
 _FIELDS = {item.name: item for item in structs.fields(RequestAnnotations)}
 _TEXT = _Codec(str, str)
+_FLAG = _Codec(lambda _: "true", lambda _: True)
 _CODECS: Mapping[str, _Codec] = {
     "growth": _Codec(_encode_growth, partial(_decode_json, CauseGrowth)),
     "growth_seconds": _Codec("{:.0f}".format, _decode_number),
     "offender": _Codec(_encode_json, partial(_decode_json, Offender)),
     "available": _Codec(str, _decode_number),
     "threshold": _Codec(str, _decode_number),
-    "frees_space": _Codec(lambda _: "true", lambda _: True),
+    "frees_space": _FLAG,
+    "returns_soon": _FLAG,
     "following": _Codec(_encode_pods, _decode_pods),
 }
 """The encodings of the fields that are not text."""

@@ -5,7 +5,7 @@ from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.holds import format_hold_expiry
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.text.restore_outlook import annotate_disk_plan, annotate_plan
+from evictd.core.text.restore_outlook import NOTABLE_WAIT_SECONDS, annotate_disk_plan, annotate_plan
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import (
@@ -43,7 +43,7 @@ def restore_annotations(
     elif plan is not None and rules.restores_early(signal):
         is_repeat = plan.previous_wait_seconds is not None
         if pod.restore == RestorePolicy.AUTO:
-            annotations = annotate_plan(plan)
+            annotations = annotate_plan(plan) | RequestAnnotations(returns_soon=_is_prompt(plan))
             must_wait = bool(plan.wait_seconds or plan.starved) if plan.is_cause else is_repeat
         elif signal == RESTART_SIGNAL:
             must_wait &= is_repeat
@@ -54,6 +54,11 @@ def restore_annotations(
     if must_wait and is_restarted(pod, Reason(signal=signal)):
         annotations |= RequestAnnotations(action=EvictionAction.STOP)
     return annotations
+
+
+def _is_prompt(plan: RestorePlan) -> bool:
+    is_delayed = plan.wait_seconds >= NOTABLE_WAIT_SECONDS or plan.starved is not None
+    return plan.is_cause and not is_delayed
 
 
 def _annotate_writer(

@@ -65,7 +65,7 @@ def build_event_item(topic: str, parsed_topic: ParsedTopic[Event], event: Event)
             format_timestamp(event.time),
             parsed_topic.node,
             parsed_topic.names["worker"],
-            event_title(parsed_topic.names["reason"], read_data(event)),
+            event_title(parsed_topic.names["reason"], is_restart=read_data(event).is_restart),
             read_data(event).message or EMPTY_CELL,
         ),
         wide=(parsed_topic.names["reason"], event.subject or EMPTY_CELL, event.id),

@@ -246,6 +246,6 @@ def _format_events(events: Iterable[Activity]) -> Iterator[str]:
         if repeats:
             message += f" ({len(repeats) + 1} times until {format_timestamp(repeats[-1].time)})"
         time = format_timestamp(first.time)
-        title = event_title(first.reason, first)
+        title = event_title(first.reason, is_restart=first.restarting)
         rows.append((time, title, format_list(first.workloads), message))
     return format_table(COLUMNS, rows, indent=2)

@@ -9,8 +9,6 @@ from evictd.core.events.restarts import RestartFailed, RestartFailure
 from evictd.core.events.restores import Restored, StillStopped
 from evictd_schemas import Event
 
-RESTART_SECONDS_MAX = 60.0
-"""A victim that evictd restores within this time counts as restarted."""
 FAILURES: dict[RestartFailure | None, str] = {
     RestartFailure.CRASHING: "it kept crashing",
     RestartFailure.EXITED: "it exited",
@@ -46,7 +44,7 @@ def read_start(event: Event) -> StartReport | None:
             text = FAILURES.get(failure, "it did not become ready")
         case StillStopped():
             text = "it did not start"
-        case Restored(ordered=True, signal=str()) if data.seconds <= RESTART_SECONDS_MAX:
+        case Restored(is_restart=True):
             text = ""
         case _:
             return None

@@ -252,7 +252,11 @@ def format_events(events: Sequence[Event], now: datetime) -> Iterator[str]:
         yield from format_table(
             EVICTION_EVENT_COLUMNS,
             [
-                (f"  {format_age(event.time, now)}", event_title(data.reason, data), data.message)
+                (
+                    f"  {format_age(event.time, now)}",
+                    event_title(data.reason, is_restart=data.is_restart),
+                    data.message,
+                )
                 for event, data in zip(events, map(read_data, events), strict=True)
             ],
         )

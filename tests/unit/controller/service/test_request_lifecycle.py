@@ -414,6 +414,7 @@ async def test_queue_priority_survives_restart_and_ends_with_pressure_request(
 
 MEMORY = {"signal": "memory.available"}
 BACK_OFF = {**MEMORY, "annotations": {"restore": "in 10 s", "back_off": "it ran for only 2 s"}}
+PROMPT = {**MEMORY, "annotations": {"restore": "at once", "returns_soon": "true"}}
 COMMAND = "it stays stopped; to start it, run `evictd restore shop/web`"
 
 
@@ -422,6 +423,8 @@ COMMAND = "it stays stopped; to start it, run `evictd restore shop/web`"
     ("fields", "reason", "restore", "text"),
     [
         ({}, MEMORY, "auto", "it starts again once the pressure has ended and it fits"),
+        ({}, PROMPT, "auto", "it starts again at once"),
+        ({"restore": "manual"}, PROMPT, "manual", COMMAND),
         ({}, BACK_OFF, "backOff", "it starts again in 10 s, because it ran for only 2 s"),
         ({}, {"signal": "nodefs.available"}, "manual", COMMAND),
         ({}, {}, "manual", COMMAND),
@@ -442,6 +445,7 @@ async def test_evicted_event_says_how_the_workload_returns(
     await harness.report(completionTime=harness.time(), targetGone=True)
     data = harness.event("Evicted")["data"]
     assert data["restore"] == restore
+    assert ("returnsSoon" in data) == (reason is PROMPT and restore == "auto")
     assert data["message"].endswith(f"; {text}")
 
 

@@ -28,6 +28,7 @@ RELEASED = {
     "process_failure": "it was not replaced",
     "action": "stop",
     "restore": "in 1 min",
+    "returns_soon": "true",
     "back_off": "it grew again",
     "frees_space": "true",
     "following": "shop/a/1,shop/b/2",

@@ -148,6 +148,14 @@ def test_spikes_that_are_hours_apart_are_no_loop():
     assert not host.events
 
 
+def test_only_a_stop_without_a_back_off_is_announced_as_a_restart():
+    host = RestoringHost(app=UNIT)
+    host.spike()
+    assert "returns_soon" in host.annotations
+    host.spike()
+    assert "returns_soon" not in host.annotations
+
+
 @pytest.mark.parametrize("action", ["stop", "restart"])
 def test_short_runs_back_off_until_ten_healthy_minutes_have_passed(action):
     host = RestoringHost(app={"action": action, **UNIT})

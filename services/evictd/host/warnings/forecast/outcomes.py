@@ -6,18 +6,11 @@ from collections.abc import Mapping, Sequence
 from evictd.core import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.text.restore_outlook import NOTABLE_WAIT_SECONDS
 from evictd.core.time import add_seconds
 from evictd.core.workloads.classification import classify
 from evictd.core.workloads.host_processes import is_host_process
-from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, pod_reference
-from evictd.core.workloads.policy import (
-    EvictionAction,
-    RestorePolicy,
-    is_freed_by_stop,
-    is_restarted,
-)
+from evictd.core.workloads.policy import EvictionAction, is_restarted
 from evictd.eviction_manager.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode
 from evictd.eviction_manager.eviction_pass import build_request
 from evictd.eviction_manager.inputs import PassContext, is_hard_threshold
@@ -26,6 +19,7 @@ from evictd.host.attribution.tracking import TRACKED_SIGNALS
 from evictd.host.demo import list_reclaim_steps
 from evictd.host.policy import HOST_POLICY
 from evictd.host.pressure import steering
+from evictd.host.requests.annotations import restore_annotations
 from evictd.host.restarts.requests import preview_restart
 from evictd.host.selection import timing
 from evictd.host.selection.policies.cause.admission import is_held
@@ -142,9 +136,11 @@ class _Breach:
             reason = tracked.request.spec.reason
             is_hard = is_hard_threshold(threshold)
             outcome = _find_outcome(victims.get(pod.uid, unit[0]), reason, is_hard=is_hard)
-            is_prompt = outcome is Outcome.STOP and context.rules.restores_early(threshold.signal)
-            is_prompt &= is_freed_by_stop(threshold.signal)
-            returns_soon = is_prompt and all(_returns_soon(context, planned, item) for item in unit)
+            outlooks = (
+                restore_annotations(context.rules, planned, item, threshold.signal, context.now)
+                for item in unit
+            )
+            returns_soon = outcome is Outcome.STOP and all(item.returns_soon for item in outlooks)
         is_dry_run = context.rules.mode is not Mode.ACT
         if (
             state.last_pass.is_configured_to_act
@@ -180,15 +176,6 @@ def _find_outcome(pod: Pod, reason: Reason | None, *, is_hard: bool = False) -> 
         return Outcome.RESTART
     is_delegated = pod.action == EvictionAction.WEBHOOK and not is_hard
     return Outcome.WEBHOOK if is_delegated else Outcome.STOP
-
-
-def _returns_soon(context: PassContext, planned: EvictorState, pod: Pod) -> bool:
-    """Whether a victim's plan starts it again without waiting for room, a back-off or a hold."""
-    plan = planned.restores.record_of(qualified_name(pod)).plan
-    if plan is None or plan.pod.uid != pod.uid or pod.restore != RestorePolicy.AUTO:
-        return False
-    is_delayed = plan.wait_seconds >= NOTABLE_WAIT_SECONDS or plan.starved is not None
-    return plan.is_cause and not is_delayed and not planned.hold(pod, hard=False, now=context.now)
 
 
 def _find_obstacle(
