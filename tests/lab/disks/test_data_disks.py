@@ -180,8 +180,8 @@ def test_database_is_named_in_time_and_stopped_only_with_a_threshold(
         shop.until("a write fails", (disk.files / "failed").exists, seconds=150)
         disk.break_with("space")  # takes what the rollback has freed
         shop.until("it is full", lambda: f"at {disk.path} is full" in shop.read_log(), seconds=150)
-        low = f"routine:     running low on disk space at {disk.path}"
-        shop.until("status says so", lambda: low in shop.evictd("status"))
+        full = f"urgent:      the disk at {disk.path} is full"
+        shop.until("status says so", lambda: full in shop.evictd("status"))
         assert f"bind mount {disk.path} (shop/db-1 and others)" in list_disks(shop)
         metrics = shop.call_gateway("/metrics")
         assert re.search(r"evictd_signal_available_bytes\{.*Data%2E1.available", metrics)
