@@ -252,3 +252,8 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     concerns: tuple[Concern, ...] | None = None
     epoch: int = 0
     rev: int = 0
+
+    @property
+    def mode_setting(self) -> str:
+        """The node's `mode` setting, for which `mode` stands if `configured_mode` is omitted."""
+        return self.configured_mode or self.mode

@@ -138,6 +138,9 @@ async def publish_full_disk(broker: str) -> None:
         per_second=16 << 20,
         lost=1 << 30,
         left=1 << 30,
+        latest_seconds=64,
+        latest_per_second=16 << 20,
+        latest_lost_per_second=16 << 20,
     )
     loss = DiskDecline(
         signal="nodefs.available", lost=1 << 30, seconds=64, unattributed=0, growing=(growth,)

@@ -11,7 +11,6 @@ from evictd.client import Cache, connect
 from evictd.config import SYSTEM_STATE, default_state_directory, is_owned
 from evictd.config.validation.responders import responder_topics
 from evictd.core.errors import HostError, InputError, PeerError
-from evictd.core.protocol.older_releases import is_own_option_file
 from evictd.infra.broker import owned_address
 from evictd.infra.broker.acl import OPERATOR, TopicResponder
 from evictd.infra.broker.bridge import BridgeSettings
@@ -25,6 +24,12 @@ CLIENTS = ("mosquitto_pub", "mosquitto_sub")
 TLS_FLAGS = {"ca": "--cafile", "certificate": "--cert", "key": "--key"}
 NO_LOGIN = "\0"
 """The broker password while the login or TLS files are unusable. No file or variable can set it."""
+OPTION_FILE_SIGNATURE = "# written by evictd client-config\n"
+"""Starts the option files of every release. The Mosquitto clients ignore it as a comment."""
+
+
+def is_own_option_file(text: str) -> bool:
+    return text.startswith(OPTION_FILE_SIGNATURE)
 
 
 def worker_address(configuration: Configuration, worker: str) -> Address:

@@ -9,7 +9,14 @@ from urllib.parse import quote
 
 import click
 
-from evictd.app.credentials import CLIENTS, TLS_FLAGS, client_options_directory, operator_address
+from evictd.app.credentials import (
+    CLIENTS,
+    OPTION_FILE_SIGNATURE,
+    TLS_FLAGS,
+    client_options_directory,
+    is_own_option_file,
+    operator_address,
+)
 from evictd.app.single_container import is_single_container
 from evictd.cli.config_loading import load_client_config
 from evictd.cli.options import config_option
@@ -17,7 +24,6 @@ from evictd.cli.output import print_notice
 from evictd.cli.parameter_types import Choice
 from evictd.core import structs
 from evictd.core.errors import HostError, InputError
-from evictd.core.protocol.older_releases import OPTION_FILE_SIGNATURE, is_own_option_file
 from evictd.infra import files
 from evictd.infra.broker.acl import OPERATOR, VIEWER, WORKLOAD
 from evictd.infra.bus.address import PORT_MAX, Address

@@ -45,7 +45,7 @@ from evictd.operations.drain_plan import (
     plan_drain,
     predict_budget_refusals,
 )
-from evictd.operations.eviction_requests import RequestOptions, check_expiration_support
+from evictd.operations.eviction_requests import RequestOptions
 from evictd.operations.reply_watcher import TimedOutError
 from evictd.views.health.node_health import rule_out_clock_skew
 from evictd.views.predictions.eviction_plan import list_node_workloads
@@ -162,7 +162,6 @@ async def _drain(
     async with bus.connect(writable=not options.dry_run) as cache:
         if (observation := cache.get(topics.OBSERVATION, node)) is None:
             raise NotFoundError(f"node {node!r} was not found; `evictd get nodes` lists the nodes")
-        check_expiration_support(cache, node, options)
         await rule_out_clock_skew(cache, node, math.inf if bus.timeout is None else bus.timeout)
         rules = with_published_candidates(cache, rules)
         if include_unlabelled:

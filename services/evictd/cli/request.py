@@ -23,12 +23,7 @@ from evictd.core.text.formatting import sanitize_text
 from evictd.core.time import add_seconds
 from evictd.host.restore.dependencies import READY_SECONDS
 from evictd.infra.concurrency import in_thread
-from evictd.operations.eviction_requests import (
-    RequestOptions,
-    build_handle,
-    check_expiration_support,
-    resolve_target,
-)
+from evictd.operations.eviction_requests import RequestOptions, build_handle, resolve_target
 from evictd.operations.restarts import PAUSE_SECONDS, UNCHECKED_PAUSE_SECONDS
 from evictd.operations.withdrawals import (
     clear_request,
@@ -154,7 +149,6 @@ async def submit_request(
         node = observed_node or bus.node
         if node is None:
             node = await in_thread(lambda: local_node_name(bus.configuration()))
-        check_expiration_support(cache, node, options)
         request = build_handle(node, target, options)
         await rule_out_clock_skew(cache, node, LIVE_OBSERVATION_SECONDS)
         message = options.build_request(target)

@@ -14,7 +14,6 @@ from evictd.client import Cache
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError
 from evictd.core.protocol.holds import CommandVerb
-from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.workloads.names import qualified_name
 from evictd.operations.name_lookup import (
@@ -116,7 +115,7 @@ async def _restore(bus: BusOptions, pod: str | None, output: str, *, force: bool
             node, workload = find_stopped_pod(stopped, resolve_name(cache, pod))
             target = qualified_name(workload)
         decision = cache.get(topics.DECISION, node)
-        if decision is not None and read_configured_mode(decision) != Mode.ACT:
+        if decision is not None and decision.mode_setting != Mode.ACT:
             print_notice(f"cannot restore workloads on {node}: mode is {decision.mode}")
             return 1
         for text in explain_restore_holds(cache, node, target, utc_now()):

@@ -20,7 +20,6 @@ from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core import structs
 from evictd.core.errors import EvictdError, InputError, PeerError
 from evictd.core.protocol.constants import ONLINE_STATUSES, FaultCode
-from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.redaction import redact
 from evictd.host.mode import format_mode
@@ -123,7 +122,7 @@ async def _describe_when_ready(bus: BusOptions, node: str, *, warns: bool) -> st
         for error in list_file_errors(cache, node) if warns else ():
             print_notice(f"warning: {sanitize_text(error)}; run `evictd reload`")
         has_gateway = await _wait_for_gateway(cache, node, configuration, deadline)
-    mode = format_mode(decision.mode, read_configured_mode(decision))
+    mode = format_mode(decision.mode, decision.mode_setting)
     return f"on node {node} in mode {mode}{_describe(configuration.gateway) if has_gateway else ''}"
 
 

@@ -25,7 +25,6 @@ from evictd.core.protocol.constants import (
     PresenceStatus,
     ResponderState,
 )
-from evictd.core.protocol.older_releases import read_responder_error
 from evictd.core.text.formatting import abbreviate, sanitize_text
 from evictd.core.time import add_seconds
 from evictd.core.workloads.label_hashes import has_labels
@@ -207,7 +206,7 @@ def _matching_responders(
 
 def responder_error(entry: ResponderStatus) -> str:
     """Return the error that a failed responder reported, on one line."""
-    return sanitize_text(read_responder_error(entry)) or "no reason given"
+    return sanitize_text(entry.message) or "no reason given"
 
 
 class TargetPhase(StrEnum):

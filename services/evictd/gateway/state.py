@@ -17,7 +17,6 @@ from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.demo.detection import NodeKind
 from evictd.core.observations import active_conditions
-from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.text.redaction import redact
 from evictd.gateway.cache import DeferredCache
 from evictd.gateway.models import NodeList, NodeSummary, Signal
@@ -148,7 +147,7 @@ class GatewayState:
             if pressure and assessment.health is not Health.UNKNOWN
             else (),
             mode=None if decision is None else decision.mode,
-            configured_mode=None if decision is None else read_configured_mode(decision),
+            configured_mode=None if decision is None else decision.mode_setting,
             demo=self.is_demo(node),
             observed=None if observation is None else observation.time,
             age_seconds=observation_age_seconds(cache, node, now),

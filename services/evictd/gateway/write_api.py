@@ -8,7 +8,6 @@ from evictd.app.gateway_token import allows_writes
 from evictd.core.compiled_config import Mode
 from evictd.core.protocol.constants import RequestType
 from evictd.core.protocol.holds import CommandVerb
-from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.workloads.names import qualified_name
 from evictd.gateway.commands import build_command, end_holds
 from evictd.gateway.models import (
@@ -27,7 +26,6 @@ from evictd.operations.eviction_requests import (
     RequestOptions,
     RequestWatcher,
     build_handle,
-    check_expiration_support,
     describe_delay,
     format_progress,
     publish_request,
@@ -59,8 +57,6 @@ async def create_request(call: Call) -> AcceptedRequest:
             "if its successor should stop too, ask again"
         )
         raise ApiError(HTTPStatus.NOT_FOUND, message, "uid")
-    with field_errors("expirationTime"):
-        check_expiration_support(cache, node, options)
     if options.restart and (obstacle := explain_restart_obstacle(cache, node, datetime.now(UTC))):
         raise ApiError(HTTPStatus.CONFLICT, obstacle, "restart")
     request = build_handle(node, target, options)
@@ -121,7 +117,7 @@ async def create_restore(call: Call) -> CommandResult:
     with field_errors("workload"):
         _, pod = find_stopped_pod([*list_stopped_pods(view)], resolve_name(view, body.workload))
     decision = view.get(topics.DECISION, node)
-    if decision is not None and read_configured_mode(decision) != Mode.ACT:
+    if decision is not None and decision.mode_setting != Mode.ACT:
         raise ApiError(HTTPStatus.CONFLICT, f"cannot restore workloads in mode {decision.mode}")
     restore = build_command(
         node, CommandVerb.RESTORE, RESTORE_EXPIRY_SECONDS, qualified_name(pod), force=body.force

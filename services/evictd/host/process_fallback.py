@@ -8,7 +8,6 @@ from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
-from evictd.core.protocol.older_releases import read_refusal
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.processes import ProcessOutcome, describe_process
@@ -67,7 +66,8 @@ def handle_refusal(rules: Rules, state: EvictorState, update: EvictionUpdate, no
     attempt = structs.replace(attempt, outcome=ProcessOutcome.REFUSED)
     context = build_context(rules, latest, layout, {}, now)
     state = store_attempt(state, target.uid, attempt)
-    state, effects = _fall_back(context, state, attempt, read_refusal(entry, target.name))
+    refusal = (entry.setback and entry.setback.cause_detail) or entry.message
+    state, effects = _fall_back(context, state, attempt, refusal)
     if state.reclaims.pending is not None:  # The next sample decides whether to interrupt it.
         return state, effects
     state, evictions = eviction_pass.synchronize(HOST_POLICY, context, state)

@@ -10,7 +10,6 @@ import anyio
 from evictd.client import Cache
 from evictd.core.compiled_config import Mode
 from evictd.core.protocol.constants import RetryCause
-from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active, pod_reference
 from evictd.eviction_requests.responders import active_responder_status
@@ -43,7 +42,7 @@ def explain_undrainable(cache: Cache, node: str) -> str:
     if offline := find_offline_roles(cache, node):
         return f"the {offline[0]} is not connected to the broker"
     decision = cache.get(topics.DECISION, node)
-    if decision is not None and read_configured_mode(decision) != Mode.ACT:
+    if decision is not None and decision.mode_setting != Mode.ACT:
         return f"mode is {decision.mode}; set `mode: act` on the node"
     return ""
 

@@ -10,7 +10,6 @@ from datetime import UTC, datetime
 
 from evictd.client import Cache
 from evictd.core import structs
-from evictd.core.errors import InputError
 from evictd.core.events.definition import EventData
 from evictd.core.events.envelope import read_data
 from evictd.core.events.workers import MessageRejected
@@ -18,7 +17,6 @@ from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.constants import (
     CLI_PARTICIPANT,
     DEFAULT_RESPONDER,
-    ONLINE_STATUSES,
     ConditionReason,
     Intent,
     RequestConditionType,
@@ -40,7 +38,7 @@ from evictd.eviction_requests.outcomes import is_restarting, list_warnings, summ
 from evictd.eviction_requests.responders import active_responder_status
 from evictd.operations.name_lookup import find_workload, list_known_pods, pod_names, resolve_name
 from evictd.operations.reply_watcher import ChangeWatcher, TimedOutError, explain_early_expiry
-from evictd.views.health.node_health import explain_unresponsive, list_protecting_workers
+from evictd.views.health.node_health import explain_unresponsive
 from evictd.views.text.formatting import format_age, format_deadline, format_duration
 from evictd_schemas import (
     Condition,
@@ -344,20 +342,6 @@ def build_handle(
         dry_run=options.dry_run,
         expiration_time=options.expiration_time,
     )
-
-
-def check_expiration_support(cache: Cache, node: str, options: RequestOptions) -> None:
-    """Raise `InputError` if the node runs a release that ignores the expiration time."""
-    if options.expiration_time is None:
-        return
-    workers = list_protecting_workers(cache, node)
-    online = [status for status in workers if status.status in ONLINE_STATUSES]
-    for status in online or workers:
-        if status.version.startswith("0.1."):
-            raise InputError(
-                f"{node} runs evictd {status.version}, which ignores expiration times; "
-                "upgrade it, or set none"
-            )
 
 
 async def publish_request(

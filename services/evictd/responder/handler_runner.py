@@ -17,7 +17,6 @@ from anyio.abc import TaskGroup, TaskStatus
 
 from evictd.core.effects import Assigned, Tick
 from evictd.core.protocol.constants import EXPECTED_MAX
-from evictd.core.protocol.older_releases import FAILURE_PREFIX
 from evictd.core.text.redaction import redact
 from evictd.core.workloads.names import qualified_name
 from evictd.infra.bus import Bus, Delivery, RetainedSnapshot
@@ -281,9 +280,7 @@ class ResponderRunner:
         await self._jobs[uid].committed.wait()
 
     async def _run_job(self, key: str, uid: str, job: _Job) -> None:
-        result = HandlerExited(
-            uid=uid, message=f"{FAILURE_PREFIX}the handler cancelled itself", failed=True
-        )
+        result = HandlerExited(uid=uid, message="the handler cancelled itself", failed=True)
         log_fields = {
             "pod": qualified_name(job.work.pod),
             "eviction": job.work.eviction.metadata.name,
@@ -342,7 +339,7 @@ class ResponderRunner:
                 error=description,
                 frames=_format_frames(error),
             )
-            return HandlerExited(uid=uid, message=f"{FAILURE_PREFIX}{description}", failed=True)
+            return HandlerExited(uid=uid, message=description, failed=True)
 
 
 def _format_frames(error: Exception) -> list[str]:

@@ -15,7 +15,6 @@ from evictd.core.demo.detection import NodeKind
 from evictd.core.observations import all_conditions_unknown
 from evictd.core.protocol.constants import ConditionStatus, PresenceStatus
 from evictd.core.protocol.holds import is_covered
-from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.signals.data_disks import signals_of
 from evictd.core.signals.names import (
     IMAGEFS_AVAILABLE,
@@ -241,7 +240,7 @@ def build_status(cache: Cache, rules: Rules, present: NodeState, now: datetime) 
         notes=tuple(notes),
         source="bus",
         mode=decision.mode if decision is not None else rules.mode,
-        configured_mode=None if decision is None else read_configured_mode(decision),
+        configured_mode=None if decision is None else decision.mode_setting,
         observed=None if observation is None else observation.time,
         known=is_pressure_known(pressure),
         conditions=tuple(list_notable_conditions(pressure)),

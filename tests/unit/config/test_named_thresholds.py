@@ -3,16 +3,12 @@
 from pathlib import Path
 
 import pytest
-from tests.unit.evaluator.harness import START
 
 from evictd.config import ConfigurationError, load, rules_of
 from evictd.config.default_thresholds import HOST_THRESHOLDS
 from evictd.config.named_thresholds import compile_named_thresholds
 from evictd.core.compiled_config import Rules
-from evictd.views.configuration.effective import threshold_rows
-from evictd_schemas import Observation
 
-LEGACY = Path(__file__).parents[3] / "examples" / "legacy-thresholds.yaml"
 ENTRY = "name: mine, signal: memory.available, below: 1Gi"
 
 
@@ -25,26 +21,6 @@ def compile_text(directory: Path, text: str) -> Rules:
 def test_defaults_are_valid_entries() -> None:
     thresholds, errors = compile_named_thresholds(HOST_THRESHOLDS)
     assert (len(thresholds), errors) == (len(HOST_THRESHOLDS), ())
-
-
-def test_legacy_example_gives_exactly_the_earlier_defaults(tmp_path: Path) -> None:
-    rules = compile_text(tmp_path, LEGACY.read_text())
-    rows = threshold_rows(rules, Observation(node="edge", time=START, signals={}))
-    assert len(rules.thresholds) == 6
-    assert [f"{row.kind}: {row.text}" for row in rows] == [
-        "hard: nodefs.available<min(10%,20Gi)",
-        "hard: nodefs.inodesFree<5%",
-        "hard: pid.available<5%",
-        (
-            "hard: memory.available<max(5%,100Mi) and one of swap.available<10% or no swap, "
-            "psi.memory.full.avg10<80% (stalls above 20%)"
-        ),
-        (
-            "hard: psi.memory.full.avg10<60% (stalls above 40%) and one of memory.available<20%, "
-            "swap.available<10% for 10 s"
-        ),
-        "soft, 30 s: memory.available<10% and psi.memory.full.avg10<90% (stalls above 10%)",
-    ]
 
 
 @pytest.mark.parametrize(

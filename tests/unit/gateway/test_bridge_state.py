@@ -41,17 +41,6 @@ async def test_request_for_a_disconnected_node_says_how_long_it_waits(
     assert request.message.spec.expiration_time.year == 2999
 
 
-async def test_expiration_is_refused_for_a_node_that_would_ignore_it(
-    gateway: RunningGateway,
-) -> None:
-    worker = {"worker": "all", "status": "ready", "version": "0.1.0"}
-    gateway.bus.publish(topics.WORKER, worker, worker="all")
-    body = {"workload": "web", "expirationTime": "2999-01-01T00:00:00Z"}
-    status, reply = await gateway.call(f"{NODE_URL}/requests", "POST", json=body, headers=BEARER)
-    assert (status, reply["field"]) == (400, "expirationTime")
-    assert not gateway.bus.cache.objects(topics.REQUEST)
-
-
 @pytest.mark.parametrize(("is_connected", "cause"), [(True, "its bridge"), (False, "the gateway")])
 async def test_unknown_node_names_the_connection_that_is_down(
     gateway: RunningGateway, monkeypatch: pytest.MonkeyPatch, is_connected: bool, cause: str

@@ -7,7 +7,6 @@ import pytest
 from tests.unit.views.bus import NODE, FakeBus
 
 from evictd.config import load, rules_of
-from evictd.eviction_manager.mode import NO_CANDIDATES_HINT
 from evictd.operations.drain import explain_undrainable
 from evictd.operations.drain_plan import DrainRisk, block_unaccepted_losses, plan_drain
 from evictd.responder.builtin.policy.disruption_budgets import NodeWorkloads
@@ -102,5 +101,5 @@ def test_node_in_observe_mode_cannot_be_drained() -> None:
 
 def test_node_in_act_mode_without_candidates_can_be_drained() -> None:
     bus = FakeBus()
-    bus.decide(mode="observe", reason=f"no resource pressure; {NO_CANDIDATES_HINT}")
+    bus.decide(mode="observe", configuredMode="act")
     assert explain_undrainable(bus.cache, NODE) == ""

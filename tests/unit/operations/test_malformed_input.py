@@ -7,10 +7,10 @@ import pytest
 from tests.unit.views.bus import NODE, NOW, FakeBus
 
 from evictd.app import credentials
+from evictd.app.credentials import OPTION_FILE_SIGNATURE
 from evictd.cli.ranking_input import read_observation
 from evictd.core.errors import InputError
 from evictd.core.protocol.holds import CommandVerb
-from evictd.core.protocol.older_releases import OPTION_FILE_SIGNATURE
 from evictd.operations.eviction_requests import RequestHandle, RequestWatcher
 from evictd.operations.operator_commands import AddressedCommand, ReplyWatcher
 from evictd.simulation.recording import read_recording

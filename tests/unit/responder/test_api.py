@@ -225,7 +225,7 @@ async def test_exception_reports_failure_and_activates_next_responder() -> None:
     async with responder_harness(Responder(name=DRAIN, respond=respond)) as harness:
         await harness.evict("web")
         await harness.until(lambda: harness.state("web") == "Completed")
-        assert harness.reports("web")[-1].message == "failed: OSError: disk full"
+        assert harness.reports("web")[-1].message == "OSError: disk full"
         eviction = harness.eviction("web")
         assert eviction is not None
         states = [item.state for item in eviction.status.target_responders]

@@ -86,14 +86,14 @@ async def test_environment_has_eviction_details_and_no_evictd_settings(
 async def test_nonzero_exit_is_reported_as_failure() -> None:
     async with responder_harness(script("echo disk full; exit 3")) as harness:
         await harness.evict("web")
-        assert await final_message(harness) == "failed: HostError: sh exited with 3: disk full"
+        assert await final_message(harness) == "HostError: sh exited with 3: disk full"
 
 
 async def test_missing_command_is_reported_as_failure() -> None:
     async with responder_harness(command_responder(("/no/such/command",))) as harness:
         await harness.evict("web")
         message = await final_message(harness)
-        assert message.startswith("failed: HostError: cannot run /no/such/command: No such")
+        assert message.startswith("HostError: cannot run /no/such/command: No such")
 
 
 async def test_timeout_kills_process_group(tmp_path: Path) -> None:
@@ -101,7 +101,7 @@ async def test_timeout_kills_process_group(tmp_path: Path) -> None:
     text = f'sh -c "echo \\$\\$ >{child}; exec sleep 1000" & echo waiting; wait'
     async with responder_harness(script(text, seconds=2)) as harness:
         await harness.evict("web")
-        assert await final_message(harness) == "failed: TimeoutError: timed out after 2 s: waiting"
+        assert await final_message(harness) == "TimeoutError: timed out after 2 s: waiting"
         await until(lambda: anyio.to_thread.run_sync(has_exited, child))
 
 

@@ -94,14 +94,14 @@ async def test_other_status_is_reported_as_failure() -> None:
         async with serving(answer) as server, responder_harness(responder(server.url)) as harness:
             await harness.evict("web")
             message = await final_message(harness)
-            assert message == f"failed: PeerError: {server.origin} returned HTTP {status}: no"
+            assert message == f"PeerError: {server.origin} returned HTTP {status}: no"
             assert len(server.notices) == 1
 
 
 async def test_connection_error_is_reported_as_failure() -> None:
     async with responder_harness(responder("http://127.0.0.1:9/drain")) as harness:
         await harness.evict("web")
-        assert (await final_message(harness)).startswith("failed: PeerError: http://127.0.0.1:9: ")
+        assert (await final_message(harness)).startswith("PeerError: http://127.0.0.1:9: ")
 
 
 async def test_url_secrets_never_appear_in_reports() -> None:
@@ -119,7 +119,7 @@ async def test_url_secrets_never_appear_in_reports() -> None:
             async with responder_harness(responder(url)) as harness:
                 await harness.evict("web")
                 message = await final_message(harness)
-                assert message.startswith("failed: PeerError: http://")
+                assert message.startswith("PeerError: http://")
                 assert "secret" not in message
 
 
@@ -129,9 +129,7 @@ async def test_timeout_is_reported_as_failure() -> None:
 
     async with serving(answer) as server, responder_harness(responder(server.url, 0.5)) as harness:
         await harness.evict("web")
-        assert (
-            await final_message(harness) == "failed: TimeoutError: timed out after 0.5 s: copying"
-        )
+        assert await final_message(harness) == "TimeoutError: timed out after 0.5 s: copying"
 
 
 async def test_withdrawal_posts_canceled_notice() -> None:
@@ -180,12 +178,12 @@ async def raw_server(answer: bytes) -> AsyncIterator[str]:
 @pytest.mark.parametrize(
     ("answer", "message"),
     [
-        (b"", "failed: PeerError: "),
-        (b"\x00\xff no HTTP\r\n\r\n", "failed: PeerError: "),
-        (b"HTTP/1.1 99999 OK\r\n\r\n", "failed: PeerError: "),
-        (b"HTTP/1.1 600 OK\r\nContent-Length: 2\r\n\r\nhi", "failed: PeerError: "),
-        (b"HTTP/1.1 200 OK\r\nContent-Length: -2\r\n\r\nhi", "failed: PeerError: "),
-        (b"HTTP/1.1 200 OK\r\nX: " + b"y" * 100_000 + b"\r\n\r\n", "failed: PeerError: "),
+        (b"", "PeerError: "),
+        (b"\x00\xff no HTTP\r\n\r\n", "PeerError: "),
+        (b"HTTP/1.1 99999 OK\r\n\r\n", "PeerError: "),
+        (b"HTTP/1.1 600 OK\r\nContent-Length: 2\r\n\r\nhi", "PeerError: "),
+        (b"HTTP/1.1 200 OK\r\nContent-Length: -2\r\n\r\nhi", "PeerError: "),
+        (b"HTTP/1.1 200 OK\r\nX: " + b"y" * 100_000 + b"\r\n\r\n", "PeerError: "),
         (b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n\xff\xfe", "\ufffd\ufffd"),
         (b"HTTP/1.1 200 OK\r\nContent-Type: a; charset=b\r\n\r\nhi", "hi"),
     ],

@@ -153,8 +153,7 @@ async def test_silent_workload_times_out() -> None:
         await harness.evict("web")
         await harness.until(lambda: harness.state("web") == "Completed", 110)
         assert messages(harness)[-1] == (
-            "failed: TimeoutError: timed out after 100 s: sent eviction notice to "
-            f"{QUESTION}; no reply yet"
+            f"TimeoutError: timed out after 100 s: sent eviction notice to {QUESTION}; no reply yet"
         )
         eviction = harness.eviction("web")
         assert eviction is not None

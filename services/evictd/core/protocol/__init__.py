@@ -9,5 +9,4 @@ evictd's additions:
 - `annotations`: the facts that a request carries besides its terms.
 - `offender`, `cause_growth` and `victim_rules`: what messages say about the choice of victim.
 - `topic_templates`: the topics on which a workload is asked to prepare.
-- `older_releases`: the only place that reads a fact from the wording of a message.
 """

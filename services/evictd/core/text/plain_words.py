@@ -16,7 +16,6 @@ from evictd.core.protocol.constants import (
     InterruptionReason,
     MessageKind,
 )
-from evictd.core.protocol.older_releases import read_message_kind
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS, Resource, find_signal, resource_of
 from evictd.core.signals.quantities import format_rounded
@@ -96,7 +95,7 @@ def describe_reason(reason: Reason | None) -> str:
 
 def has_custom_message(reason: Reason) -> bool:
     """Return whether a reason's message is not one that the evictor writes for pressure."""
-    return bool(reason.message.strip()) and read_message_kind(reason) not in tuple(MessageKind)
+    return bool(reason.message.strip()) and reason.message_kind not in tuple(MessageKind)
 
 
 def describe_pressure(reason: Reason) -> str:
@@ -114,7 +113,7 @@ def describe_pressure(reason: Reason) -> str:
     if available is not None and threshold is not None:
         kind = "soft" if annotations.threshold_kind == "soft" else "hard"
         state = _describe_level(signal, available, threshold, kind) + _format_condition(annotations)
-    elif note or (growth and read_message_kind(reason) == MessageKind.PRESSURE):
+    elif note or (growth and reason.message_kind == MessageKind.PRESSURE):
         state = SHORTAGES[resource]
     else:
         return ""

@@ -10,7 +10,6 @@ from evictd.client import connect
 from evictd.config import is_owned, rules_of
 from evictd.core import structs
 from evictd.core.errors import EvictdError
-from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.doctor.checks.broker import BrokerFacts
 from evictd.doctor.checks.running_workers import StackFacts
 from evictd.doctor.probes import processes
@@ -109,7 +108,7 @@ async def read_stack(
                 unlisted=list_unlisted_services(present),
                 workers=tuple(item.message for item in cache.objects(topics.WORKER, node)),
                 is_gateway_enabled=configuration.gateway.enabled,
-                running_mode=None if decision is None else read_configured_mode(decision),
+                running_mode=None if decision is None else decision.mode_setting,
                 configured_mode=configured_mode,
                 responders=tuple(entry.name for entry in configuration.responders),
                 responder_warnings=responder_warnings(cache, configuration, node),

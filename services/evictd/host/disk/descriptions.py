@@ -15,12 +15,7 @@ from evictd.core.workloads.roles import needs_protection
 from evictd.eviction_manager.eligibility import Verdict, eligible_uids
 from evictd.eviction_manager.inputs import PassContext
 from evictd.host.attribution.disk import growth as disk_growth
-from evictd.host.attribution.disk.forecast import (
-    DiskForecast,
-    forecast,
-    significant_writers,
-    with_latest_interval,
-)
+from evictd.host.attribution.disk.forecast import DiskForecast, forecast, significant_writers
 from evictd.host.disk.selection import find_loss
 from evictd.host.state import EvictorState
 from evictd_schemas import DiskDecline, DiskGrowth, Pod, RankedPod, ThresholdStatus
@@ -100,7 +95,7 @@ def _diagnose_writers(
         return Diagnosis(f"{wrote} and filled the disk, but is no longer running")
     if (reason := _describe_forecast(signal, writer, outlook)) is not None:
         return Diagnosis(f"{wrote}: {reason}", outlook, writer)
-    seconds = writer.left / max(with_latest_interval(writer).latest_lost_per_second, 1e-9)
+    seconds = writer.left / max(writer.latest_lost_per_second, 1e-9)
     end = f"will fill the disk in about {format_period(seconds)}"
     obstacle = _describe_obstacle(context, pod, rows[pod.uid])
     return Diagnosis(
@@ -176,7 +171,6 @@ def format_rate(signal: str, per_second: float) -> str:
 
 def describe_growth(decline: DiskDecline, growth: DiskGrowth) -> str:
     """Describe a pod's share of the drop in free space, and any reason to let it keep writing."""
-    growth = with_latest_interval(growth)
     share = _describe_share(decline.signal, growth)
     writers = significant_writers(decline)
     is_significant = any(writer.pod == growth.pod for writer in writers)

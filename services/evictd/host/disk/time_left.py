@@ -6,7 +6,6 @@ from evictd.core.signals.data_disks import file_system_of, signals_of
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.time import elapsed_seconds
 from evictd.eviction_manager.inputs import PassContext
-from evictd.host.attribution.disk.forecast import with_latest_interval
 from evictd.host.disk.selection import find_loss
 from evictd.host.state import EvictorState
 from evictd.host.state.disk import FreeSpace
@@ -53,5 +52,5 @@ def _find_seconds_until_full(state: EvictorState, signal: str) -> float:
     seconds = max(WINDOW_SECONDS, elapsed_seconds(oldest.moment, newest.moment))
     rates = [(oldest.available[signal] - available) / seconds]
     if loss := find_loss(state.last_pass.layout or Layout(), state, signal):
-        rates += (with_latest_interval(growth).latest_lost_per_second for growth in loss.growing)
+        rates += (growth.latest_lost_per_second for growth in loss.growing)
     return available / max(rates) if max(rates) > 0 else math.inf

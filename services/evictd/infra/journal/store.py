@@ -38,6 +38,7 @@ from evictd.infra.journal.integrity import (
     is_disk_failure,
     scan,
 )
+from evictd.infra.journal.migrations import migrate_eviction
 from evictd_schemas import Event, Eviction
 
 FORMAT = 1
@@ -415,7 +416,7 @@ def read_history(
     """
     rows = sorted(_read_table(path, "history", report), key=lambda row: -row[1])
     messages = ((uid, message) for uid, _, message in rows[:limit])
-    return [*_decode(messages, Eviction, report).values()]
+    return [migrate_eviction(item) for item in _decode(messages, Eviction, report).values()]
 
 
 def read_states[S](

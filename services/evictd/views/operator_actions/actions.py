@@ -9,7 +9,6 @@ from msgspec import Struct
 from evictd.client import Cache
 from evictd.core.compiled_config import Mode
 from evictd.core.protocol.constants import EVICTD, RESTART_FEATURE, Intent
-from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.core.workloads.policy import is_freed_by_stop
@@ -66,7 +65,7 @@ def explain_restart_obstacle(cache: Cache, node: str, now: datetime) -> str:
 def explain_passive_mode(cache: Cache, node: str) -> str:
     """Say that a node's mode keeps it from stopping and starting workloads; else empty."""
     decision = cache.get(topics.DECISION, node)
-    mode = Mode.ACT if decision is None else read_configured_mode(decision)
+    mode = Mode.ACT if decision is None else decision.mode_setting
     return "" if mode == Mode.ACT else f"evictd stops and starts nothing in {mode} mode."
 
 

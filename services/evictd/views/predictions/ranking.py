@@ -7,7 +7,6 @@ from typing import Any
 import msgspec
 
 from evictd.core.compiled_config import LastResort, Rules
-from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.core.text.causes import describe_cause, format_amount
@@ -129,7 +128,7 @@ def format_node_summary(snapshot: NodeSnapshot, signal: str) -> Iterator[str]:
     yield f"{snapshot.rules.node}: {signal} {amount}; {' and '.join(active) or 'no pressure'}"
     mode: str = snapshot.rules.mode
     if (decision := snapshot.state.decision) is not None:
-        mode = format_mode(decision.mode, read_configured_mode(decision))
+        mode = format_mode(decision.mode, decision.mode_setting)
     yield f"mode is {mode}; candidates: {snapshot.rules.candidates}"
 
 

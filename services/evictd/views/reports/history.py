@@ -21,7 +21,6 @@ from evictd.core.events.envelope import read_data
 from evictd.core.events.evictions import EvictionResult, ProcessEvicted, ResponderEvent
 from evictd.core.protocol.annotations import read_annotations
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
-from evictd.core.protocol.older_releases import is_simulated_stop
 from evictd.core.text.plain_words import describe_reason, name_participant, name_participants
 from evictd.core.workloads.processes import find_process_workload
 from evictd.eviction_requests.events import last_started_responder
@@ -229,7 +228,7 @@ def build_history_item(eviction: Eviction, restart_failure: str | None = None) -
     """
     status, metadata = eviction.status, eviction.metadata
     ended, seconds = end_time(status), duration_seconds(eviction)
-    is_simulated = any(map(is_simulated_stop, status.responders))
+    is_simulated = any(item.simulated for item in status.responders)
     outcome = describe_outcome(eviction) if restart_failure is None else RESTARTED
     if restart_failure:
         outcome = f"Restart failed: {restart_failure}"

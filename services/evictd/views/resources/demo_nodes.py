@@ -8,7 +8,6 @@ from evictd.core import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.demo.detection import NodeKind, node_kind
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
-from evictd.core.protocol.older_releases import is_simulated_stop
 from evictd.core.workloads.names import qualified_name
 from evictd.eviction_manager.decision import Action
 from evictd.eviction_manager.eligibility import Verdict
@@ -32,7 +31,7 @@ def find_simulated_stops(cache: Cache, node: str) -> frozenset[str]:
         entry.message.spec.target.pod.uid
         for entry in cache.objects(topics.EVICTION, node)
         if entry.message.spec.target.pod is not None
-        and any(map(is_simulated_stop, entry.message.status.responders))
+        and any(item.simulated for item in entry.message.status.responders)
     }
 
     # A Decision outlasts the Eviction of its victim.

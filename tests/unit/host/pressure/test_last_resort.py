@@ -3,11 +3,9 @@
 from itertools import pairwise
 
 import pytest
-from msgspec import structs
 from tests.unit.evictor.harnesses.default_host import HARD, HOUR, bump, flat, leak, ramp, started
 from tests.unit.evictor.harnesses.listed_host import FREE, PROTECTED, host_with, steered
 
-from evictd.core.protocol.older_releases import read_configured_mode
 from evictd.core.workloads.host_processes import explain_exemption
 from evictd.evictor.inputs import CommandUpdate
 from evictd_schemas import OperatorCommand, TrackedProcess
@@ -249,6 +247,4 @@ def test_node_without_candidates_is_known_to_be_configured_to_act():
     host = host_with(fields={"web": {}})
     host.run(10, 1)
     decision = host.harness.state.decision
-    reworded = structs.replace(decision, reason="")
-    assert (reworded.mode, read_configured_mode(reworded)) == ("observe", "act")
-    assert read_configured_mode(structs.replace(decision, configured_mode=None)) == "act"
+    assert (decision.mode, decision.configured_mode) == ("observe", "act")

@@ -269,6 +269,7 @@ def test_refusal_stops_the_workload_without_another_sample():
     host.obeys = False
     host.run(104)
     setback = {"cause": "Refused", "attempts": 1, "nextTryTime": "2026-01-01T00:02:00Z"}
+    setback["causeDetail"] = "no rights"
     entry = {"name": DEFAULT_RESPONDER, "message": f"shop/{WORKER}: no rights", "setback": setback}
     result = deliver_eviction(
         host, WORKER, host.requests[0].spec.target.pod.uid, responders=[entry]

@@ -88,29 +88,13 @@ def forecast(
     return DiskForecast.FILLING if is_confirmed else DiskForecast.UNCONFIRMED
 
 
-def with_latest_interval(growth: DiskGrowth) -> DiskGrowth:
-    """Default a pod's most recent disk write rate to its average over the whole measured period.
-
-    Messages from older evictor versions contain only the average.
-    """
-    if growth.latest_seconds > 0 or growth.seconds <= 0:
-        return growth
-    return structs.replace(
-        growth,
-        latest_seconds=growth.seconds,
-        latest_per_second=growth.per_second,
-        latest_lost_per_second=growth.lost / growth.seconds,
-    )
-
-
 def significant_writers(decline: DiskDecline) -> list[DiskGrowth]:
     """Return workloads writing at least a tenth as fast as the top disk writer, fastest first.
 
     Workloads within an earlier peak are left out. Their writes are deducted from the drop in free
     space, and what they may still write from the space that is left.
     """
-    growing = [with_latest_interval(growth) for growth in decline.growing]
-    bounded = [growth for growth in growing if growth.until_peak is not None]
+    bounded = [growth for growth in decline.growing if growth.until_peak is not None]
     bounded_rate = sum(growth.latest_per_second for growth in bounded)
     needed = sum(growth.until_peak or 0 for growth in bounded)
     writers = [
@@ -119,7 +103,7 @@ def significant_writers(decline: DiskDecline) -> list[DiskGrowth]:
             left=max(0, growth.left - needed),
             latest_lost_per_second=growth.latest_lost_per_second - bounded_rate,
         )
-        for growth in sorted(growing, key=lambda growth: -growth.latest_per_second)
+        for growth in sorted(decline.growing, key=lambda growth: -growth.latest_per_second)
         if growth.until_peak is None
     ]
     return [

@@ -1,0 +1,46 @@
+"""Bring the Evictions that earlier releases stored into the current form.
+
+Those releases stated some facts only in sentences. The texts here are copies of what they wrote,
+so do not update them when a message is reworded.
+"""
+
+from evictd.core import structs
+from evictd.core.protocol.constants import MessageKind
+from evictd_schemas import Eviction, Reason, ResponderStatus
+
+PRESSURE_PREFIX = "The node was low on resource: "
+FOLLOWER_PREFIX = "Evicted together with "
+FAILURE_PREFIX = "failed: "
+SIMULATED_STOP = "simulated stop on a demo node; no process was signalled"
+
+
+def migrate_eviction(eviction: Eviction) -> Eviction:
+    """Return an Eviction with the fields that its sentences imply."""
+    status = eviction.status
+    reason = None if status.reason is None else _add_message_kind(status.reason)
+    responders = tuple(map(_migrate_report, status.responders))
+
+    status = structs.replace(status, reason=reason, responders=responders)
+    return structs.replace(eviction, status=status)
+
+
+def _add_message_kind(reason: Reason) -> Reason:
+    """Releases before 0.8.0 have no `messageKind`."""
+    if reason.message_kind:
+        return reason
+
+    message = reason.message.strip()
+    if message.startswith(PRESSURE_PREFIX):
+        return structs.replace(reason, message_kind=MessageKind.PRESSURE)
+    if message.startswith(FOLLOWER_PREFIX):
+        return structs.replace(reason, message_kind=MessageKind.FOLLOWER)
+    return reason
+
+
+def _migrate_report(entry: ResponderStatus) -> ResponderStatus:
+    """Releases before 0.8.0 have no `simulated`, and those before 0.10.0 prefix each error."""
+    if entry.failed:
+        return structs.replace(entry, message=entry.message.removeprefix(FAILURE_PREFIX))
+    if entry.message == SIMULATED_STOP:
+        return structs.replace(entry, simulated=True)
+    return entry
