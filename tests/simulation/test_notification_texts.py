@@ -138,10 +138,6 @@ EVENTS = {
     "address of a stopped workload": [
         event(0, restores.AddressChanged(address_changes=TAKEN), "shop/web")
     ],
-    "failed reload": [
-        event(0, restores.ProxyReloadFailed(problem="exit status 1"), "shop/nginx"),
-        event(600, restores.ProxyReloaded(recovered=True), "shop/nginx"),
-    ],
     "kernel kill": [kill(0)],
     "kernel kill at a limit": [
         kill(0, ended=False, limit="workload", limit_bytes=400 * MIB, offender=AT_LIMIT)

@@ -102,41 +102,21 @@ class AddressChanged(EventData, frozen=True, kw_only=True):
 
 
 class ProxyReloaded(EventData, frozen=True, kw_only=True):
-    """A proxy's `reloadCommand` has succeeded. That is notified only after a failure."""
+    """A proxy's `reloadCommand` has succeeded. It has `recovered` if an earlier run had failed."""
 
     title = "Proxy reloaded"
-    notification = "restored"
-    is_always_news = True
 
     pod: PodReference | None = None
     recovered: bool = False
 
-    @property
-    def notification_kind(self) -> NotificationKind | None:
-        return self.notification if self.recovered else None
-
-    @property
-    def mirrors_problem(self) -> bool:
-        return True
-
 
 class ProxyReloadFailed(EventData, frozen=True, kw_only=True):
-    """A proxy's `reloadCommand` has failed."""
+    """A proxy's `reloadCommand` has failed. The open problem of this name is what is notified."""
 
     title = "Proxy reload failed"
     severity = Level.ERROR
-    notification = "degraded"
-    is_always_news = True
 
     pod: PodReference | None = None
     problem: str = ""
     repeated: bool = False
     """It has failed before, and will be tried again."""
-
-    @property
-    def notification_kind(self) -> NotificationKind | None:
-        return None if self.repeated else self.notification
-
-    @property
-    def mirrors_problem(self) -> bool:
-        return True

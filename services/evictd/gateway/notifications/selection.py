@@ -16,20 +16,12 @@ from evictd.core.events.evictions import (
     ProcessEvictionFailed,
 )
 from evictd.core.events.kernel import SystemOOM
-from evictd.core.events.restores import (
-    AddressChanged,
-    Forgotten,
-    ProxyReloaded,
-    ProxyReloadFailed,
-    Restored,
-    StillDrained,
-)
+from evictd.core.events.restores import AddressChanged, Forgotten, Restored, StillDrained
 from evictd.core.events.warnings import DiskFilling, LeakSuspected
 from evictd.core.protocol.offender import Offender
 from evictd.core.signals.quantities import parse_duration
 from evictd.core.text.advice import advise
 from evictd.core.text.formatting import format_period
-from evictd.gateway.notifications.alarm_rules import PROXY
 from evictd.gateway.notifications.drains import DRAIN_TOPIC, describe_reminder
 from evictd.gateway.notifications.job_labels import JobLabels
 from evictd.gateway.notifications.loops import LOOP_NOTE, LoopFilter, shows_loop
@@ -160,8 +152,6 @@ def _name_workload(data: EventData, name: str) -> str:
 
 def _choose_topic(data: EventData, name: str) -> str:
     """Return what an event shares with the others of its incident; empty if it stands alone."""
-    if isinstance(data, ProxyReloaded | ProxyReloadFailed):
-        return PROXY.key.format(name)
     if isinstance(data, StillDrained):
         return DRAIN_TOPIC
     return _name_workload(data, name) if isinstance(data, INCIDENT_EVENTS) else ""

@@ -1,13 +1,7 @@
 """Word the events about a stopped workload's return, and the address that it returns with."""
 
 from evictd.core.events.definition import EventData
-from evictd.core.events.restores import (
-    AddressChanged,
-    Forgotten,
-    ProxyReloaded,
-    ProxyReloadFailed,
-    Restored,
-)
+from evictd.core.events.restores import AddressChanged, Forgotten, Restored
 from evictd.core.text.formatting import format_period
 from evictd.gateway.notifications.notices import Role, Wording
 from evictd.gateway.notifications.wording.sentences import (
@@ -35,22 +29,6 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
             return Wording(title=f"{subject} stopped", past_state=state, role=Role.END)
         case AddressChanged():
             return _describe_address(data, subject)
-        case ProxyReloadFailed():
-            return Wording(
-                title=f"{subject} could not be reloaded",
-                cause="An address has changed, so its requests may fail or go astray.",
-                state=join_sentences(
-                    f"Reload it by hand; its reloadCommand gave: {data.problem or data.message}"
-                ),
-                past_title=f"{subject} was reloaded late",
-                role=Role.STOP,
-                is_urgent=True,
-            )
-        case ProxyReloaded():
-            state = "Its reloadCommand has now succeeded, so it has the new addresses."
-            return Wording(
-                title=f"{subject} was reloaded", state=state, past_state=state, role=Role.END
-            )
     return None
 
 
