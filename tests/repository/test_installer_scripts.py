@@ -1,14 +1,11 @@
 """The Python scripts that `./install` runs in evictd's container."""
 
-import re
 from datetime import UTC, datetime
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
-from deploy.installer import finish_restores
-from deploy.installer.finish_restores import choose_next, explain_shortage, explain_staying
-from deploy.installer.set_act_mode import set_act_mode
+from deploy.container.finish_restores import choose_next, explain_staying
+from deploy.container.set_act_mode import set_act_mode
 
 from evictd.config import load
 from evictd_schemas import Stopped
@@ -58,17 +55,6 @@ def build_record(**fields: object) -> Stopped:
 @pytest.mark.parametrize("policy", ["auto", "manual", "never"])
 def test_uninstall_starts_only_automatic_restores(policy: str) -> None:
     assert bool(explain_staying(build_record(restore=policy))) == (policy != "auto")
-
-
-@pytest.mark.parametrize(("code", "shortage"), [("Headroom", "why"), ("Wait", "")])
-def test_older_release_shows_a_shortage_by_its_code(code: str, shortage: str) -> None:
-    assert explain_shortage(SimpleNamespace(code=code, why="why")) == shortage
-
-
-def test_script_that_older_releases_run_imports_only_the_public_api() -> None:
-    source = Path(finish_restores.__file__).read_text()
-    modules = re.findall(r"^ *(?:from|import) (evictd\S*)", source, re.MULTILINE)
-    assert set(modules) == {"evictd.client", "evictd_schemas"}
 
 
 def test_dependency_is_started_first() -> None:

@@ -95,10 +95,14 @@ def test_workload_without_room_is_not_started(operator: Operator) -> None:
     assert_nothing_is_removed(operator, "start it anyway with `evictd restore shop/worker`")
 
 
-def test_earlier_release_is_enabled_and_removed_without_an_upgrade(operator: Operator) -> None:
+def test_earlier_release_is_enabled_and_removed_only_after_an_upgrade(operator: Operator) -> None:
     operator.install_release("0193d45")
     operator.host.configure(mode="observe")
-    assert "Evictions are enabled." in operator.run("evictd reload; ./install --act")
+    operator.run("evictd reload")
+    for command in ("./install --act", UNINSTALL):
+        assert "run ./install first" in operator.run_failing(command)
+
+    assert "Evictions are enabled." in operator.run("./install; ./install --act")
     evict_for_an_hour(operator, "shop-worker-1")
     operator.run(UNINSTALL)
     assert set(operator.run("docker ps --format '{{.Names}}'").split()) == SHOP

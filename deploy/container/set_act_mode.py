@@ -1,6 +1,6 @@
 """Set `mode: act` in the configuration file that the argument names.
 
-`./install --act` runs this in the container, whose release may be older than the checkout.
+`./install --act` runs this in the container.
 """
 
 import sys

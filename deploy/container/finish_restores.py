@@ -1,7 +1,6 @@
 """Start the workloads that evictd would have restored by itself. Exit with 1 if one stays stopped.
 
-`./install --uninstall` runs this in the container, whose release may be older than the checkout.
-It therefore imports only the public API.
+`./install --uninstall` runs this in the container.
 """
 
 import asyncio
@@ -15,7 +14,7 @@ from collections.abc import Mapping
 import structlog
 
 from evictd.client import EvictdError, connect
-from evictd_schemas import AbsentPod, Stopped, topics
+from evictd_schemas import PendingRestore, Stopped, topics
 
 EVICTION_SECONDS = 60
 REVIEW_SECONDS = 5
@@ -25,8 +24,6 @@ START_SECONDS = 75
 """Longer than the responder may take for a start, so that its own error is shown."""
 HELD_SECONDS = 10
 """A held workload is tried too, because its hold may have ended since the evictor's last pass."""
-SHORTAGE_CODES = ("Pressure", "Headroom", "Memory")
-"""A start despite one of these obstacles could make the kernel kill another workload."""
 
 
 def run_evictd(*arguments: str) -> subprocess.CompletedProcess[str]:
@@ -63,15 +60,9 @@ async def wait_for_review(url: str, node: str) -> None:
 
 def explain_staying(stopped: Stopped) -> str:
     """Say why evictd would not restore a workload even with room for it; empty if it would."""
-    if wait := getattr(stopped, "wait", None):  # since 0.8.0
-        return str(wait.message or wait.code)
+    if stopped.wait is not None:
+        return stopped.wait.message or stopped.wait.code
     return "" if stopped.restore == "auto" else "evictd would not have restored it by itself"
-
-
-def explain_shortage(row: AbsentPod) -> str:
-    """Say why a workload does not fit. Before 0.8.0, a row has only the first obstacle."""
-    first = row.why if getattr(row, "code", "") in SHORTAGE_CODES else ""
-    return getattr(row, "shortage", first)
 
 
 def choose_next(records: Mapping[str, Stopped]) -> str:
@@ -79,7 +70,7 @@ def choose_next(records: Mapping[str, Stopped]) -> str:
     return min(records, key=lambda name: len(records.keys() & records[name].depends_on))
 
 
-async def read_stopped(url: str, node: str) -> tuple[dict[str, Stopped], dict[str, AbsentPod]]:
+async def read_stopped(url: str, node: str) -> tuple[dict[str, Stopped], dict[str, PendingRestore]]:
     """Return the record of each stopped workload, and the obstacles to its restore."""
     async with connect(url, node) as cache:
         entries = cache.objects(topics.STOPPED, node)
@@ -89,12 +80,13 @@ async def read_stopped(url: str, node: str) -> tuple[dict[str, Stopped], dict[st
     return records, {f"{row.pod.namespace}/{row.pod.name}": row for row in rows}
 
 
-def restore(node: str, name: str, row: AbsentPod | None) -> str:
+def restore(node: str, name: str, row: PendingRestore | None) -> str:
     """Start a workload. Return why that failed, or an empty string."""
-    if row and (shortage := explain_shortage(row)):
-        return f"{shortage}\n  Make room for it, or start it anyway with `evictd restore {name}`."
+    if row and row.shortage:  # A start could make the kernel kill another workload.
+        remedy = f"Make room for it, or start it anyway with `evictd restore {name}`."
+        return f"{row.shortage}\n  {remedy}"
     print(f"Starting {name}")
-    seconds = HELD_SECONDS if getattr(row, "code", "") == "Operator" else START_SECONDS
+    seconds = HELD_SECONDS if row and row.code == "Operator" else START_SECONDS
     result = run_evictd("restore", f"--node={node}", f"--timeout={seconds}s", name)
     if not result.returncode:
         print(result.stdout.strip())
