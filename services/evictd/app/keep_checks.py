@@ -64,7 +64,7 @@ async def _compare(address: str | None, step: str, entries: tuple[str, ...]) -> 
             containers = await engine.containers() if step == DEAD_CONTAINERS else ()
     finally:
         await engine.close()
-    references = [name for image in images for name in image_names.names_of(image)]
+    references = [*image_names.names_of(image) for image in images]
     pods = container_to_pod.identify_listed(containers).values()
     names = {*references, *map(image_names.repository_of, references)}
     names |= {pod.runtime_name for pod in pods}

@@ -143,7 +143,7 @@ async def warn_about_dropped_messages(cache: Cache, address: Address, scope: str
 
 
 def _list_node_state(cache: Cache) -> list[CacheEntry[Any]]:
-    return [entry for kind in (DECISION, *NODE_STATE) for entry in cache.objects(kind)]
+    return [*cache.objects(kind) for kind in (DECISION, *NODE_STATE)]
 
 
 def bus_options(

@@ -83,7 +83,7 @@ class ResourceSelection:
             return self
         items = KINDS[DISK].items(cache, utc_now()) if self.kind == DISK else ()
         # A volume or a kind of item can have the name of a container.
-        taken = {name for item in items for name in self.names_of(item)}
+        taken = {*self.names_of(item) for item in items}
         names = (name if name in taken else resolve_name(cache, name) for name in self.names)
         return replace(self, names=tuple(names))
 

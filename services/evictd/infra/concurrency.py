@@ -58,7 +58,7 @@ async def inline[T](function: Callable[[], T]) -> T:
 def leaf_exceptions(error: BaseException) -> list[BaseException]:
     """Flatten nested exception groups into a list of individual exceptions."""
     if isinstance(error, BaseExceptionGroup):
-        return [leaf for part in error.exceptions for leaf in leaf_exceptions(part)]
+        return [*leaf_exceptions(part) for part in error.exceptions]
     return [error]
 
 

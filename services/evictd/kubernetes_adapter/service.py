@@ -399,11 +399,7 @@ class Adapter:
         self, evictions: list[Eviction], rejections: Mapping[str, str]
     ) -> None:
         now = datetime.now(UTC)
-        events = [
-            event
-            for item in evictions
-            for event in build_events(item, now, rejections.get(item.metadata.uid))
-        ]
+        events = [*build_events(item, now, rejections.get(item.metadata.uid)) for item in evictions]
 
         recorded = set()
         for event in events:

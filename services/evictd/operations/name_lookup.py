@@ -62,7 +62,7 @@ def find_one[T](
     known = ", ".join(list(by_name)[:NAMES_MAX])
     others = f"; available: {known}" if known else ""
     message = f"there is no {kind} {text!r}{others}{NOT_FOUND_HINTS.get(kind, '')}"
-    hint = suggest(text, (name for item in by_name.values() for name in names_of(item)))
+    hint = suggest(text, (*names_of(item) for item in by_name.values()))
     raise NotFoundError(f"{message}.{hint}" if hint else message)
 
 

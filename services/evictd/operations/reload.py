@@ -59,7 +59,7 @@ async def reload_node(cache: Cache, node: str, file_version: str, seconds: float
         file=", ".join(sorted({status.file for status in statuses})),
         workers=tuple(answers),
         changes=tuple(dict.fromkeys(text for status in statuses for text in status.changes)),
-        needs_restart=tuple(sorted({key for status in statuses for key in status.needs_restart})),
+        needs_restart=tuple(sorted({*status.needs_restart for status in statuses})),
         offline=tuple(role.value for role in find_offline_roles(cache, node)),
     )
 

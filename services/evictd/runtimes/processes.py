@@ -90,7 +90,7 @@ class ProcessHandle:
         start_time = None
         if boot_time is not None:
             start_time = boot_time + timedelta(seconds=self.read_start_ticks() // TICKS_PER_SECOND)
-        parts = (part for path in self.read_cgroups() for part in reversed(path.split("/")))
+        parts = (*reversed(path.split("/")) for path in self.read_cgroups())
         return TrackedProcess(
             name=name,
             pid=self.pid,

@@ -104,7 +104,7 @@ def replay(recording: Recording, configuration: Configuration | None = None) -> 
     compared: dict[str, int] = {}
     for node in nodes.values():
         compared |= node.compared
-    differences = [difference for node in nodes.values() for difference in node.differences]
+    differences = [*node.differences for node in nodes.values()]
     return Report(
         compared=compared,
         differences=tuple(sorted(differences, key=lambda item: item.line)),

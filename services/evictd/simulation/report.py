@@ -209,7 +209,7 @@ def select_columns(rules: Rules, entries: Sequence[TimelineEntry]) -> tuple[str,
             *(part.signal for part in (*threshold.all_of, *threshold.any_of)),
         )
     }
-    observed = {name for entry in entries for name in entry.signals}
+    observed = {*entry.signals for entry in entries}
     shown = [name for name in SIGNALS if name in observed and name in referenced]
     return tuple(shown[:COLUMNS_MAX])
 

@@ -35,7 +35,7 @@ def survey_pods(readings: Readings) -> Survey:
     return Survey(
         moment=Moment(time=readings.now.utc),
         file_systems=file_systems,
-        consumers=[one for pod in readings.pods for one in _list_consumers(pod, layers)],
+        consumers=[*_list_consumers(pod, layers) for pod in readings.pods],
         problems=(PROBLEM,),
     )
 

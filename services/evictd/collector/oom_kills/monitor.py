@@ -148,7 +148,7 @@ class OomKillMonitor:
         if sample is None or not sample.readings.pods_complete:
             return []
         kills = await self._missed.find(self._finder.instances, sample.readings.now)
-        return [event for kill, pod in kills for event in self.reporter.report(kill, pod)]
+        return [*self.reporter.report(kill, pod) for kill, pod in kills]
 
     async def _explain(self, counts: dict[Path, AncestorCounts], *, is_foreign: bool) -> list[Emit]:
         finder, sample = self._finder, self._sample

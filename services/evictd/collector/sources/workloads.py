@@ -182,7 +182,7 @@ def _has_same_usage(paths: WorkloadPaths, result: MeasuredWorkload | None) -> bo
 def has_exited(paths: WorkloadPaths, proc: Path) -> bool:
     """Return whether a workload's cgroups and main process are gone; False if either is unknown."""
     if paths.parts:
-        cgroups = [cgroup for part in paths.parts for cgroup in _cgroup_directories(part)]
+        cgroups = [*_cgroup_directories(part) for part in paths.parts]
         return not any(map(kernel_files.is_directory, cgroups))
     cgroups = _cgroup_directories(paths)
     if not cgroups or any(kernel_files.is_directory(cgroup) for cgroup in cgroups):
@@ -275,12 +275,11 @@ def count_processes(paths: WorkloadPaths, proc: Path) -> int | None:
 def list_pids(paths: WorkloadPaths, proc: Path) -> list[int]:
     """List the PIDs in a workload's cgroup tree, or else its main process and descendants."""
     if paths.parts:
-        return [pid for part in paths.parts for pid in list_pids(part, proc)]
+        return [*list_pids(part, proc) for part in paths.parts]
     for cgroup in _cgroup_directories(paths):
         pids = [
-            process
+            *_read_pids(f"{directory}/cgroup.procs")
             for directory in kernel_files.list_cgroup_tree(cgroup)
-            for process in _read_pids(f"{directory}/cgroup.procs")
         ]
         if pids:
             return pids

@@ -57,9 +57,7 @@ class WorkloadProcessScanner:
 
     def list_processes(self) -> tuple[WorkloadProcess, ...] | None:
         """Return the processes to publish; None while the setting has covered no workload."""
-        processes = (
-            item for uid in self._choose_listed() for item in self._trackers[uid].processes
-        )
+        processes = (*self._trackers[uid].processes for uid in self._choose_listed())
         return tuple(processes) if self._has_tracked else None
 
     def list_replacements(self) -> dict[str, bool]:

@@ -85,7 +85,7 @@ class Text:
 
 def split_words(text: Text) -> list[Text]:
     """Split at unquoted white space and remove one level of quoting."""
-    return [word for line in _split_lines(text) for word in line]
+    return [*line for line in _split_lines(text)]
 
 
 def _split_lines(text: Text) -> Iterator[list[Text]]:
@@ -166,7 +166,7 @@ class CommandReader:
         for file in files:
             optional = file.value.startswith("-")
             content = self.read_environment(file[int(optional) :].to_scalar(unit.place), optional)
-            self.unused += [word for line in self._read_script(content) for word in line]
+            self.unused += [*line for line in self._read_script(content)]
         return [self._expand_words(command)] if command else []
 
     def _read_script(self, script: Text) -> list[list[Text]]:

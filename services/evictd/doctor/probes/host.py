@@ -198,7 +198,7 @@ def probe_filesystems(
     devices = disk.mounted_devices(directories, Path(sources.proc_path))
     mounts = parse_mounts(try_read_text(Path(sources.proc_path, "self/mountinfo")) or "")
     met = [row for row in thresholds if row.state == "met"]
-    signals = {signal for row in thresholds for signal in row.signals}
+    signals = {*row.signals for row in thresholds}
     for directory in dict.fromkeys(directories.values()):
         names = tuple(name for name, path in directories.items() if path == directory)
         prefixes = tuple(f"{name}." for name in names)

@@ -171,7 +171,7 @@ def _read_killer_config(name: str, process: Process, directory: Path) -> str:
     if config_path:
         return read_regular_file(directory / config_path.lstrip("/")) or ""
     patterns = KILLER_CONFIG_PATHS.get(name, ())
-    paths = (path for pattern in patterns for path in sorted(directory.glob(pattern)))
+    paths = (*sorted(directory.glob(pattern)) for pattern in patterns)
     return "\n".join(read_regular_file(path) or "" for path in paths)
 
 

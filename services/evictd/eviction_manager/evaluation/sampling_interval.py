@@ -36,9 +36,7 @@ def next_observation_seconds(
     None if no threshold needs a sample and the observation has no sampling interval.
     """
     now = observation_moment(observation)
-    intervals = [
-        seconds for status in statuses for seconds in _propose_intervals(state, status, now)
-    ]
+    intervals = [*_propose_intervals(state, status, now) for status in statuses]
     intervals.extend(_propose_restart_intervals(observation.pods or ()))
     if observation.interval_seconds is not None:
         intervals.append(observation.interval_seconds)

@@ -121,7 +121,7 @@ def is_worth_waiting(incidents: Sequence[Incident], situation: Situation) -> boo
         return any((incident.leader.node, name) not in stopped for name in names)
 
     if any(incident.is_urgent for incident in incidents):
-        followers = {name for item in stops for name in item.status.followers}
+        followers = {*item.status.followers for item in stops}
         others = (item for item in incidents if item.leader.topic not in followers)
         return all(map(has_followers, others)) and any(map(has_followers, incidents))
     return any(has_followers(item) or item.is_unsettled(situation) for item in incidents)

@@ -348,7 +348,7 @@ def explain_lack_of_room(context: RestoreContext, names: Sequence[str], resource
     restores = context.restores
     signal = HEADROOM_SIGNALS[resource][0]
     headroom = level.headroom
-    members = {member for name in names for member in _restorable_group(context, name)}
+    members = {*_restorable_group(context, name) for name in names}
     needed = sum(expected_usage(restores, member, resource, context.now) for member in members)
     starting = list_starting(restores, context.now) if _follows_directly(context, names[0]) else {}
     for (name, kind), usage in starting.items():

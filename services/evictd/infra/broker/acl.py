@@ -121,14 +121,14 @@ def access_list(
     `evictd respond` uses with evictd's own broker.
     """
     operator = [f"topic readwrite {ROOT}/#", f"topic read {HEALTH_TOPIC}"]
-    responder_rules = [line for responder in responders for line in responder.asker()]
+    responder_rules = [*responder.asker() for responder in responders]
     operator += responder_rules
     # Configured responders run in the responder worker, under names that are not known here.
     hosted = [
         f"topic readwrite {kind.everywhere()}" for kind in (topics.REGISTRATION, topics.REPORT)
     ]
     hosted += responder_rules
-    demo = (line for role in (Role.COLLECTOR, Role.RESPONDER) for line in _worker_rules(role))
+    demo = (*_worker_rules(role) for role in (Role.COLLECTOR, Role.RESPONDER))
     blocks = [
         _format_user(
             role.value, [*_worker_rules(role), *(hosted if role is Role.RESPONDER else ())]
@@ -136,16 +136,14 @@ def access_list(
         for role in WORKERS
     ]
     blocks += [
-        _format_user(ALL, [line for role in WORKERS for line in _worker_rules(role, ALL)] + hosted),
+        _format_user(ALL, [*_worker_rules(role, ALL) for role in WORKERS] + hosted),
         _format_user(DEMO, (line.replace(f"{ROOT}/+/", f"{ROOT}/{DEMO_NODE}/") for line in demo)),
         _format_user(OPERATOR, operator),
         _format_user(HEALTH, [f"topic read {HEALTH_TOPIC}"]),
         _format_user(VIEWER, [f"topic read {ROOT}/#"]),
     ]
     if responders:
-        blocks += [
-            _format_user(WORKLOAD, (line for responder in responders for line in responder.asked()))
-        ]
+        blocks += [_format_user(WORKLOAD, (*responder.asked() for responder in responders))]
     blocks += [
         _format_user(user, _third_party_rules(name, responders))
         for user, name in sorted((outsiders or {}).items())

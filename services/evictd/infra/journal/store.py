@@ -431,7 +431,7 @@ def read_events(path: Path, report: Report = lambda _problem: None) -> list[Even
     """Return the recent events stored in the journal's rows, oldest first. Raises `HostError`."""
     rows = sorted(_read_table(path, "rows", report), key=lambda row: row[3])
     steps = _decode(((key, text) for key, _, text, _ in rows), list[_EventEffect], report)
-    effects = [effect for step in steps.values() for effect in step]
+    effects = [*step for step in steps.values()]
     events = {effect.event.id: effect.event for effect in effects if effect.event is not None}
     return sorted(events.values(), key=lambda event: event.time)
 

@@ -438,7 +438,7 @@ class _Supervisor:
             self._router,
             self._process.address,
             self._presence,
-            filters=[name for spec in self._specs for name in self._output_filters(spec)],
+            filters=[*self._output_filters(spec) for spec in self._specs],
             known=known,
             on_conflict=self._resolve_conflict,
             validate=self._validate_only,

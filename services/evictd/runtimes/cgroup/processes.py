@@ -130,7 +130,7 @@ def signal_cgroup(group: Cgroup, signum: signal.Signals) -> None:
         members[offset : offset + OPEN_PIDFDS_MAX]
         for offset in range(0, len(members), OPEN_PIDFDS_MAX)
     ]
-    errors = [error for batch in batches for error in _signal_batch(group, batch, signum)]
+    errors = [*_signal_batch(group, batch, signum) for batch in batches]
     if errors:
         raise HostError(errors[0])
 

@@ -386,11 +386,7 @@ class CgroupRuntime:
 
     def _list_unmanaged_children(self, hierarchies: mounts.Hierarchies) -> tuple[str, ...]:
         systemd_booted = is_systemd_booted(self._paths.run)
-        children = {
-            name
-            for root in hierarchies.roots
-            for name in list_children(root / self._parent.strip("/"))
-        }
+        children = {*list_children(root / self._parent.strip("/")) for root in hierarchies.roots}
         unmanaged = (
             name for name in children if find_owner(name, systemd_booted=systemd_booted) is None
         )

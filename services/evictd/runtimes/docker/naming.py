@@ -178,7 +178,7 @@ def group_replicas(
 
 def expand_replicas(dependencies: Iterable[str], by_service: Replicas) -> tuple[str, ...]:
     """Replace each scaled service with the names of its replicas, dropping duplicates."""
-    names = (replica for name in dependencies for replica in by_service.get(name, (name,)))
+    names = (*by_service.get(name, (name,)) for name in dependencies)
     return tuple(dict.fromkeys(names))
 
 

@@ -153,9 +153,7 @@ class ContainerUnits:
             units = await self._manager.show(sorted(requested))
         except EvictdError:
             return None
-        return requested & {
-            name for unit in units if unit.load_state == "loaded" for name in unit.names
-        }
+        return requested & {*unit.names for unit in units if unit.load_state == "loaded"}
 
     async def _is_available(self, manager: Manager) -> bool:
         """Check for systemd, caching only success: a failure may be due to pressure."""

@@ -31,7 +31,7 @@ async def add_restart_conditions(
 ) -> tuple[Workload, ...]:
     """Return the workloads with the upstreams that a proxy lacks, and its owner set to restart."""
     pods = [workload.pod for workload in workloads]
-    owners = {name for pod in pods if pod.restarts_as_cause for name in pod.attached_to}
+    owners = {*pod.attached_to for pod in pods if pod.restarts_as_cause}
 
     result = []
     for workload in workloads:

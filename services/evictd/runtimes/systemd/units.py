@@ -283,9 +283,7 @@ async def resolve_stop_sets(show: Show, shown: tuple[Unit, ...]) -> StopSets:
     queried = set(units_by_name)
     truncated = len(units_by_name) > UNITS_MAX
     for _ in range(DEPTH_MAX):
-        names = {
-            name for unit in units_by_name.values() for name in _directly_affected(unit)
-        } - queried
+        names = {*_directly_affected(unit) for unit in units_by_name.values()} - queried
         truncated = truncated or len(units_by_name) + len(names) > UNITS_MAX
         if not names or truncated:
             break
@@ -321,7 +319,7 @@ def _find_reachable(
     reached: dict[str, Unit] = {}
     level: Iterable[Unit] = tuple(roots.values())
     while level:
-        names = {name for unit in level for name in names_of(unit)} - reached.keys() - roots.keys()
+        names = {*names_of(unit) for unit in level} - reached.keys() - roots.keys()
         level = [units_by_name[name] for name in sorted(names) if name in units_by_name]
         reached |= {unit.id: unit for unit in level}
     return tuple(reached.values())

@@ -97,5 +97,5 @@ def describe_unapplied_changes(
     if isinstance(examined, AcceptedConfig) or examined.is_reference:
         for file in sorted({file for file, old in versions if read_version(file) not in ("", old)}):
             yield f"{file} has changed since the workers read it; run `evictd reload`"
-    if keys := sorted({key for status in statuses for key in status.needs_restart}):
+    if keys := sorted({*status.needs_restart for status in statuses}):
         yield f"restart evictd to apply the changes to {', '.join(keys)}"

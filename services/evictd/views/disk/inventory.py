@@ -88,7 +88,7 @@ def list_excerpts(
         (one.type, one.status) == (ConditionType.DISK, ConditionStatus.TRUE)
         for one in pressure.conditions
     ):  # The condition outlasts its thresholds.
-        names = (name for one in inventory.file_systems for name in one.names)
+        names = (*one.names for one in inventory.file_systems)
         signals = [signals_of(name)[0] for name in names if not mount_point_of(name)]
     signals += list_unenforced_low_signals(inventory, pressure.thresholds)
     for system in inventory.file_systems:
@@ -103,7 +103,7 @@ def list_unenforced_low_signals(
     """Return the data disk signals that are low, but have no threshold to raise a condition."""
     enforced = {status.signal for status in thresholds}
     systems = () if inventory is None else inventory.file_systems
-    low = (signal for one in systems for signal in one.low_signals)
+    low = (*one.low_signals for one in systems)
     return [signal for signal in low if signal not in enforced]
 
 

@@ -97,7 +97,7 @@ def build_report(
         or any(event.time >= since for event in episode.events)
     ]
     groups = [outside, *(episode.events for episode in episodes)]
-    events = [event for group in groups for event in group]
+    events = [*group for group in groups]
     return PressureReport(
         since=since,
         recorded_since=recorded_since,
@@ -119,7 +119,7 @@ def build_report(
 
 def _count_would_evict(events: Iterable[Activity]) -> int:
     spared = (item.workloads for item in events if item.definition is WouldEvict)
-    return len({name for workloads in spared for name in workloads})
+    return len({*workloads for workloads in spared})
 
 
 def _find_episodes(changes: Iterable[ConditionChange]) -> list[Episode]:

@@ -59,7 +59,7 @@ def _describe_forecast(data: DiskFilling, subject: Subject) -> Wording:
 def _describe_cleanup(data: CleanupEvent) -> Wording:
     signal = data.signal or NODEFS_AVAILABLE
     steps = [step for step in data.steps if step.taken]
-    logs = [name for step in steps if step.step == TRUNCATE_LOGS for name in step.taken]
+    logs = [*step.taken for step in steps if step.step == TRUNCATE_LOGS]
     others = [describe_taken(step) for step in steps if step.step != TRUNCATE_LOGS]
     result = f"evictd freed {format_with_unit(signal, sum(map(unit_of(signal), data.steps)))}"
     if data.enough is not None:

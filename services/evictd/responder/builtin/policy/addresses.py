@@ -162,7 +162,7 @@ def detect_changes(
     state = structs.replace(state, returns=(*state.returns, *moves)[-WORKLOADS_MAX:])
     # While a workload is stopped, each move leaves a gap for the next. Later moves are not
     # followed, or a service that alternates between two addresses would be reported forever.
-    gaps = {network for name in awaited if name in stopped for network in awaited[name].addresses}
+    gaps = {*awaited[name].addresses for name in awaited if name in stopped}
     changes = [change for name in awaited for change in state.stops[name].changes or ()]
     changes += (change for item in moves for change in item.changes if change.network in gaps)
     state = _record_freed(_record_neighbors(state, running), changes, running)

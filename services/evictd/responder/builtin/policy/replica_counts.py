@@ -32,7 +32,7 @@ def count_healthy(listed: Iterable[Pod], away: Iterable[Pod]) -> int:
 
 def count_expected(listed: Sequence[Pod], away: Iterable[Pod]) -> int:
     """Return the number of replicas that are listed, or were stopped and not replaced."""
-    seen = {mark for pod in listed for mark in _identify(pod)}
+    seen = {*_identify(pod) for pod in listed}
     missing = []
     for pod in away:
         if seen.isdisjoint(_identify(pod)):

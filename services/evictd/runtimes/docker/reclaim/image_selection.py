@@ -189,9 +189,7 @@ def _find_newest(images: Iterable[ImageFacts], settings: UnusedImages) -> set[st
         for name in image.references:
             if matches_any(name, settings.patterns):
                 repositories[repository_of(name)][image.id] = None
-    return {
-        image_id for ids in repositories.values() for image_id in list(ids)[: settings.keep_newest]
-    }
+    return {*list(ids)[: settings.keep_newest] for ids in repositories.values()}
 
 
 def _age(image: ImageFacts) -> tuple[float, float]:

@@ -185,10 +185,9 @@ class ImageUsageTracker:
         Raises `PeerError`.
         """
         names = {
-            name
+            *images
             for runtime_id, images in self._reserved.items()
             if stopped is None or runtime_id in stopped
-            for name in images
         }
         return frozenset([image.id for name in names if (image := await self._engine.image(name))])
 

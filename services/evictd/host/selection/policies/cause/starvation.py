@@ -42,7 +42,7 @@ def find_sufferer(
     if cause.pod is None or cause.unsettled < GROWTH_FRACTION_MIN * sample.capacity:
         return None
     relations = find_relations(detach_inferred(context.active_pods))
-    unit = [pod for item in cause.list_stand_ins() if item.pod for pod in relations.unit(item.pod)]
+    unit = [*relations.unit(item.pod) for item in cause.list_stand_ins() if item.pod]
     for pod in starved:
         record = state.restores.record_of(qualified_name(pod))
         _, since = state.usage.starvation.get(pod.uid, (0, sample.moment))
