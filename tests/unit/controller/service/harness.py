@@ -183,7 +183,7 @@ class ControllerHarness:
 
     async def observe(self, *pods: dict[str, Any], **fields: Any) -> None:
         """Publish an observation of these pods, or of the previous ones if none are given."""
-        if pods or fields.pop("empty", False):
+        if fields.pop("empty", False) or pods:
             self.pods = list(pods)
         self.sequence += 1
         observation = {
