@@ -19,6 +19,12 @@ from evictd.infra.worker.decoder import MessageDecoder, RevisionTracker
 from evictd_schemas import EvictionRequest, RequestStatus, topics
 from evictd_schemas.topics import ParsedTopic
 
+UNKNOWN_ORDER = Problem(
+    field="spec.target",
+    reason="the broker has lost data, so this request may be older than the one that evictd had"
+    " accepted on its topic; both have ended, so publish the right one again",
+)
+
 
 class RequestIntake:
     """Decides whether a message on a request's topic applies, and answers one that is invalid."""
@@ -77,6 +83,10 @@ class RequestIntake:
                 return
             if is_other_request(request, accepted):  # Its requester deleted the first one.
                 yield from self._router.route_deletion(topic)
+                may_be_older = not (is_authoritative or had_status)
+                if may_be_older and has_eviction_intent(request):
+                    self._reject_retained(delivery)
+                    return
 
         message = self.open(
             delivery,
@@ -85,6 +95,10 @@ class RequestIntake:
         )
         if message is not None:
             yield from self._router.route_request(topic, message.decoded)
+
+    def _reject_retained(self, delivery: Delivery) -> None:
+        if (parsed := topics.parse(delivery.topic)) is not None:
+            self._decoder.reject(parsed, delivery, (UNKNOWN_ORDER,))
 
     def answer_rejection(
         self, parsed: ParsedTopic[Any], delivery: Delivery, problems: Sequence[Problem]

@@ -29,6 +29,7 @@ class Request:
     - `is_applied`: the controller has had time to apply the last message.
     - `is_journaled`: it has also been able to write its journal since.
     - `may_be_lost`: a failure that evictd cannot prevent has lost that message, or may do so.
+    - `is_rejected`: it was never accepted, so the broker may lose it.
     """
 
     end_seconds: float = inf
@@ -37,6 +38,7 @@ class Request:
     is_applied: bool = False
     is_journaled: bool = False
     may_be_lost: bool = False
+    is_rejected: bool = False
 
 
 @dataclass(kw_only=True)
@@ -117,6 +119,8 @@ class Monitor:
             self._check_progress(decode(payload, Eviction))
         elif topic.endswith("/MessageIgnored"):
             self._record_notice(json.decode(payload)["data"])
+        elif topic.endswith("/MessageRejected"):
+            self._record_rejection(json.decode(payload)["data"])
         elif parsed.kind is topics.HOLDS and payload:
             for name in json.decode(payload)["holds"].keys() & self.holds:
                 self.holds[name].start_seconds = min(self.holds[name].start_seconds, now())
@@ -162,7 +166,7 @@ class Monitor:
             and not is_eviction_finished(decode(payload, Eviction).status.conditions)
         ]
         for (topic, uid), request in self.requests.items():
-            if request.end_seconds == inf and not request.may_be_lost:
+            if request.end_seconds == inf and not (request.may_be_lost or request.is_rejected):
                 unfinished += self._check_answer(topic, uid, retained)
         return unfinished
 
@@ -182,6 +186,13 @@ class Monitor:
         for (topic, _), request in self.requests.items():
             if topic == notice["topic"] and request.end_seconds == inf and not request.is_applied:
                 request.may_be_lost |= notice["cause"] in ("WithdrawnRequest", "OutdatedRequest")
+
+    def _record_rejection(self, rejection):
+        """Only a broker's loss of data is a reason to reject one of these valid requests."""
+        if topics.parse(rejection["topic"]).kind is topics.REQUEST and not self.has_lost_data:
+            self._fail(rejection["message"])
+        for (topic, _), request in self.requests.items():
+            request.is_rejected |= topic == rejection["topic"] and not request.is_applied
 
     def _check_answer(self, topic, uid, retained):
         request = decode(retained.get(topic), EvictionRequest)

@@ -11,6 +11,8 @@ from tests.simulation.protocol.faults import FAULTS
 from tests.simulation.protocol.scenario import run_seed
 
 SEEDS = range(*map(int, os.environ.get("PROTOCOL_SEEDS", "0:60").split(":")))
+REGRESSIONS = (5081,)
+"""Later seeds that have found a fault."""
 
 
 @pytest.fixture(autouse=True)
@@ -25,7 +27,7 @@ def silent_log():
     logging.disable(logging.NOTSET)
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", sorted({*SEEDS, *REGRESSIONS}))
 def test_run_keeps_the_protocol(seed):
     violations, actions = run_seed(seed)
     assert not violations, "\n".join((*actions, "", *violations))
