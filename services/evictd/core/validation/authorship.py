@@ -6,7 +6,7 @@ A field that this version does not know is a mistake in the former, and an addit
 import re
 from typing import Any
 
-from evictd.core.protocol.constants import KUBERNETES_REQUEST_PREFIX, OWN_DOMAIN
+from evictd.core.protocol.constants import CLI_PARTICIPANT, KUBERNETES_REQUEST_PREFIX, OWN_DOMAIN
 from evictd_schemas import Observation, topics
 from evictd_schemas.topics import ParsedTopic, Topic
 
@@ -50,6 +50,12 @@ def is_hand_written(parsed: ParsedTopic[Any], message: Any) -> bool:
         return False
     is_forwarded = parsed.names.get("name", "").startswith(KUBERNETES_REQUEST_PREFIX)
     return parsed.names["domain"] != OWN_DOMAIN and not is_forwarded
+
+
+def is_from_command_line(parsed: ParsedTopic[Any]) -> bool:
+    """Whether the `evictd` command uses a topic, which people may copy for their own messages."""
+    is_operator_input = parsed.kind in (topics.REQUEST, topics.OPERATOR_COMMAND)
+    return is_operator_input and parsed.participant == CLI_PARTICIPANT
 
 
 def needs_retain_flag(parsed: ParsedTopic[Any], payload: bytes) -> bool:

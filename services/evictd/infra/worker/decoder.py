@@ -18,6 +18,7 @@ from evictd.core.time import Now
 from evictd.core.validation.authorship import (
     INPUT_TOPICS,
     OUTPUT_TOPICS,
+    is_from_command_line,
     is_hand_written,
     is_hand_written_output,
 )
@@ -183,7 +184,8 @@ class MessageDecoder:
             return None
 
         is_by_hand = is_hand_written(parsed_topic, message)
-        is_strict = is_by_hand and not (allows_unknown_fields or tolerates_unknown_fields(message))
+        is_tolerant = allows_unknown_fields or tolerates_unknown_fields(message)
+        is_strict = (is_by_hand or is_from_command_line(parsed_topic)) and not is_tolerant
         if is_strict and decoded.unknown_fields:
             self.reject(parsed_topic, delivery, [item.problem for item in decoded.unknown_fields])
             return None

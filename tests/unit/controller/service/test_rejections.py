@@ -115,3 +115,10 @@ async def test_full_queue_rejects_a_request_for_good_but_admits_a_withdrawal(har
     await harness.start()
     assert harness.request_result("late") == REJECTED
     assert (harness.names(), harness.states()) == (["pod-1-web"], {DEFAULT: "Canceled"})
+
+
+async def test_unknown_field_is_rejected_on_the_topic_of_the_command_line(harness):
+    await harness.begin()
+    await harness.request(requester="evictd.io/cli", simulate=True)
+
+    assert harness.request_result(requester="evictd.io/cli") == REJECTED
