@@ -230,6 +230,7 @@ def test_local_hold_file_works_without_broker(operator: Operator, unreachable_ur
     assert offline.returncode == 0, offline.stderr
     assert "saved only in the hold file" in offline.stdout
     assert "no broker at" in offline.stderr
+    assert operator.run("hold", "1h", "--file", "--node", "demo-7").returncode == 2
     assert operator.run("hold", "1h", "--file").returncode == 0
     released = operator.run("hold", "--end", "web", "--broker", unreachable_url)
     assert released.returncode == 5

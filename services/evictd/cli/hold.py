@@ -64,7 +64,10 @@ from evictd_schemas.topics import Role
 @click.option("--end", is_flag=True, help="Remove POD's hold, or all holds set with this command.")
 @namespace_options()
 @output_option(Output.TABLE, *STRUCTURED)
-@bus_options(node="the local node, or POD's node", timeout="for confirmation. Default: 5s")
+@bus_options(
+    node="the local node, or POD's node; with --end, all nodes",
+    timeout="for confirmation. Default: 5s",
+)
 def hold_command(
     bus: BusOptions,
     *,
@@ -123,6 +126,8 @@ async def _add_hold(bus: BusOptions, hold: OperatorCommand, output: str, *, only
     if local_node == CENTRAL_NODE and bus.node is None and hold.target is None:
         raise click.UsageError("at a central broker, give --node NAME or a workload")
     if only_file:
+        if bus.node not in (None, local_node):
+            raise click.UsageError(f"--file holds only this host's node, {local_node}")
         if path is None:
             raise NotFoundError("cannot write the hold file: no responder journal on this host")
         _require_full_name(hold.target)

@@ -62,7 +62,7 @@ from evictd.infra.worker.decoder import DecodedMessage, MessageDecoder, Revision
 from evictd.infra.worker.loop import run_steps
 from evictd.infra.worker.node_ownership import ServedNodes
 from evictd.infra.worker.publisher import Publisher
-from evictd_schemas import Eviction, RequestStatus, topics
+from evictd_schemas import AcceptedHolds, Eviction, OperatorCommand, RequestStatus, topics
 from evictd_schemas.topics import ParsedTopic, Role
 
 BACKLOG_BYTES_MAX = 16 << 20
@@ -135,6 +135,7 @@ class Controller:
         """When each node was last observed (or else first seen), in seconds since boot."""
         self.served = ServedNodes(context.node, context.rules, self._nodes, self.notices)
 
+        self._demo_holds: dict[str, tuple[OperatorCommand, ...]] = {}
         self._enforce_deadlines_from: float | None = None
         """In seconds since boot. None until the retained messages have arrived."""
         self._pod_list_timers: dict[str, asyncio.TimerHandle] = {}
@@ -154,6 +155,7 @@ class Controller:
             topics.REPORT,
             topics.REGISTRATION,
             topics.OBSERVATION,
+            topics.HOLDS,
         )
         return (self._retention.bridge_topic, *(kind.everywhere(scope) for kind in kinds))
 
@@ -230,6 +232,8 @@ class Controller:
             self._queue.add(self._router.route_registration(decoded, now))
         elif parsed.kind is topics.OBSERVATION:
             self._handle_observation(parsed.node, decoded)
+        elif parsed.kind is topics.HOLDS:
+            self._handle_holds(parsed.node, decoded.message or AcceptedHolds())
         elif decoded.listed:
             self._record_previous_output(delivery.topic, decoded)
 
@@ -281,6 +285,18 @@ class Controller:
         self._queue.add(self._router.route_observation(decoded))
         if decoded.message is None:
             self._release_node(node)
+
+    def _handle_holds(self, node: str, accepted: AcceptedHolds) -> None:
+        """Pass a demo node's holds to its simulated responder."""
+        self._demo_holds.pop(node, None)
+        rules = self._context.rules(node)
+        if rules is None or not rules.simulated:
+            return
+
+        if accepted.holds:
+            self._demo_holds[node] = tuple(accepted.holds.values())
+        for key in self._router.index.keys_of(node):
+            self._context.inbox.feed(key, Tick())
 
     def listed(self, listing: RetainedSnapshot) -> None:
         """Apply the retained messages once all have arrived, then resume responder deadlines."""
@@ -452,6 +468,7 @@ class Controller:
             node=node,
             mode=rules.mode,
             simulated=rules.simulated,
+            holds=self._demo_holds.get(node, ()),
             hard_requesters=rules.hard_requesters,
             registrations=self._router.registry.registrations(node),
             lost_boot_seconds=self._router.registry.lost_since(node),

@@ -14,7 +14,7 @@ from evictd.core.signals.thresholds import Threshold
 from evictd.core.workloads.identity import refers_to
 from evictd.core.workloads.label_hashes import has_labels
 from evictd.core.workloads.restart_level import RESTART_SIGNAL
-from evictd_schemas import Layout, Pod, PodReference, Registration
+from evictd_schemas import Layout, OperatorCommand, Pod, PodReference, Registration
 
 
 class Mode(StrEnum):
@@ -314,6 +314,7 @@ class ControllerRules(Struct, frozen=True, kw_only=True):
     - `era`: identifies a period of continuous boot time, within which wall clock jumps are
       detectable.
     - `simulated`: true for a demo node, on which the controller simulates the built-in responder.
+    - `holds`: those of a demo node, which that responder obeys.
     - `pod_list`: None until the node has been observed.
     """
 
@@ -328,4 +329,5 @@ class ControllerRules(Struct, frozen=True, kw_only=True):
     era: str = ""
     silence_from_boot_seconds: float | None = 0.0
     simulated: bool = False
+    holds: tuple[OperatorCommand, ...] = ()
     pod_list: PodList | None = None

@@ -5,6 +5,7 @@ each other through the API server. Here, one call repeats all three until nothin
 """
 
 from collections.abc import Iterator, Sequence
+from datetime import datetime
 from typing import Protocol
 
 from evictd.core.compiled_config import ControllerRules
@@ -47,7 +48,10 @@ class SimulatedResponder(Protocol):
         """Forget a finished eviction if the input shows that its target runs again."""
 
     def stop(self, rules: ControllerRules, state: TargetState, now: Now) -> TargetState:
-        """Send the built-in responder's final report, if that responder is Active."""
+        """Send the built-in responder's report, if that responder is Active."""
+
+    def next_time(self, rules: ControllerRules, state: TargetState, now: Now) -> datetime | None:
+        """Return when `stop` must be called again."""
 
     def add_outlook(self, event: Evicted, eviction: Eviction, state: TargetState, /) -> Evicted:
         """Say in the event what becomes of the target."""
@@ -82,7 +86,7 @@ def reconcile(
     # Drop a target that has nothing left, or set a timer for its next deadline.
     if not state.requests and not state.evictions:
         return TargetState(), tuple(effects)
-    return state, (*effects, *_timer(rules, state, now))
+    return state, (*effects, *_timer(rules, state, now, simulated))
 
 
 def _apply_and_sync(
@@ -150,12 +154,15 @@ def _sync_once(
     return state, synced
 
 
-def _timer(rules: ControllerRules, state: TargetState, now: Now) -> Iterator[WakeAt]:
+def _timer(
+    rules: ControllerRules, state: TargetState, now: Now, simulated: SimulatedResponder | None
+) -> Iterator[WakeAt]:
     """Yield the timer for the target's earliest deadline, like upstream's delayed requeue."""
     times = (
         next_reconcile_time(rules, state, now),
         next_expiration_time(rules, state, now),
         next_absence_time(rules, state, now),
+        None if simulated is None else simulated.next_time(rules, state, now),
     )
     earliest = min(filter(None, times), default=None)
     if earliest is not None:
