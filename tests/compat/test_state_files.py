@@ -14,7 +14,6 @@ from aiohttp.test_utils import make_mocked_request
 from tests.compat.conftest import for_releases_with, read_recording_time
 
 from evictd.app.config_files import find_saved
-from evictd.app.stored_holds import read_stored_holds
 from evictd.config import load_text
 from evictd.core.usage import history as usage_history
 from evictd.gateway import sessions
@@ -23,6 +22,7 @@ from evictd.infra import reserved_file
 from evictd.infra.broker.mosquitto import BrokerDirectory
 from evictd.infra.clock import LoopClock
 from evictd.infra.concurrency import inline
+from evictd.infra.stored_holds import read_stored_holds
 from evictd.responder.builtin import steering
 from evictd.responder.builtin.hold_file import Holds
 

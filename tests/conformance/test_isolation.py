@@ -29,5 +29,6 @@ def test_vectors_pass_without_the_host_and_the_workers():
     result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stderr
 
-    files = {path.stem for path in ROOT.glob("tests/vectors/*/*.json")}
+    paths = ROOT.glob("tests/vectors/*/*.json")
+    files = {path.stem for path in paths if path.parent.name != "evictionrequest-traces"}
     assert set(result.stdout.split()) == files

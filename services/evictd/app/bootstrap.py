@@ -25,7 +25,7 @@ from evictd.config import served_patterns
 from evictd.core.compiled_config import LastResort
 from evictd.core.effects import ControllerEffect
 from evictd.core.errors import HostError
-from evictd.infra import logs, storage
+from evictd.infra import logs, storage, stored_holds
 from evictd.infra.bus import Listener
 from evictd.infra.bus.address import Address
 from evictd.infra.concurrency import in_thread
@@ -170,7 +170,6 @@ class Application:
             yield WorkerSpec(role=Role.EVALUATOR, build=Evaluator)
         if Role.EVICTOR in self.roles:
             from evictd.core.usage import history as usage_history
-            from evictd.evictor import hold_store
             from evictd.evictor.service import Evictor
 
             directory = state_directory_of(self.configuration)
@@ -178,7 +177,7 @@ class Application:
                 role=Role.EVICTOR,
                 build=partial(
                     Evictor,
-                    holds_path=directory / hold_store.FILE_NAME,
+                    holds_path=directory / stored_holds.FILE_NAME,
                     usage_path=directory / usage_history.FILE_NAME,
                 ),
             )
@@ -193,7 +192,6 @@ class Application:
                 effects=ControllerEffect,
             )
         if Role.RESPONDER in self.roles:
-            from evictd.app.stored_holds import read_stored_holds
             from evictd.responder.builtin import address_monitor, steering
             from evictd.responder.builtin.disk_reclaim import Disks
             from evictd.responder.builtin.hold_file import HOLD_FILE_NAME
@@ -213,7 +211,9 @@ class Application:
                     scores_file=directory / steering.FILE_NAME,
                     addresses_file=directory / address_monitor.FILE_NAME,
                     restarts_file=directory / outages.FILE_NAME,
-                    read_stored_holds=partial(read_stored_holds, directory, context.node),
+                    read_stored_holds=partial(
+                        stored_holds.read_stored_holds, directory, context.node
+                    ),
                 ),
                 state=StopState,
                 effects=ResponderEffect,

@@ -14,7 +14,6 @@ import click
 from evictd.app import hold_file
 from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import local_node_name
-from evictd.app.stored_holds import read_stored_holds
 from evictd.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.cli.options import namespace_options, qualify_optional
 from evictd.cli.output import output_option, print_notice, print_result
@@ -27,6 +26,7 @@ from evictd.core.signals.quantities import DurationError, DurationRangeError, pa
 from evictd.core.text.formatting import sanitize_text
 from evictd.host.operator_commands import describe_hold
 from evictd.infra.concurrency import in_thread
+from evictd.infra.stored_holds import read_stored_holds
 from evictd.operations.holds import (
     clear_holds,
     find_file_holds,

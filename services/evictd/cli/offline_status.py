@@ -12,7 +12,6 @@ from pathlib import Path
 from evictd.app.credentials import state_directory_of
 from evictd.app.host_sample import HostSample, sample_host
 from evictd.app.liveness_files import has_exited, liveness_files
-from evictd.app.stored_holds import read_stored_holds
 from evictd.cli.health import is_alive, read_heartbeat
 from evictd.cli.ranking_input import build_snapshot
 from evictd.config import rules_of
@@ -23,6 +22,7 @@ from evictd.core.workloads.pods import is_active
 from evictd.host.operator_commands import describe_hold
 from evictd.host.selection.explanation import explain_ranking
 from evictd.infra.runtime_directory import runtime_directory
+from evictd.infra.stored_holds import read_stored_holds
 from evictd.problems import NodeState, Problem, assess_health, find_problems
 from evictd.responder.builtin.policy import outages
 from evictd.views.health.outages import read_outage_state

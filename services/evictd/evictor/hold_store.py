@@ -17,11 +17,10 @@ import msgspec
 from evictd.core.errors import HostError
 from evictd.infra import files, reserved_file
 from evictd.infra.concurrency import RunBlocking
-from evictd.infra.state_file import StateFile, read_limited
+from evictd.infra.state_file import StateFile
+from evictd.infra.stored_holds import FILE_BYTES_MAX, decode_holds
 from evictd_schemas import AcceptedHolds, OperatorCommand, topics
 
-FILE_NAME = "accepted-holds.json"
-FILE_BYTES_MAX = 64 << 20
 RETRY_SECONDS = 1.0
 SLOW_SECONDS = 5.0
 """A read or write that takes longer is reported."""
@@ -85,7 +84,7 @@ class HoldStore:
     async def load(self) -> dict[str, AcceptedHolds]:
         """Return the stored holds by node, or none if the file is unusable."""
         self._busy_since = anyio.current_time()
-        self._stored = await self._file.read(_decode) or {}
+        self._stored = await self._file.read(decode_holds) or {}
         await self._find_damaged()
         self._busy_since = None
         return dict(self._stored)
@@ -136,19 +135,3 @@ class HoldStore:
             find = partial(files.find_quarantined, self._path.parent, self._path.name)
             with suppress(HostError):
                 self._damaged = await self._run_blocking(find)
-
-
-def read_file(path: Path) -> dict[str, AcceptedHolds]:
-    """Read the file from another process, which must not quarantine it. Blocks."""
-    return _decode(read_limited(path, FILE_BYTES_MAX))
-
-
-def _decode(content: bytes) -> dict[str, AcceptedHolds]:
-    """Decode the file, and raise `ValueError` if a name in it makes no valid topic."""
-    stored = msgspec.json.decode(content, type=dict[str, AcceptedHolds])
-    for node, accepted in stored.items():
-        topics.HOLDS.at(node)
-        for name in accepted.holds:
-            domain, key, last = name.split("/")
-            topics.OPERATOR_COMMAND.at(node, domain=domain, key=key, name=last)
-    return stored

@@ -12,7 +12,6 @@ import pytest
 from tests.simulation.protocol import broker as fake_client
 from tests.simulation.protocol.broker import Connection
 
-from evictd.app.stored_holds import read_stored_holds
 from evictd.controller.service import Controller
 from evictd.core.effects import ControllerEffect
 from evictd.evaluator.service import Evaluator
@@ -22,6 +21,7 @@ from evictd.infra.bus import mqtt, receive_queue, retain_flag_monitor, sender, s
 from evictd.infra.bus.address import Address
 from evictd.infra.concurrency import inline
 from evictd.infra.journal import sqlite
+from evictd.infra.stored_holds import read_stored_holds
 from evictd.infra.worker import health, supervisor
 from evictd.infra.worker.supervisor import Process, WorkerSpec
 from evictd.responder.builtin.policy.state import ResponderEffect, StopState

@@ -2,7 +2,6 @@
 
 import os
 import sys
-import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, redirect_stderr, suppress
 from importlib import import_module
@@ -81,7 +80,7 @@ def call_in_child_process(function: Callable[[], None]) -> None:
     also runs here if there are threads, whose locks a child would inherit.
     """
     with suppress(OSError):
-        if threading.active_count() == 1:
+        if len(list(Path("/proc/self/task").iterdir())) == 1:
             sys.stderr.write(_capture_in_child(function))
             return
     function()
