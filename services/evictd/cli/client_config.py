@@ -19,7 +19,7 @@ from evictd.app.credentials import (
 )
 from evictd.app.single_container import is_single_container
 from evictd.cli.config_loading import load_client_config
-from evictd.cli.options import config_option
+from evictd.cli.options import active_config_option
 from evictd.cli.output import print_notice
 from evictd.cli.parameter_types import Choice
 from evictd.core import structs
@@ -65,7 +65,7 @@ NOTICE = (
 
 
 @click.command("client-config")
-@config_option
+@active_config_option
 @click.option("--broker", help="Broker URL to print or save. Default: the configured broker.")
 @click.option(
     "--folder",

@@ -7,7 +7,7 @@ import click
 from evictd.app import gateway_token
 from evictd.app.credentials import state_directory_of
 from evictd.cli.config_loading import load_client_config, load_startup_config
-from evictd.cli.options import config_option
+from evictd.cli.options import active_config_option
 from evictd.cli.output import print_notice
 from evictd.config import ConfigurationError
 from evictd.config.listen_address import format_url, parse_listen_address
@@ -18,7 +18,7 @@ from evictd_schemas.topics import Role
 
 
 @click.command("sign-in")
-@config_option
+@active_config_option
 @click.option("--token", "prints_token", is_flag=True, help="Print the token, for API clients.")
 def sign_in_command(*, file: Path | None, prints_token: bool) -> None:
     """Print a link that signs a browser in to the dashboard.

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
+from evictd.app.config_files import save_config_path
 from evictd.app.credentials import CLIENTS, saved_client_address
 from evictd.cli.client_config import client_config_command
 from evictd.core.errors import InputError
@@ -221,3 +222,10 @@ def test_only_the_wrapper_sends_the_login_and_only_to_its_broker(tmp_path: Path)
     command = [ROOT / "sub", *map(str, address)]
     result = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (result.returncode, "use mosquitto_sub" in result.stderr) == (2, True)
+
+
+def test_broker_comes_from_the_file_that_the_node_uses(offline_run: Run, host_root: Path) -> None:
+    file = host_root / "evictd.yaml"
+    file.write_text("broker: mqtt://127.0.0.1:4321\n")
+    save_config_path(host_root / "state", file)
+    assert offline_run("client-config", "--print").stdout == "host: 127.0.0.1\nport: 4321\n"

@@ -2,6 +2,7 @@
 
 import pytest
 
+from evictd.app.config_files import save_config_path
 from evictd.app.gateway_token import generate_token, is_code_valid
 from evictd.core.errors import HostError
 
@@ -45,3 +46,10 @@ def test_typo_in_a_new_file_does_not_lock_the_dashboard(run, tmp_path, monkeypat
     file = tmp_path / "evictd.yaml"
     file.write_text("mdoe: act\ngateway: {token: configured}\n")
     assert run("sign-in", "--token", "--config", file).stdout == "configured\n"
+
+
+def test_link_follows_the_file_that_the_node_uses(run, tmp_path):
+    file = tmp_path / "evictd.yaml"
+    file.write_text("gateway: {listen: '127.0.0.1:4321', token: configured}\n")
+    save_config_path(tmp_path, file)
+    assert run("sign-in").stdout.startswith("http://127.0.0.1:4321/#code=")
