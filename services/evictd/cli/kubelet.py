@@ -1,12 +1,14 @@
 """`evictd kubelet rank`, which explains a kubelet's eviction order without a running evictd."""
 
 import asyncio
+import io
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass
 
 import click
 import msgspec
+import yaml
 from msgspec import Raw
 
 from evictd.cli.config_loading import print_warnings
@@ -34,6 +36,7 @@ from evictd_schemas.topics import segment_problem
 FILE = click.Path(dir_okay=False, allow_dash=True)
 DUMP_BYTES_MAX = 64 << 20
 NAMES_MAX = 3
+YAML_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 DUMP_OPTIONS = {SUMMARY_ENDPOINT: "summary", "pods": "pods", "configz": "config"}
 
 
@@ -48,12 +51,17 @@ class Dump:
         try:
             if self.text.lstrip().startswith("{"):
                 return msgspec.json.decode(self.text, type=result)
-            return msgspec.convert(msgspec.yaml.decode(self.text), result)
-        except DECODE_ERRORS as error:
+            return msgspec.convert(self._parse_yaml(), result)
+        except (yaml.YAMLError, ValueError, *DECODE_ERRORS) as error:
             raise InputError(
                 f"{self.source}: {error}; expected the output of "
                 f"`kubectl get --raw /api/v1/nodes/NODE/proxy/{endpoint}`"
             ) from error
+
+    def _parse_yaml(self) -> object:
+        stream = io.StringIO(self.text)
+        stream.name = self.source  # PyYAML puts it in its errors.
+        return yaml.load(stream, YAML_LOADER)  # noqa: S506 - both loaders are safe
 
 
 @click.group("kubelet")
@@ -95,7 +103,9 @@ def rank_command(
     dumps = {endpoint: _read_dump(file) for endpoint, file in files.items() if file is not None}
     if summary is None:
         if node is None:
-            raise click.UsageError("give --node NAME, or --summary FILE --pods FILE --config FILE")
+            raise click.UsageError(
+                "give --node NAME or --summary FILE; --pods and --config are optional"
+            )
         settings = KubernetesSource(kubeconfig=kubeconfig, context=context)
         dumps |= _fetch_dumps(settings, node, [name for name in files if name not in dumps])
     snapshot = _build_snapshot(dumps, node)

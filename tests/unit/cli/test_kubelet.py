@@ -253,3 +253,18 @@ def test_k3s_has_disk_pressure_below_five_percent(
     disk["availableBytes"] = disk["capacityBytes"] * percent // 100
     table = dumps.run("--signal=disk").stdout
     assert ("DiskPressure" in table, "no threshold" in table) == (has_pressure, False)
+
+
+@pytest.mark.parametrize("option", ["summary", "pods", "config"])
+@pytest.mark.parametrize("text", ["items: [a\nb: c", "items: \x01", "items: 2026-13-45"])
+def test_yaml_errors_name_the_file(dumps: Dumps, tmp_path: Path, option: str, text: str) -> None:
+    setattr(dumps, option, None)
+    (tmp_path / "broken.yaml").write_text(f"evictionHard: 1\n{text}")
+    with pytest.raises(InputError, match=r"broken\.yaml") as raised:
+        dumps.run(f"--{option}={tmp_path}/broken.yaml")
+    assert "<unicode string>" not in str(raised.value)
+
+
+def test_usage_error_asks_only_for_the_summary(dumps: Dumps) -> None:
+    dumps.summary = None
+    assert "--summary FILE; --pods and --config are optional" in dumps.run().stderr
