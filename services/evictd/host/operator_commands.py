@@ -253,7 +253,8 @@ def _explain_unstartable(state: EvictorState, stopped: dict[str, StoppedWorkload
 def describe_hold(command: OperatorCommand) -> str:
     """Describe a hold: its target, expiry and effect on hard evictions."""
     target = command.target or "every workload"
-    kind = ", except for hard evictions if it has opted in"
+    exception = "if it has opted in" if command.target else "of those that have opted in"
+    kind = f", except for hard evictions {exception}"
     if command.include_hard:
         kind = ", even for hard evictions"
     return f"{target} is on hold {format_hold_expiry(command)}{kind}"

@@ -209,7 +209,7 @@ def test_hold_is_acknowledged_and_expires() -> None:
     (reported,) = result.event_messages
     assert reported == (
         "every workload is on hold until 2026-01-01T00:01:00Z, except for hard evictions"
-        " if it has opted in"
+        " of those that have opted in"
     )
     assert harness.command("Hold", until=START + timedelta(seconds=60)).events == []
     harness.observe_healthy()
