@@ -70,9 +70,10 @@ def read_heartbeat_ages() -> dict[str, float | None]:
 
 
 def describe_stalled_workers() -> Iterator[str]:
-    """Yield a message for each local worker whose heartbeat is stale or unreadable."""
-    for file in filter(has_exited, liveness_files()):
-        yield f"{file.stem} has exited without shutting down"
+    """Describe the local workers that were killed, or whose heartbeat is stale or unreadable."""
+    if killed := [file.stem for file in liveness_files() if has_exited(file)]:
+        verb = "has" if len(killed) == 1 else "have"
+        yield f"{', '.join(killed)} {verb} exited without shutting down"
     for worker, seconds in read_heartbeat_ages().items():
         if seconds is None:
             yield f"{worker}: {runtime_directory()}/{worker}.alive cannot be read"

@@ -59,9 +59,9 @@ def find_problems(state: NodeState) -> tuple[Problem, ...]:
 
 def examine_node(state: NodeState) -> tuple[Problem, ...]:
     """Return what `find_problems` would for a real node. A silent node's messages are outdated."""
-    checks = (workers.find_silence,) if state.silence else NODE_CHECKS
+    checks = () if state.silence else NODE_CHECKS
     problems: dict[tuple[Code, str, str], Problem] = {}
-    for check in (workers.find_local_faults, *checks, *GATEWAY_CHECKS):
+    for check in (workers.find_silence, *checks, *GATEWAY_CHECKS):
         for problem in check(state):
             problems.setdefault((problem.code, problem.subject, problem.cause), problem)
     return tuple(sorted(problems.values(), key=lambda problem: not problem.is_urgent))

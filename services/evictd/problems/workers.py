@@ -1,9 +1,7 @@
 """The problems of evictd itself: its workers, what they depend on, and its notifications."""
 
 from collections.abc import Iterator
-from datetime import datetime
 
-from evictd.core import structs
 from evictd.problems.model import Code, Problem
 from evictd.problems.node_state import NodeState
 from evictd_schemas.topics import Role
@@ -15,12 +13,16 @@ DIAGNOSE = "run `evictd doctor` on the node, and check evictd's log"
 
 
 def find_silence(state: NodeState) -> Iterator[Problem]:
-    yield _describe_silence(state, state.silence, state.pressure.time if state.pressure else None)
-
-
-def find_local_faults(state: NodeState) -> Iterator[Problem]:
-    for fault in state.local_faults:
-        yield structs.replace(_describe_silence(state, fault, None), cause=fault)
+    """Yield one problem with every reason to doubt the node's messages, if there is any."""
+    if reasons := [*filter(None, (state.silence, *state.local_faults))]:
+        yield Problem(
+            code=Code.SILENT,
+            subject=state.node,
+            since=state.pressure.time if state.silence and state.pressure else None,
+            message="the host may be unprotected",
+            detail="; ".join(reasons),
+            remedy=f"start evictd if it is stopped; otherwise {DIAGNOSE}",
+        )
 
 
 def find_offline_workers(state: NodeState) -> Iterator[Problem]:
@@ -87,14 +89,3 @@ def find_failing_notifications(state: NodeState) -> Iterator[Problem]:
                 remedy="check the service with `evictd notify test`; "
                 "after correcting the URL, run `evictd reload`",
             )
-
-
-def _describe_silence(state: NodeState, reason: str, since: datetime | None) -> Problem:
-    return Problem(
-        code=Code.SILENT,
-        subject=state.node,
-        since=since,
-        message="the host may be unprotected",
-        detail=reason,
-        remedy=f"start evictd if it is stopped; otherwise {DIAGNOSE}",
-    )

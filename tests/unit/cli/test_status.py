@@ -242,7 +242,7 @@ def test_offline_status_uses_journal_heartbeats_and_sample(host_root: Path) -> N
     lines = offline_screen(path, sample(pod("cache", stats=used)))
     assert lines[0] == f"{NODE}: mode observe, observed 0s ago"
     assert lines[1] == "urgent:      the host may be unprotected"
-    assert lines[5].lstrip().startswith("evictor has written no heartbeat for 1")
+    assert "; evictor has written no heartbeat for 1" in lines[2]
     assert lines[-6:] == [
         f"evicting:    shop/web: {DRAIN} is active, deadline in 115s (from the journal)",
         "stopped:     none",
@@ -304,7 +304,7 @@ def test_unreadable_journal_does_not_hide_workers(text: bytes, host_root: Path) 
     reported = next((line for line in lines if line.startswith("journal: ")), "")
     assert bool(text) == (f"{path} cannot be read" in reported)
     assert lines[-1] == "workers:     evictor (alive)"
-    assert lines[5].lstrip() == f"responder: {host_root}/run/responder.alive cannot be read"
+    assert lines[2].endswith(f"; responder: {host_root}/run/responder.alive cannot be read")
 
 
 @pytest.mark.parametrize("text", ["{", '{"port": []}', '["port"]', '{"port": null}'])
@@ -398,7 +398,7 @@ def test_killed_worker_is_not_alive_despite_a_recent_heartbeat(
     liveness._locks["evictor"].close()  # as the kernel does for a killed process
     lines = offline_screen(host_root / "none")
     assert lines[-1].startswith("workers:     none running")
-    assert lines[5].lstrip() == "evictor has exited without shutting down"
+    assert lines[2].lstrip() == "evictd does not answer; evictor has exited without shutting down"
     assert offline_run("health").exit_code == HostError.exit_code
 
 
