@@ -62,7 +62,14 @@ from evictd.views.reports.history import find_controller_journal, try_read_evict
 from evictd.views.resources import workloads
 from evictd.views.resources.holds import summarize_holds
 from evictd.views.resources.responders import responder_warnings
-from evictd.views.status import NodeStatus, OtherNode, RecentEviction, RunningEviction, build_status
+from evictd.views.status import (
+    NodeStatus,
+    OtherNode,
+    RecentEviction,
+    RunningEviction,
+    build_status,
+    list_serving_nodes,
+)
 from evictd.views.text.formatting import (
     STRUCTURED,
     Output,
@@ -292,9 +299,10 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
         sys.exit(error.exit_code)
 
     is_local = bus.node is None or node == node_name_for_checks(configuration)
-    present = _read_present_state(cache, node, examined if is_local else None)
+    present = _read_present_state(cache, node, configuration, examined if is_local else None)
     status = build_status(cache, rules_on_bus(cache, configuration, node), present, utc_now())
-    exit_code = assess_health(examine_node(present)).exit_code
+    assessment = assess_health(examine_node(present))
+    exit_code = assessment.exit_code
     if bus.node:
         status = structs.replace(status, others=())
 
@@ -316,6 +324,8 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
         status = structs.replace(status, last_day=counts)
 
     _print(status, output)
+    if check and exit_code and not (status.problems or status.unreachable):
+        print_notice(sanitize_text(assessment.reason))  # A demo node lists no problems.
     sys.exit(exit_code if check or status.unreachable else 0)
 
 
@@ -338,16 +348,26 @@ async def _fetch_messages(bus: BusOptions, configuration: Configuration, node: s
 
 
 def _read_present_state(
-    cache: Cache, node: str, examined: AcceptedConfig | RejectedConfig | None
+    cache: Cache,
+    node: str,
+    configuration: Configuration,
+    examined: AcceptedConfig | RejectedConfig | None,
 ) -> NodeState:
     """Add what only this command can know. `examined` is None for another host's node."""
     local = examined.loaded.configuration if isinstance(examined, AcceptedConfig) else None
     present = read_node_state(cache, node, utc_now(), local)
 
     faults = [] if cache.authoritative else [DROPPED_MESSAGES]
-    if examined is not None:
+    if examined is not None or _is_served_locally(cache, node, configuration):
         faults += describe_stalled_workers()
     return structs.replace(present, local_faults=tuple(faults))
+
+
+def _is_served_locally(cache: Cache, node: str, configuration: Configuration) -> bool:
+    """Return whether a node has no workers of its own, and depends on those of this host."""
+    if list_protecting_workers(cache, node):
+        return False
+    return node_name_for_checks(configuration) in list_serving_nodes(cache, node)
 
 
 def _list_local_notes(

@@ -80,7 +80,8 @@ def watch_command(
     """Print existing resources, then each change, until Ctrl-C or --timeout.
 
     KIND and NAME are as for `evictd get`. For events, only new ones are printed. With -o json each
-    line is one object; with -o yaml each change is one document.
+    line is one object; with -o yaml each change is one document. If the broker is lost, it warns
+    on stderr and reconnects.
     """
     run_async(watch(bus, parse_selections(kind, names, namespace, selector), output))
 
@@ -102,6 +103,7 @@ async def watch(
 
         with anyio.move_on_after(bus.timeout), ExitStack() as stack:
             stack.callback(asyncio.create_task(_follow_warnings(bus, cache, selection)).cancel)
+            stack.callback(asyncio.create_task(_follow_connection(cache)).cancel)
             if headers and output in (Output.TABLE, Output.WIDE):
                 head = Item(name="", cells=KINDS[kind].columns, wide=KINDS[kind].wide_columns)
                 click.echo(format_change(head, kind, output))
@@ -112,6 +114,19 @@ async def watch(
                 click.echo(format_change(item, kind, output))
         if cache.missed:
             print_notice(f"warning: dropped {cache.missed} messages that arrived too fast")
+
+
+async def _follow_connection(cache: Cache) -> None:
+    """Report the loss of the broker, at which `get` would fail, and its return."""
+    reported = None
+    while True:
+        lost = cache.find_lost_broker()
+        if lost and not reported:
+            print_notice(f"warning: lost the broker at {lost}; rows are outdated until it is back")
+        elif reported and not lost:
+            print_notice(f"reconnected to {reported}")
+        reported = lost
+        await anyio.sleep(REFRESH_SECONDS)
 
 
 async def _follow_warnings(bus: BusOptions, cache: Cache, selection: ResourceSelection) -> None:

@@ -7,9 +7,10 @@ the client publishes no rejection.
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
 from typing import Any
 
 import msgspec
@@ -23,7 +24,7 @@ from evictd.infra.bus import Bus, Delivery, RetainedSnapshot, Router
 from evictd.infra.bus.address import Address, parse_address
 from evictd.infra.bus.mqtt import MqttLink
 from evictd.infra.bus.retained_loss_detection import Revision, read_revision
-from evictd_schemas import Eviction, Observation, Registration, topics
+from evictd_schemas import Eviction, Observation, Registration, WorkerStatus, topics
 from evictd_schemas.topics import ParsedTopic, Topic
 
 ALL_NODES = "+"
@@ -90,6 +91,8 @@ class Cache:
         self._revisions: dict[str, Revision] = {}
         self._bridges: dict[str, bool] = {}
         """Whether each retained bridge state topic is `1`."""
+        self._workers: dict[str, tuple[str, WorkerStatus]] = {}
+        """Each worker's node and status, by topic. The copies of `select` share all of them."""
         self._complete = asyncio.Event()
         self._watchers: list[asyncio.Queue[Change]] = []
         self.changed = asyncio.Event()
@@ -99,6 +102,8 @@ class Cache:
         self.unreadable: dict[str, Unreadable] = {}
         self.missed = 0
         """Changes dropped because a reader of `watch` was too slow."""
+        self.find_lost_broker: Callable[[], str | None] = lambda: None
+        """Returns the broker's URL while it is unreachable, so that the messages may be stale."""
 
     @property
     def filters(self) -> Sequence[str]:
@@ -124,6 +129,14 @@ class Cache:
         """Return a cached message, or None if its topic has no valid message."""
         entry: CacheEntry[M] | None = self._nodes.get(node, {}).get(kind.at(node, **names))
         return None if entry is None else entry.message
+
+    def list_serving_workers(self, node: str) -> list[tuple[str, WorkerStatus]]:
+        """Return the workers, online or not, that are configured to serve a node, by their host."""
+        return [
+            (host, status)
+            for host, status in self._workers.values()
+            if any(fnmatchcase(node, pattern) for pattern in status.serves)
+        ]
 
     def is_bridge_connected(self, node: str) -> bool | None:
         """Return whether a node's bridge to the central broker is up, or None if it has none."""
@@ -184,9 +197,11 @@ class Cache:
         """Return a copy of one node's messages, for functions that scan a whole cache."""
         view = Cache(self._bus, node)
         view._nodes, view._bridges = {node: dict(self._nodes.get(node, {}))}, self._bridges
+        view._workers = self._workers
         return view
 
     def _discard(self, node: str, topic: str) -> None:
+        self._workers.pop(topic, None)
         del self._nodes[node][topic]
         if not self._nodes[node]:
             del self._nodes[node]
@@ -244,6 +259,8 @@ class Cache:
             payload=delivery.payload,
             listed=delivery.listed,
         )
+        if isinstance(message, WorkerStatus):
+            self._workers[delivery.topic] = (parsed_topic.node, message)
         if parsed_topic.kind.retained:
             self._nodes.setdefault(parsed_topic.node, {})[delivery.topic] = entry
         self._notify(delivery, parsed_topic, entry)
@@ -288,6 +305,9 @@ async def connect(
     router = Router()
     link = MqttLink(router, address)
     cache = Cache(router, node)
+    cache.find_lost_broker = lambda: (
+        None if link.connected.is_set() and not link.stalled else address.url
+    )
     router.attach(cache)
     async with link.running(seconds):
         yield cache

@@ -5,7 +5,6 @@ The field names of these structs are the keys of `evictd status -o json` and mus
 
 from collections.abc import Iterable, Iterator
 from datetime import datetime
-from fnmatch import fnmatchcase
 
 from msgspec import Struct
 
@@ -434,15 +433,8 @@ def _describe_lag(name: str, seconds: float) -> str:
 
 def list_serving_nodes(cache: Cache, node: str) -> list[str]:
     """Return the nodes whose running evictd workers are configured to make decisions for `node`."""
-    workers = ((cached.place.node, cached.message) for cached in cache.objects(topics.WORKER))
-    return sorted(
-        {
-            host
-            for host, status in workers
-            if status.status == PresenceStatus.READY
-            and any(fnmatchcase(node, entry) for entry in status.serves)
-        }
-    )
+    workers = cache.list_serving_workers(node)
+    return sorted({host for host, status in workers if status.status == PresenceStatus.READY})
 
 
 def list_other_nodes(cache: Cache, node: str, now: datetime) -> Iterator[OtherNode]:

@@ -1,10 +1,12 @@
 """What `evictd get`, `describe` and `watch` say about nodes that are absent or Unknown."""
 
 from contextlib import asynccontextmanager
+from functools import partial
 
 import pytest
 from tests.unit.views.bus import MIB, NODE, FakeBus, pod
 
+from evictd.cli import watch
 from evictd.cli.connection import BusOptions
 from evictd.core.network import bridge_topics
 from evictd_schemas import topics
@@ -64,3 +66,13 @@ def test_rows_that_say_unknown_need_no_warning(run, bus, kind):
     result = run("get", kind)
     assert "Unknown" in result.stdout
     assert result.stderr == ""
+
+
+def test_watch_reports_the_loss_and_return_of_the_broker(run, bus, monkeypatch):
+    monkeypatch.setattr(watch, "REFRESH_SECONDS", 0)
+    url = "mqtt://127.0.0.1:1"
+    bus.cache.find_lost_broker = partial(next, iter((None, url, url)), None)
+    assert run("watch", "problems", "--timeout=0.5").stderr.splitlines() == [
+        f"warning: lost the broker at {url}; rows are outdated until it is back",
+        f"reconnected to {url}",
+    ]

@@ -20,6 +20,8 @@ from evictd_schemas import Pressure, WorkerStatus, topics
 from evictd_schemas.topics import ALL, WORKERS, Role
 
 REQUIRED_ROLES = tuple(role for role in WORKERS if role is not Role.GATEWAY)
+SERVING_ROLES = (Role.EVALUATOR, Role.EVICTOR, Role.CONTROLLER)
+"""The roles that one node can perform for another."""
 SILENCE_SECONDS_MIN = 20.0
 """Under pressure the sampling interval is far shorter than ordinary network delays."""
 UNREACHABLE_REASON = "NodeStatusUnknown"
@@ -61,15 +63,21 @@ def list_protecting_workers(cache: Cache, node: str) -> list[WorkerStatus]:
 
 
 def find_offline_roles(cache: Cache, node: str) -> list[Role]:
-    """Return the roles that once ran on a real node and have no connected worker now."""
-    statuses = [
-        status
-        for status in list_protecting_workers(cache, node)
-        if status.machine != SIMULATED_MACHINE
-    ]
-    known = {status.worker for status in statuses}
-    online = {status.worker for status in statuses if status.status in ONLINE_STATUSES}
-    return [role for role in REQUIRED_ROLES if known & {role, ALL} and not online & {role, ALL}]
+    """Return the roles that once worked for a node and have no connected worker now.
+
+    A node without workers of its own, such as a demo node, depends on those that serve it.
+    Simulated workers never count as offline.
+    """
+    statuses = list_protecting_workers(cache, node)
+    roles: tuple[Role, ...] = REQUIRED_ROLES
+    if not statuses:
+        statuses = [status for _, status in cache.list_serving_workers(node)]
+        roles = SERVING_ROLES
+
+    real = [status for status in statuses if status.machine != SIMULATED_MACHINE]
+    known = {status.worker for status in real}
+    online = {status.worker for status in real if status.status in ONLINE_STATUSES}
+    return [role for role in roles if known & {role, ALL} and not online & {role, ALL}]
 
 
 def explain_unreachable(cache: Cache, node: str, now: datetime) -> str:
