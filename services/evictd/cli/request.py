@@ -171,6 +171,11 @@ def withdraw_command(bus: BusOptions, name: str | None, *, ended: bool, output: 
 
     NAME is a request or its target workload, with or without the namespace. The eviction is
     canceled unless it has other requesters, or is past its point of no return.
+
+    Exits with code 0 once the request is withdrawn, even if the stop continues or the node has not
+    confirmed it; `stopContinues` in -o json is then true or null. The code is 3 if the request has
+    another requester or the login is read-only, 4 if NAME matches no request or several, and 5 if
+    the broker is unreachable.
     """
     if (name is None) != ended:
         raise click.UsageError("expected either a request NAME or --ended")
