@@ -7,6 +7,7 @@ from math import inf
 from msgspec import json
 from tests.simulation.protocol.sequential_model import SequentialModel
 
+from evictd.controller.rejected_requests import is_rejection
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, PRESSURE_REQUESTERS
 from evictd.eviction_requests.conditions import (
     failure_reason,
@@ -119,8 +120,9 @@ class Monitor:
             self._check_progress(decode(payload, Eviction))
         elif topic.endswith("/MessageIgnored"):
             self._record_notice(json.decode(payload)["data"])
-        elif topic.endswith("/MessageRejected"):
-            self._record_rejection(json.decode(payload)["data"])
+        elif parsed.kind is topics.REQUEST_STATUS and payload:
+            if is_rejection(decode(payload, RequestStatus)):
+                self._record_rejection(topic.removesuffix("/status"))
         elif parsed.kind is topics.HOLDS and payload:
             for name in json.decode(payload)["holds"].keys() & self.holds:
                 self.holds[name].start_seconds = min(self.holds[name].start_seconds, now())
@@ -187,12 +189,12 @@ class Monitor:
             if topic == notice["topic"] and request.end_seconds == inf and not request.is_applied:
                 request.may_be_lost |= notice["cause"] in ("WithdrawnRequest", "OutdatedRequest")
 
-    def _record_rejection(self, rejection):
+    def _record_rejection(self, rejected_topic):
         """Only a broker's loss of data is a reason to reject one of these valid requests."""
-        if topics.parse(rejection["topic"]).kind is topics.REQUEST and not self.has_lost_data:
-            self._fail(rejection["message"])
+        if not self.has_lost_data:
+            self._fail(f"{rejected_topic} was rejected")
         for (topic, _), request in self.requests.items():
-            request.is_rejected |= topic == rejection["topic"] and not request.is_applied
+            request.is_rejected |= topic == rejected_topic and not request.is_applied
 
     def _check_answer(self, topic, uid, retained):
         request = decode(retained.get(topic), EvictionRequest)
