@@ -96,6 +96,13 @@ class RequestIntake:
         if message is not None:
             yield from self._router.route_request(topic, message.decoded)
 
+    def route_missed_deletion(self, delivery: Delivery) -> Iterator[InboxEntry]:
+        """Delete a request that the snapshot lacks, if a live one has already taken its topic."""
+        accepted = self._router.index.request(delivery.topic)
+        request = None if accepted is None else _try_decode(delivery.payload)
+        if accepted is not None and request is not None and is_other_request(request, accepted):
+            yield from self._router.route_deletion(delivery.topic)
+
     def _reject_retained(self, delivery: Delivery) -> None:
         if (parsed := topics.parse(delivery.topic)) is not None:
             self._decoder.reject(parsed, delivery, (UNKNOWN_ORDER,))

@@ -312,6 +312,11 @@ class Controller:
             for topic in self._recovery.apply_first_snapshot(listing, requests, live_topics):
                 self._clear(topic)
 
+        first_live = {delivery.topic: delivery for delivery in reversed(buffered.live)}
+        for topic, delivery in first_live.items():
+            if topic not in requests:
+                self._queue.add(self._intake.route_missed_deletion(delivery))
+
         # Retained reports follow the requests, so that a withdrawal prevents what they would begin.
         reports = [item for topic, item in buffered.retained.items() if topic not in requests]
         for delivery in (*reports, *buffered.live):
