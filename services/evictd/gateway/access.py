@@ -25,6 +25,11 @@ ORIGIN_HEADERS = ("Origin", "X-Dashboard-Origin")
 """Browsers omit `Origin` from most reads, so the dashboard names its own to detect a bad proxy."""
 SERVICE_NAMES = ("gateway", "evictd")
 """The names under which other containers reach the gateway in the shipped Compose files."""
+WRONG_TOKEN = (
+    "missing or wrong token; send the header `Authorization: Bearer TOKEN`, "  # noqa: S105
+    "with the output of `evictd sign-in --token`"
+)
+WRONG_LOGIN = "wrong token, or a used or expired sign-in link; run `evictd sign-in` for a new link"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -59,9 +64,9 @@ class AccessPolicy:
         if access is Access.LOGIN:
             code = _get_bearer(request)
             if not (is_code_valid(self.token, code) and self.sessions.use_code(code)):
-                raise _build_refusal()
+                raise _build_refusal(WRONG_LOGIN)
         elif not self.sessions.is_signed_in(request):
-            raise _build_refusal()
+            raise _build_refusal(WRONG_TOKEN)
         elif request.method not in ("GET", "HEAD"):
             self.sessions.check_csrf_token(request)
 
@@ -87,11 +92,7 @@ def _get_bearer(request: web.Request) -> str:
     return token.strip() if scheme.lower() == "bearer" else ""
 
 
-def _build_refusal() -> ApiError:
-    message = (
-        "missing or wrong token; send the header `Authorization: Bearer TOKEN`, "
-        "with the output of `evictd sign-in --token`"
-    )
+def _build_refusal(message: str) -> ApiError:
     return ApiError(HTTPStatus.UNAUTHORIZED, message, "Authorization", code="WrongToken")
 
 
