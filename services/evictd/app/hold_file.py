@@ -11,7 +11,8 @@ from pathlib import Path
 import msgspec
 
 from evictd.core.errors import HostError
-from evictd.core.protocol.holds import is_hold_active, parse_hold_file
+from evictd.core.protocol.holds import is_hold_active
+from evictd.core.validation.operator_commands import parse_hold_file
 from evictd.infra import files, storage
 from evictd.responder.builtin.hold_file import FILE_BYTES_MAX, HOLD_FILE_NAME
 from evictd_schemas import OperatorCommand

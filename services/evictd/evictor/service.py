@@ -20,9 +20,9 @@ from evictd.core.events.envelope import encode_data, read_data
 from evictd.core.events.workers import WishAnswered
 from evictd.core.observations import merge_observation, observation_problems, sequence_of
 from evictd.core.protocol.constants import ONLINE_STATUSES, PRESSURE_REQUESTERS
-from evictd.core.protocol.holds import command_problems
 from evictd.core.time import Now
 from evictd.core.usage import history as usage_history
+from evictd.core.validation.operator_commands import command_problems
 from evictd.core.validation.problem import Problem
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import list_reported

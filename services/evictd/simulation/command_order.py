@@ -10,8 +10,8 @@ import msgspec
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.protocol.holds import command_problems
 from evictd.core.validation.decoding import decode
+from evictd.core.validation.operator_commands import command_problems
 from evictd.host.operator_commands import is_answer_to
 from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.simulation.causal_order import LATE_MESSAGES_MAX, NumberedMessage

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from evictd.core.protocol.holds import command_problems
+from evictd.core.validation.operator_commands import command_problems
 from evictd.evictor.message_validation import STEPS_MAX, THRESHOLDS_MAX, validate_message
 from evictd_schemas import (
     Observation,

@@ -15,13 +15,9 @@ import structlog
 
 from evictd.core import structs
 from evictd.core.errors import HostError
-from evictd.core.protocol.holds import (
-    find_hold,
-    format_hold_expiry,
-    is_hold_active,
-    parse_hold_file,
-)
+from evictd.core.protocol.holds import find_hold, format_hold_expiry, is_hold_active
 from evictd.core.time import in_utc
+from evictd.core.validation.operator_commands import parse_hold_file
 from evictd.infra.clock import Clock
 from evictd.infra.concurrency import RunBlocking, seconds_until_tick
 from evictd.infra.files import modification_time

@@ -17,10 +17,10 @@ from anyio.abc import TaskGroup
 from evictd.core import structs
 from evictd.core.effects import Assigned, OwnedMessage, Publish, Stop, Tick
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
-from evictd.core.protocol.holds import command_problems
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.time import Now
 from evictd.core.validation import fields
+from evictd.core.validation.operator_commands import command_problems
 from evictd.core.validation.problem import Problem
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.processes import is_process

@@ -4,7 +4,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from evictd.core.protocol.holds import find_hold, parse_hold_file
+from evictd.core.protocol.holds import find_hold
+from evictd.core.validation.operator_commands import parse_hold_file
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 

@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from evictd.core.protocol.holds import FILE_HOLD_SECONDS_MAX, find_hold, parse_hold_file
+from evictd.core.protocol.holds import find_hold
 from evictd.core.time import add_seconds
+from evictd.core.validation.operator_commands import FILE_HOLD_SECONDS_MAX, parse_hold_file
 from evictd.infra import files
 from evictd.infra.clock import SystemClock
 from evictd.infra.concurrency import in_thread

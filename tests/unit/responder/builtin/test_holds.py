@@ -10,7 +10,7 @@ from tests.unit.responder.builtin.fake_node import NODE, START, WEB, FakeNode, e
 from tests.unit.responder.builtin.restore_orders import RECORD, observation, order, run_order
 
 from evictd.core.compiled_config import Mode
-from evictd.core.protocol.holds import parse_hold_file
+from evictd.core.validation.operator_commands import parse_hold_file
 from evictd.responder.builtin.hold_file import Holds
 from evictd_schemas import Eviction, OperatorCommand, Order, OrderStatus, PodReference, topics
 

@@ -13,7 +13,7 @@ from tests.unit.responder.builtin.fake_node import NODE, START, FakeNode
 
 from evictd.core.compiled_config import Mode
 from evictd.core.disk.image_gc import ImageGCPolicy
-from evictd.core.protocol.holds import parse_hold_file
+from evictd.core.validation.operator_commands import parse_hold_file
 from evictd.responder.builtin.disk_reclaim import FreeSpace
 from evictd.responder.builtin.hold_file import Holds
 from evictd.runtimes import ShouldContinue
