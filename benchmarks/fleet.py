@@ -31,10 +31,10 @@ from aiohttp import ClientError, ClientSession
 from benchmarks.dashboards import HEADERS, TOKEN
 from benchmarks.deployment import run_in_background
 from benchmarks.process_usage import read_cpu_seconds, read_memory_mib
-from evictd.fleet.directory import FleetDirectory
-from evictd.fleet.logins import Login, LoginRole
-from evictd.infra.broker.acl import new_password, password_line
-from evictd.infra.bus.mqtt import STATUS_SECONDS
+from evictd.bus.broker.acl import new_password, password_line
+from evictd.bus.mqtt import STATUS_SECONDS
+from evictd.interfaces.fleet.directory import FleetDirectory
+from evictd.interfaces.fleet.logins import Login, LoginRole
 from evictd_schemas import topics
 from lab.mqtt_packets import encode_publish, with_length
 from lab.ports import free_port

@@ -15,12 +15,12 @@ from evictd.config import load_text, rules_of
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.usage import history as usage_history
 from evictd.core.usage.history import DAY_SECONDS, OUTSIDE, UsageHistories
-from evictd.host.attribution.causes import find_causes
-from evictd.host.attribution.growth import Measurement
-from evictd.host.attribution.samples import UsageSample
-from evictd.host.attribution.tracking import record_samples
-from evictd.host.usage.lookup import list_consumers
-from evictd.infra.snapshot_file import INTERVAL_SECONDS_MIN, WRITE_BYTES_PER_SECOND
+from evictd.rules.host.attribution.causes import find_causes
+from evictd.rules.host.attribution.growth import Measurement
+from evictd.rules.host.attribution.samples import UsageSample
+from evictd.rules.host.attribution.tracking import record_samples
+from evictd.rules.host.usage.lookup import list_consumers
+from evictd.system.storage.snapshot_file import INTERVAL_SECONDS_MIN, WRITE_BYTES_PER_SECOND
 from evictd_schemas import Moment, Observation, Pod
 
 MIB = 1 << 20

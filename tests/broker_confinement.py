@@ -5,7 +5,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from evictd.infra.broker import apparmor
+from evictd.bus.broker import apparmor
 
 if __name__ == "__main__":
     directory = Path(tempfile.gettempdir(), f"pytest-of-{getpass.getuser()}")

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from evictd.infra.bus import Delivery, RetainedSnapshot
+from evictd.bus import Delivery, RetainedSnapshot
 from evictd_schemas import Event
 
 

@@ -21,7 +21,7 @@ from hypothesis.internal.conjecture import providers
 from looptime._internal import plugin as looptime_plugin
 
 pytest.register_assert_rewrite(
-    "tests.unit.infra.bus_contract", "tests.unit.runtimes.runtime_contract"
+    "tests.unit.bus.bus_contract", "tests.unit.runtimes.runtime_contract"
 )
 
 # Ignore the developer's own evictd and container engine settings.
@@ -89,16 +89,16 @@ LONG_MODULES = (
     "integration/scenarios/test_holds.py",
     "integration/test_notifications.py",
     "integration/test_usage_history.py",
-    "unit/host/pressure/test_last_resort.py",
-    "unit/host/restore/test_restore_plans.py",
+    "unit/rules/host/pressure/test_last_resort.py",
+    "unit/rules/host/restore/test_restore_plans.py",
     "simulation/test_properties.py",
     "integration/test_readme.py",
     "unit/responder/test_step_properties.py",
-    "unit/evictor/test_node_properties.py",
-    "unit/evaluator/test_state_machine.py",
-    "unit/eviction_requests/test_invariants.py",
+    "unit/workers/evictor/test_node_properties.py",
+    "unit/workers/evaluator/test_state_machine.py",
+    "unit/rules/eviction_requests/test_invariants.py",
     "unit/config/test_properties.py",
-    "unit/evictor/test_properties.py",
+    "unit/workers/evictor/test_properties.py",
     "simulation/test_budgets.py",
 )
 """Start first, in this order, so that no parallel run ends with one worker in a long module."""

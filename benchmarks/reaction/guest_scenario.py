@@ -20,7 +20,7 @@ from benchmarks.reaction.measurement import (
 )
 from benchmarks.reaction.stages import report_stages
 from benchmarks.workloads import CgroupLauncher, Launcher, SystemdLauncher
-from evictd.infra.tuning.process_protection import lock_memory
+from evictd.system.tuning.process_protection import lock_memory
 from lab.cgroups import CGROUPS
 
 WORKLOADS = 50

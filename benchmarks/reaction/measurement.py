@@ -18,7 +18,7 @@ from statistics import median
 from benchmarks.deployment import THRESHOLD_MIB, run_in_background
 from benchmarks.reaction import cpu_time
 from benchmarks.workloads import Launcher
-from evictd.infra.tuning.process_protection import NICE
+from evictd.system.tuning.process_protection import NICE
 
 POLL_SECONDS = 0.002
 PAUSE_SECONDS = (1.5, 2.5)

@@ -6,10 +6,10 @@ from uuid import NAMESPACE_OID, uuid5
 
 from msgspec import structs
 
-from evictd.collector import disk_usage, schedule
-from evictd.collector.sources import memory, psi
-from evictd.simulation.clock import START, VirtualTime
-from evictd.simulation.pods import Name, PodRegistry, build_pod
+from evictd.interfaces.simulation.clock import START, VirtualTime
+from evictd.interfaces.simulation.pods import Name, PodRegistry, build_pod
+from evictd.workers.collector import disk_usage, schedule
+from evictd.workers.collector.sources import memory, psi
 from evictd_schemas import (
     ContainerStatistics,
     FileSystemStatistics,

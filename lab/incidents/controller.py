@@ -9,8 +9,8 @@ from evictd.core.protocol.constants import (
     RequestConditionType,
 )
 from evictd.core.time import Now
-from evictd.eviction_requests.events import effects_of_change
-from evictd.eviction_requests.state import TargetState
+from evictd.rules.eviction_requests.events import effects_of_change
+from evictd.rules.eviction_requests.state import TargetState
 from evictd_schemas import (
     Condition,
     Event,

@@ -9,16 +9,16 @@ from typing import NamedTuple
 
 import looptime
 
-from evictd.core.events.envelope import read_data
-from evictd.gateway.notifications.alarms import NodeAlarms
-from evictd.gateway.notifications.messages import Message
-from evictd.gateway.notifications.outbox import Outbox
-from evictd.gateway.notifications.problem_watch import REVIEW_SECONDS, SWEEP_SECONDS
-from evictd.gateway.notifications.selection import NoticeSelector
-from evictd.infra.concurrency import cancel_and_wait
-from evictd.problems import NodeState, Problem, find_problems
-from evictd.simulation.clock import START
-from evictd.simulation.pipeline import DecisionPipeline
+from evictd.interfaces.gateway.notifications.alarms import NodeAlarms
+from evictd.interfaces.gateway.notifications.messages import Message
+from evictd.interfaces.gateway.notifications.outbox import Outbox
+from evictd.interfaces.gateway.notifications.problem_watch import REVIEW_SECONDS, SWEEP_SECONDS
+from evictd.interfaces.gateway.notifications.selection import NoticeSelector
+from evictd.interfaces.problems import NodeState, Problem, find_problems
+from evictd.interfaces.simulation.clock import START
+from evictd.interfaces.simulation.pipeline import DecisionPipeline
+from evictd.messages.events.envelope import read_data
+from evictd.system.concurrency import cancel_and_wait
 from evictd_schemas import Event, Pod
 from evictd_schemas.integrations import Notifications
 

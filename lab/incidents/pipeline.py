@@ -4,12 +4,12 @@ from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Publish, Retract, Tick
 from evictd.core.time import Now
 from evictd.core.usage import history as usage_history
-from evictd.eviction_manager.evaluation.state import EvaluatorState
-from evictd.eviction_manager.inputs import RetainedRequest
-from evictd.evictor.inputs import EvictorInput, RecoveredState, SavedUsage, StoppedUpdate
-from evictd.host.state import EvictorState
-from evictd.infra.snapshot_file import INTERVAL_SECONDS_MIN
-from evictd.simulation.pipeline import DecisionPipeline, EffectHandler, round_trip
+from evictd.interfaces.simulation.pipeline import DecisionPipeline, EffectHandler, round_trip
+from evictd.rules.eviction_manager.evaluation.state import EvaluatorState
+from evictd.rules.eviction_manager.inputs import RetainedRequest
+from evictd.rules.host.state import EvictorState
+from evictd.system.storage.snapshot_file import INTERVAL_SECONDS_MIN
+from evictd.workers.evictor.inputs import EvictorInput, RecoveredState, SavedUsage, StoppedUpdate
 from evictd_schemas import Decision, EvictionRequest
 from evictd_schemas.topics import Role
 from lab.incidents.notifications import ProblemList, record_problems

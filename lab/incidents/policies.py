@@ -13,20 +13,20 @@ from collections.abc import Callable
 from functools import cache
 from math import inf
 
-from evictd.collector.schedule import DROP_FRACTION, delay_after_pressure
 from evictd.config import load_text, rules_of
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
-from evictd.core.events.envelope import read_data
-from evictd.core.events.warnings import LeakSuspected
 from evictd.core.protocol.annotations import read_annotations
 from evictd.core.time import Now
 from evictd.core.workloads.host_processes import PROCESS_NAMESPACE
 from evictd.core.workloads.names import qualified_name
-from evictd.eviction_manager.inputs import is_hard_threshold
-from evictd.simulation.clock import VirtualTime
-from evictd.simulation.report import Timeline
-from evictd.simulation.runner import SimulatedExecutor
+from evictd.interfaces.simulation.clock import VirtualTime
+from evictd.interfaces.simulation.report import Timeline
+from evictd.interfaces.simulation.runner import SimulatedExecutor
+from evictd.messages.events.envelope import read_data
+from evictd.messages.events.warnings import LeakSuspected
+from evictd.rules.eviction_manager.inputs import is_hard_threshold
+from evictd.workers.collector.schedule import DROP_FRACTION, delay_after_pressure
 from evictd_schemas import (
     Decision,
     Event,

@@ -1,6 +1,6 @@
 """`python -m evictd` is the same as `evictd`."""
 
-from evictd.cli import main
+from evictd.interfaces.cli import main
 
 if __name__ == "__main__":
     main()

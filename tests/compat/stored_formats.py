@@ -6,16 +6,16 @@ from typing import Any, get_args
 from evictd.app.event_log import LoggedEvent
 from evictd.app.pressure_log import Activity, ConditionChange
 from evictd.core.effects import ControllerEffect, Publish
-from evictd.eviction_requests.state import TargetState
-from evictd.fleet.directory import Registry
-from evictd.gateway.notifications.alarms import AlarmRecord
-from evictd.gateway.notifications.outbox import Backlog
-from evictd.responder.builtin.policy.outages import SavedState
-from evictd.responder.builtin.policy.state import ResponderEffect, StopState
-from evictd.responder.builtin.policy.watches import Watch
+from evictd.interfaces.fleet.directory import Registry
+from evictd.interfaces.gateway.notifications.alarms import AlarmRecord
+from evictd.interfaces.gateway.notifications.outbox import Backlog
+from evictd.interfaces.simulation.recording import RecordedMessage, RecordingHeader
+from evictd.rules.eviction_requests.state import TargetState
 from evictd.runtimes.docker.reclaim.image_usage_file import _Content, _File
 from evictd.runtimes.systemd.dependents import StopRecord
-from evictd.simulation.recording import RecordedMessage, RecordingHeader
+from evictd.workers.responder.policy.outages import SavedState
+from evictd.workers.responder.policy.state import ResponderEffect, StopState
+from evictd.workers.responder.policy.watches import Watch
 from evictd_schemas.topics import Role
 
 STORED_TYPES = {

@@ -12,9 +12,9 @@ from click.testing import CliRunner
 from tests.compat.conftest import for_releases_with, read_recording_time
 
 from evictd.app.hold_file import read_holds
-from evictd.cli.commands import evictd
 from evictd.config import load_text
-from evictd.gateway.node_history import load_local_history, load_snapshots
+from evictd.interfaces.cli.commands import evictd
+from evictd.interfaces.gateway.node_history import load_local_history, load_snapshots
 
 
 @pytest.fixture

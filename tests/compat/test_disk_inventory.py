@@ -8,10 +8,10 @@ import pytest
 from tests.compat.conftest import for_releases_with
 from tests.compat.stored_formats import find_lost_fields
 
-from evictd.collector.inventory.accounting import Accountant, DiskConsumer, Survey
-from evictd.collector.inventory.service import FILE_NAME
-from evictd.collector.sources.disk import FileSystem
 from evictd.core.usage import history as usage_history
+from evictd.workers.collector.inventory.accounting import Accountant, DiskConsumer, Survey
+from evictd.workers.collector.inventory.service import FILE_NAME
+from evictd.workers.collector.sources.disk import FileSystem
 from evictd_schemas import DiskInventory, Moment
 
 FILE = "disk-inventory.json"

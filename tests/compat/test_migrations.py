@@ -10,7 +10,7 @@ from tests.compat.conftest import FIXTURES, for_releases_with
 from tests.compat.stored_formats import find_lost_fields
 
 from evictd.core.text.plain_words import has_custom_message
-from evictd.infra.journal.store import read_history
+from evictd.framework.journal.store import read_history
 
 LATEST_WITH_SENTENCES = FIXTURES / "release-0.7.0"
 

@@ -6,11 +6,11 @@ import msgspec
 import pytest
 from tests.compat.conftest import FIXTURES, for_releases_with
 from tests.compat.stored_formats import find_lost_fields
-from tests.unit.evictor.harnesses.evictor import NODE
-from tests.unit.evictor.harnesses.restore import RestoreHarness, only_order, restored_names
+from tests.unit.workers.evictor.harnesses.evictor import NODE
+from tests.unit.workers.evictor.harnesses.restore import RestoreHarness, only_order, restored_names
 
 from evictd.config import load_text, rules_of
-from evictd.evictor.inputs import RecoveredState, StoppedUpdate
+from evictd.workers.evictor.inputs import RecoveredState, StoppedUpdate
 from evictd_schemas import Decision, Stopped
 
 FILE = "pending-restores.json"

@@ -14,17 +14,17 @@ from aiohttp.test_utils import make_mocked_request
 from tests.compat.conftest import for_releases_with, read_recording_time
 
 from evictd.app.config_files import find_saved
+from evictd.bus.broker.mosquitto import BrokerDirectory
 from evictd.config import load_text
 from evictd.core.usage import history as usage_history
-from evictd.gateway import sessions
-from evictd.gateway.node_history import load_local_history, load_snapshots
-from evictd.infra import reserved_file
-from evictd.infra.broker.mosquitto import BrokerDirectory
-from evictd.infra.clock import LoopClock
-from evictd.infra.concurrency import inline
-from evictd.infra.stored_holds import read_stored_holds
-from evictd.responder.builtin import steering
-from evictd.responder.builtin.hold_file import Holds
+from evictd.interfaces.gateway import sessions
+from evictd.interfaces.gateway.node_history import load_local_history, load_snapshots
+from evictd.system.clock import LoopClock
+from evictd.system.concurrency import inline
+from evictd.system.storage import reserved_file
+from evictd.system.storage.stored_holds import read_stored_holds
+from evictd.workers.responder import steering
+from evictd.workers.responder.hold_file import Holds
 
 MIB = 1 << 20
 

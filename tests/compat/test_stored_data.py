@@ -17,14 +17,14 @@ from tests.compat.conftest import FIXTURES, for_releases_with
 from tests.compat.stored_formats import JOURNAL_TYPES, STORED_TYPES, find_lost_fields
 from tests.compat.stored_names import stored_names
 
-from evictd.cli.simulate import replay_command
-from evictd.controller.withdrawals import Retention, Withdrawals
-from evictd.infra.concurrency import in_thread
-from evictd.infra.journal.sqlite import SqliteJournal
+from evictd.framework.journal.sqlite import SqliteJournal
+from evictd.interfaces.cli.simulate import replay_command
+from evictd.interfaces.simulation.recording import parse_recording
+from evictd.interfaces.simulation.replay import replay
 from evictd.runtimes.docker.reclaim.image_usage_file import ImageUsageStore
 from evictd.runtimes.systemd.dependents import DependentsStore, StopRecord
-from evictd.simulation.recording import parse_recording
-from evictd.simulation.replay import replay
+from evictd.system.concurrency import in_thread
+from evictd.workers.controller.withdrawals import Retention, Withdrawals
 from evictd_schemas import Target
 from evictd_schemas.topics import Role
 

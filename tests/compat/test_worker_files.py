@@ -11,22 +11,22 @@ import msgspec
 import pytest
 from tests.compat.conftest import FIXTURES, for_releases_with
 from tests.compat.stored_formats import find_lost_fields
-from tests.unit.gateway.notifications.outbox_harness import Gateway
-from tests.unit.responder.builtin.fake_node import WEB, FakeNode
-from tests.unit.responder.builtin.outages import list_events, list_failures, sample
-from tests.unit.responder.builtin.proxied_node import Shop
+from tests.unit.interfaces.gateway.notifications.outbox_harness import Gateway
+from tests.unit.workers.responder.fake_node import WEB, FakeNode
+from tests.unit.workers.responder.outages import list_events, list_failures, sample
+from tests.unit.workers.responder.proxied_node import Shop
 
 from evictd.app.saved_references import read_references
-from evictd.gateway.notifications import saved_notices
-from evictd.gateway.notifications.alarms import AlarmRecord, NodeAlarms
-from evictd.gateway.notifications.limitations import Limitations
-from evictd.gateway.notifications.outbox import Backlog
-from evictd.infra.concurrency import inline
-from evictd.problems import Code, Problem
-from evictd.responder.builtin import address_monitor
-from evictd.responder.builtin.policy.addresses import AddressState
-from evictd.responder.builtin.policy.outages import decode_state, select_saved
-from evictd.simulation.clock import START
+from evictd.interfaces.gateway.notifications import saved_notices
+from evictd.interfaces.gateway.notifications.alarms import AlarmRecord, NodeAlarms
+from evictd.interfaces.gateway.notifications.limitations import Limitations
+from evictd.interfaces.gateway.notifications.outbox import Backlog
+from evictd.interfaces.problems import Code, Problem
+from evictd.interfaces.simulation.clock import START
+from evictd.system.concurrency import inline
+from evictd.workers.responder import address_monitor
+from evictd.workers.responder.policy.addresses import AddressState
+from evictd.workers.responder.policy.outages import decode_state, select_saved
 from evictd_schemas.integrations import Notifications
 from lab.incidents.notifications import FixedSituation
 

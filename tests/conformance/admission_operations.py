@@ -7,10 +7,10 @@ from tests.conformance import api_server
 from tests.conformance.protocol_objects import decode, parse_pod, to_time, with_normalized_input
 
 from evictd.core.protocol.constants import UPSTREAM
-from evictd.core.validation import fields
-from evictd.core.validation.declared_responders import declared_responder_problems
-from evictd.core.validation.problem import Problem
-from evictd.eviction_requests import validation
+from evictd.messages.validation import fields
+from evictd.messages.validation.declared_responders import declared_responder_problems
+from evictd.messages.validation.problem import Problem
+from evictd.rules.eviction_requests import validation
 from evictd_schemas import Eviction, EvictionRequest, EvictionStatus
 
 Given = Mapping[str, Any]

@@ -22,13 +22,13 @@ from evictd.core.protocol.constants import (
     ResponderState,
 )
 from evictd.core.protocol.constants import MESSAGE_LENGTH_MAX as RESPONDER_MESSAGE_LENGTH_MAX
-from evictd.core.validation import fields
-from evictd.core.validation.declared_responders import (
+from evictd.messages.validation import fields
+from evictd.messages.validation.declared_responders import (
     PRIORITY_MIN,
     duplicate_problems,
     priority_problems,
 )
-from evictd.core.validation.fields import (
+from evictd.messages.validation.fields import (
     enum_problems,
     forbidden,
     immutable,
@@ -40,9 +40,13 @@ from evictd.core.validation.fields import (
     too_long,
     too_many,
 )
-from evictd.core.validation.problem import Problem
-from evictd.eviction_requests.conditions import REQUESTERS_MAX, find_condition, is_eviction_finished
-from evictd.eviction_requests.responders import (
+from evictd.messages.validation.problem import Problem
+from evictd.rules.eviction_requests.conditions import (
+    REQUESTERS_MAX,
+    find_condition,
+    is_eviction_finished,
+)
+from evictd.rules.eviction_requests.responders import (
     DEFAULT_DEADLINE_SECONDS,
     RESPONDERS_MAX,
     responder_sort_key,

@@ -14,8 +14,8 @@ from evictd.core.signals.names import Resource
 from evictd.core.signals.quantities import round_away
 from evictd.core.signals.thresholds import Threshold, ThresholdComparator, value_text
 from evictd.core.workloads import pods
-from evictd.eviction_manager import ranking
-from evictd.eviction_manager.requests.builder import pressure_reason
+from evictd.rules.eviction_manager import ranking
+from evictd.rules.eviction_manager.requests.builder import pressure_reason
 from evictd_schemas import (
     ContainerStatistics,
     FileSystemStatistics,

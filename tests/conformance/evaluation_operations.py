@@ -12,8 +12,8 @@ from tests.conformance.signals_operations import (
 )
 
 from evictd.core.signals.names import ConditionType
-from evictd.eviction_manager.admission import is_admitted
-from evictd.eviction_manager.evaluation import soft_grace_periods, thresholds
+from evictd.rules.eviction_manager.admission import is_admitted
+from evictd.rules.eviction_manager.evaluation import soft_grace_periods, thresholds
 from evictd_schemas import Moment
 
 Given = Mapping[str, Any]

@@ -14,8 +14,8 @@ from tests.conformance.protocol_objects import (
 )
 
 from evictd.core.backoff import doubled_seconds
-from evictd.eviction_requests import kubernetes_default_responder
-from evictd.eviction_requests.kubernetes_default_responder import EvictionResponse, SyncResult
+from evictd.rules.eviction_requests import kubernetes_default_responder
+from evictd.rules.eviction_requests.kubernetes_default_responder import EvictionResponse, SyncResult
 from evictd_schemas import Eviction, ResponderStatus
 
 Given = Mapping[str, Any]

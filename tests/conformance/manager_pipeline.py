@@ -4,13 +4,17 @@ import msgspec
 from msgspec import structs
 
 from evictd.core.effects import Publish, Tick
-from evictd.eviction_manager import manager, reclaim_recheck
-from evictd.eviction_manager.evaluation.observations import evaluate_observation, note_reclaim
-from evictd.eviction_manager.evaluation.state import EvaluatorState
-from evictd.eviction_manager.inputs import OrderStatusUpdate, PressureUpdate, RequestStatusUpdate
-from evictd.eviction_manager.policy import PassPolicy
-from evictd.eviction_manager.requests import progress
-from evictd.eviction_manager.state import ManagerState
+from evictd.rules.eviction_manager import manager, reclaim_recheck
+from evictd.rules.eviction_manager.evaluation.observations import evaluate_observation, note_reclaim
+from evictd.rules.eviction_manager.evaluation.state import EvaluatorState
+from evictd.rules.eviction_manager.inputs import (
+    OrderStatusUpdate,
+    PressureUpdate,
+    RequestStatusUpdate,
+)
+from evictd.rules.eviction_manager.policy import PassPolicy
+from evictd.rules.eviction_manager.requests import progress
+from evictd.rules.eviction_manager.state import ManagerState
 from evictd_schemas import topics
 from evictd_schemas.topics import Role
 

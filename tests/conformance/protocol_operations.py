@@ -16,7 +16,7 @@ from tests.conformance.protocol_objects import (
 from tests.conformance.protocol_scenarios import assert_same_steps, run_scenario
 
 from evictd.core.protocol.constants import UPSTREAM, RequestConditionType
-from evictd.eviction_requests import conditions, metadata, request_sync, responders, targets
+from evictd.rules.eviction_requests import conditions, metadata, request_sync, responders, targets
 from evictd_schemas import (
     Condition,
     Eviction,

@@ -22,12 +22,15 @@ from evictd.core.compiled_config import ControllerRules, Mode
 from evictd.core.effects import Publish, Tick, WakeAt
 from evictd.core.protocol.constants import UPSTREAM
 from evictd.core.time import Now
-from evictd.core.validation.problem import Problem
-from evictd.eviction_requests.metadata import next_number
-from evictd.eviction_requests.progress_report_merging import ReportDisposition, classify_report
-from evictd.eviction_requests.reconcile import reconcile
-from evictd.eviction_requests.responders import responder_status
-from evictd.eviction_requests.state import (
+from evictd.messages.validation.problem import Problem
+from evictd.rules.eviction_requests.metadata import next_number
+from evictd.rules.eviction_requests.progress_report_merging import (
+    ReportDisposition,
+    classify_report,
+)
+from evictd.rules.eviction_requests.reconcile import reconcile
+from evictd.rules.eviction_requests.responders import responder_status
+from evictd.rules.eviction_requests.state import (
     ControllerInput,
     EvictionsRecovered,
     PodObserved,
@@ -37,8 +40,8 @@ from evictd.eviction_requests.state import (
     TargetState,
     with_eviction,
 )
-from evictd.eviction_requests.state_updates import apply_input, target_of
-from evictd.eviction_requests.validation import request_problems
+from evictd.rules.eviction_requests.state_updates import apply_input, target_of
+from evictd.rules.eviction_requests.validation import request_problems
 from evictd_schemas import (
     Condition,
     Eviction,

@@ -26,9 +26,9 @@ from evictd.core.protocol.constants import NODE_PRESSURE
 from evictd.core.signals.kubelet_summary import readings
 from evictd.core.signals.names import ConditionType
 from evictd.core.time import Now
-from evictd.eviction_manager.admission import is_admitted
-from evictd.eviction_manager.inputs import OrderStatusUpdate, RequestStatusUpdate
-from evictd.eviction_manager.reclaim import RECHECK_SECONDS
+from evictd.rules.eviction_manager.admission import is_admitted
+from evictd.rules.eviction_manager.inputs import OrderStatusUpdate, RequestStatusUpdate
+from evictd.rules.eviction_manager.reclaim import RECHECK_SECONDS
 from evictd_schemas import (
     Condition,
     EvictionRequest,

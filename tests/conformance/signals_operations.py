@@ -38,8 +38,8 @@ from evictd.core.signals.thresholds import (
     value_identity,
     value_text,
 )
-from evictd.eviction_manager.inputs import acting_threshold, sort_by_urgency
-from evictd.eviction_manager.requests.waiting import cleanup_wait_seconds
+from evictd.rules.eviction_manager.inputs import acting_threshold, sort_by_urgency
+from evictd.rules.eviction_manager.requests.waiting import cleanup_wait_seconds
 from evictd_schemas import Layout, SignalReading, ThresholdStatus
 
 Given = Mapping[str, Any]

@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-UNIMPORTABLE = ("host", "collector", "evaluator", "evictor", "controller", "responder", "gateway")
+UNIMPORTABLE = ("rules.host", "workers", "interfaces")
 PROGRAM = """
 import sys
 from pathlib import Path

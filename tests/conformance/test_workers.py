@@ -6,7 +6,7 @@ import pytest
 from tests.conformance.cases import load_cases
 from tests.conformance.scenarios import assert_same_steps, run_scenario
 
-from evictd.simulation.pipeline import DecisionPipeline
+from evictd.interfaces.simulation.pipeline import DecisionPipeline
 
 VECTORS = Path(__file__).parents[1] / "vectors"
 SCENARIOS = {case.id: case for case in load_cases(VECTORS) if case.file == "synchronize_scenarios"}

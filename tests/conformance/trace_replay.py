@@ -10,11 +10,11 @@ from copy import deepcopy
 from datetime import timedelta
 from uuid import NAMESPACE_URL, uuid5
 
-from tests.unit.controller.service.harness import DEFAULT, START, ControllerHarness
+from tests.unit.workers.controller.service.harness import DEFAULT, START, ControllerHarness
 
 from evictd.core.protocol.constants import COLLECTION_SECONDS, REPORT_PAUSE_SECONDS
-from evictd.eviction_requests.conditions import is_eviction_finished
-from evictd.eviction_requests.responders import active_responder_status
+from evictd.rules.eviction_requests.conditions import is_eviction_finished
+from evictd.rules.eviction_requests.responders import active_responder_status
 
 SETTLE_SECONDS = 7
 SPARE = "spare#1"

@@ -14,7 +14,7 @@ from tests.guest import bare_image
 from tests.lab.conftest import until
 from tests.lab.projects import HOLD
 
-from evictd.infra.kernel_values import read_kernel_integer
+from evictd.system.kernel_values import read_kernel_integer
 from lab.node import Node
 
 THRESHOLD_MIB = 400

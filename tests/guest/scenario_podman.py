@@ -14,9 +14,9 @@ from tests.guest.podman import ADDRESS, EXITS_ON_SIGTERM, IGNORES_SIGTERM, IMAGE
 from tests.guest.units import off_loop
 from tests.unit.runtimes.runtime_contract import RuntimeContract, running
 
-from evictd.collector.sources.workloads import read_memory_statistics
 from evictd.core.effects import StopResult
 from evictd.runtimes.docker import DockerRuntime, Engine
+from evictd.workers.collector.sources.workloads import read_memory_statistics
 
 MIB = 1 << 20
 LIMIT_MIB = 64

@@ -15,7 +15,7 @@ import pytest
 from tests.lab.memory_pressure import assert_only_greedy_is_evicted
 from tests.lab.workloads import MIB, MemoryLoad
 
-from evictd.collector.sources import memory as sources_memory
+from evictd.workers.collector.sources import memory as sources_memory
 from lab.cgroups import CAP_BYTES
 from lab.node import Node
 

@@ -21,11 +21,11 @@ from tests.lab.projects import HOLD
 from tests.unit.runtimes.runtime_contract import listed
 from tests.unit.runtimes.systemd.systemd_double import select_units
 
-from evictd.collector.sources.workloads import read_memory_statistics
 from evictd.core.effects import StartResult, StopResult
 from evictd.runtimes import Workload
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.systemd import Manager, SystemdRuntime
+from evictd.workers.collector.sources.workloads import read_memory_statistics
 from lab.node import Node
 
 QUADLETS = Path("/etc/containers/systemd")

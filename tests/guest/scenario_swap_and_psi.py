@@ -10,14 +10,14 @@ import pytest
 from tests.lab.conftest import until
 from tests.lab.workloads import MIB, MemoryLoad, workloads
 
-from evictd.collector import schedule
-from evictd.collector.schedule import KernelPsiTrigger
-from evictd.collector.sources import memory
-from evictd.collector.sources.workloads import measure, read_memory_statistics
 from evictd.core.workloads.restart_level import measure_memory_use
-from evictd.infra.concurrency import in_thread
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.cgroup.mounts import locate
+from evictd.system.concurrency import in_thread
+from evictd.workers.collector import schedule
+from evictd.workers.collector.schedule import KernelPsiTrigger
+from evictd.workers.collector.sources import memory
+from evictd.workers.collector.sources.workloads import measure, read_memory_statistics
 from evictd_schemas import Pod
 
 PROC = Path("/proc")

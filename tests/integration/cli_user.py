@@ -16,8 +16,8 @@ DB = pod("db", usage_mib=2048, request_mib=256, critical=True)
 ROOT = f"evictd/v1/{DEMO}"
 NUMBERS = itertools.count(1)
 CLI_WITH_LONG_REPLY_TIMEOUT = """
-from evictd.cli import main
-from evictd.operations import eviction_requests
+from evictd.interfaces.cli import main
+from evictd.interfaces.operations import eviction_requests
 
 eviction_requests.FIRST_STATUS_TIMEOUT_SECONDS *= 10
 main()

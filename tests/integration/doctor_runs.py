@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 NODE = "doctor-1"
-AS_CURRENT_USER = "from evictd.cli import main; main()"
+AS_CURRENT_USER = "from evictd.interfaces.cli import main; main()"
 
 
 def run_cli(

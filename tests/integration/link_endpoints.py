@@ -11,12 +11,12 @@ import msgspec
 from aiomqtt import Client, ProtocolVersion
 from tests import bus_recorder
 
-from evictd.infra.bus import Router
-from evictd.infra.bus.address import parse_address
-from evictd.infra.bus.mqtt import MqttLink
-from evictd.infra.bus.presence import Presence, ProcessIdentity, output_filters
-from evictd.infra.bus.retained_loss_detection import Revision
-from evictd.infra.revision_counter import Epoch
+from evictd.bus import Router
+from evictd.bus.address import parse_address
+from evictd.bus.mqtt import MqttLink
+from evictd.bus.presence import Presence, ProcessIdentity, output_filters
+from evictd.bus.retained_loss_detection import Revision
+from evictd.bus.revision_counter import Epoch
 from evictd_schemas import WorkerStatus, topics
 from evictd_schemas.topics import ParsedTopic, Role
 

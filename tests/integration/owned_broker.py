@@ -6,8 +6,8 @@ import pwd
 
 from aiomqtt import Client, ProtocolVersion
 
-from evictd.infra.broker import OwnedBroker
-from evictd.infra.bus.address import Address
+from evictd.bus.address import Address
+from evictd.bus.broker import OwnedBroker
 from evictd_schemas import topics
 
 NODE = "edge-7"

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 from tests.integration.doctor_runs import parse_findings, run_cli
 
-from evictd.doctor.checks.broker_features import check_features
-from evictd.doctor.probes.broker_connection import probe_broker
-from evictd.doctor.probes.broker_features import Feature, probe_features
-from evictd.infra.bus.address import Address, parse_address
-from evictd.infra.bus.client import connect
+from evictd.bus.address import Address, parse_address
+from evictd.bus.client import connect
+from evictd.interfaces.doctor.checks.broker_features import check_features
+from evictd.interfaces.doctor.probes.broker_connection import probe_broker
+from evictd.interfaces.doctor.probes.broker_features import Feature, probe_features
 from lab.mosquitto import Mosquitto
 
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from evictd.bus.broker import OwnedBroker, apparmor
+from evictd.bus.broker.directory import BrokerDirectory
 from evictd.core.errors import PeerError
-from evictd.doctor.probes.broker_connection import probe_broker
-from evictd.infra.broker import OwnedBroker, apparmor
-from evictd.infra.broker.directory import BrokerDirectory
-from evictd.infra.files import find_quarantined, write_atomically
+from evictd.interfaces.doctor.probes.broker_connection import probe_broker
+from evictd.system.files import find_quarantined, write_atomically
 
 
 async def can_publish(directory: Path, port: int | None = None) -> bool:

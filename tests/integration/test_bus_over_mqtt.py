@@ -10,13 +10,13 @@ from unittest.mock import AsyncMock
 import pytest
 from aiomqtt import Client, ProtocolVersion
 from tests.integration.link_endpoints import STATUS, CommandRecorder, StubEvictor, running
-from tests.unit.infra.bus_contract import NODE, BusContract, Pair
+from tests.unit.bus.bus_contract import NODE, BusContract, Pair
 
-from evictd.infra.bus import Router, mqtt
-from evictd.infra.bus.address import parse_address
-from evictd.infra.bus.mqtt import MqttLink
-from evictd.infra.bus.presence import Presence, ProcessIdentity
-from evictd.infra.revision_counter import Epoch
+from evictd.bus import Router, mqtt
+from evictd.bus.address import parse_address
+from evictd.bus.mqtt import MqttLink
+from evictd.bus.presence import Presence, ProcessIdentity
+from evictd.bus.revision_counter import Epoch
 from evictd_schemas.topics import Role
 
 

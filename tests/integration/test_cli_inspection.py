@@ -15,13 +15,13 @@ from evictd.client import connect
 from evictd.config import load_text, rules_of
 from evictd.core.time import Now
 from evictd.core.workloads.pods import pod_reference
-from evictd.evaluator.step import evaluate
-from evictd.eviction_manager.evaluation.state import EvaluatorState, ObservationUpdate
-from evictd.eviction_manager.inputs import PressureUpdate
-from evictd.evictor.step import decide
-from evictd.host.state import EvictorState
-from evictd.simulation.recording import read_recording
-from evictd.simulation.replay import replay
+from evictd.interfaces.simulation.recording import read_recording
+from evictd.interfaces.simulation.replay import replay
+from evictd.rules.eviction_manager.evaluation.state import EvaluatorState, ObservationUpdate
+from evictd.rules.eviction_manager.inputs import PressureUpdate
+from evictd.rules.host.state import EvictorState
+from evictd.workers.evaluator.step import evaluate
+from evictd.workers.evictor.step import decide
 from evictd_schemas import (
     Decision,
     DiskDecline,

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 from aiomqtt import Client, ProtocolVersion
 
+from evictd.bus.client import QUIET_SECONDS
 from evictd.client import Cache, Delivery, connect
 from evictd.core.errors import PeerError
-from evictd.infra.bus.client import QUIET_SECONDS
 from evictd_schemas import OperatorCommand, topics
 
 COMMAND_LEVELS = {"domain": "acme.io", "key": "person", "name": "hold"}

@@ -13,20 +13,20 @@ from tests.integration.deployment import Deployment
 from tests.integration.doctor_runs import NODE, parse_findings, run_cli
 from tests.sockets import bind
 
+from evictd.bus.address import parse_address
+from evictd.bus.broker import OwnedBroker, access_list
 from evictd.client import connect
-from evictd.doctor.probes import broker_connection
-from evictd.doctor.probes.broker_connection import probe_broker
-from evictd.infra.broker import OwnedBroker, access_list
-from evictd.infra.bus.address import parse_address
+from evictd.interfaces.doctor.probes import broker_connection
+from evictd.interfaces.doctor.probes.broker_connection import probe_broker
 from evictd_schemas import Registration, WorkerStatus, topics
 from lab.mosquitto import Mosquitto
 
 AS_UNPRIVILEGED_USER = """
-import anyio, os, evictd.cli.doctor, evictd.cli.status
+import anyio, os, evictd.interfaces.cli.doctor, evictd.interfaces.cli.status
 anyio.run(anyio.sleep, 0)
 if os.geteuid() == 0:
     os.setgroups([]), os.setgid(65534), os.setuid(65534)
-evictd.cli.main()
+evictd.interfaces.cli.main()
 """
 """Runs the CLI without root. Imports come first because only root may be able to read them."""
 

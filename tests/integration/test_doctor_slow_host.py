@@ -11,8 +11,8 @@ from tests.integration.doctor_runs import AS_CURRENT_USER, parse_findings, run_c
 
 STALL_BEFORE_PROBE = """
 import time
-from evictd.doctor import run
-from evictd.doctor.probes.engine_api import CALL_SECONDS
+from evictd.interfaces.doctor import run
+from evictd.interfaces.doctor.probes.engine_api import CALL_SECONDS
 
 async def stall_and_probe(*arguments, probe=run.{name}):
     time.sleep(CALL_SECONDS + 1.5)

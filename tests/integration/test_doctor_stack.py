@@ -6,7 +6,7 @@ from pathlib import Path
 from tests.integration.deployment import Deployment, until
 from tests.integration.doctor_runs import parse_findings, run_cli
 
-from evictd.infra.journal.store import Store
+from evictd.framework.journal.store import Store
 
 
 def test_evictd_runs_with_damaged_journals_and_reports_them(tmp_path: Path) -> None:

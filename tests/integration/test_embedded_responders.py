@@ -6,13 +6,14 @@ from typing import Any
 import anyio
 import pytest
 
+from evictd.bus.address import parse_address
 from evictd.client import Cache, connect
-from evictd.infra.bus.address import parse_address
-from evictd.infra.concurrency import in_thread
-from evictd.responder import Responder, in_process_supervisor, serve
+from evictd.responder import Responder, serve
 from evictd.responder.api import skip_restore
 from evictd.responder.broker_connection import serve_registered
-from evictd.responder.in_process_supervisor import run_embedded
+from evictd.system.concurrency import in_thread
+from evictd.workers.responder.hooks import in_process_supervisor
+from evictd.workers.responder.hooks.in_process_supervisor import run_embedded
 from evictd_schemas import Registration, topics
 from lab.mosquitto import Mosquitto
 

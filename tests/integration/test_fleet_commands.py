@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from evictd.cli.fleet import fleet_command
 from evictd.config import load
 from evictd.config.credential_redaction import redact_for_display
 from evictd.core.errors import HostError, InputError
-from evictd.fleet.directory import FleetDirectory
-from evictd.fleet.logins import Login, LoginRole
+from evictd.interfaces.cli.fleet import fleet_command
+from evictd.interfaces.fleet.directory import FleetDirectory
+from evictd.interfaces.fleet.logins import Login, LoginRole
 
 
 def run(command: str, directory: Path, *arguments: str) -> str:

@@ -9,12 +9,12 @@ import pytest
 import yaml
 from click.testing import CliRunner, Result
 
-from evictd.cli.fleet import fleet_command
 from evictd.config import load
 from evictd.core.errors import InputError
-from evictd.doctor.checks.certificates import check_certificates
-from evictd.doctor.probes.certificates import probe_certificates
-from evictd.fleet import certificates
+from evictd.interfaces.cli.fleet import fleet_command
+from evictd.interfaces.doctor.checks.certificates import check_certificates
+from evictd.interfaces.doctor.probes.certificates import probe_certificates
+from evictd.interfaces.fleet import certificates
 from lab.ports import free_port
 from lab.worker_processes import until
 

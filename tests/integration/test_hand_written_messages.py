@@ -15,7 +15,7 @@ from tests.integration.scenarios.conftest import settings
 
 from evictd.client import connect
 from evictd.core.errors import PeerError
-from evictd.infra.bus.unknown_topic_monitor import SHARED_FILTER
+from evictd.framework.unknown_topic_monitor import SHARED_FILTER
 from evictd_schemas import topics
 from lab.mosquitto import Mosquitto
 

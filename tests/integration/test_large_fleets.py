@@ -11,12 +11,12 @@ import aiomqtt
 import pytest
 from tests.integration.doctor_runs import run_cli
 
-from evictd.cli.connection import warn_about_dropped_messages
+from evictd.bus.address import parse_address
 from evictd.client import Address, connect
 from evictd.client.cache import ALL_NODES
 from evictd.core.protocol.constants import CENTRAL_NODE
-from evictd.doctor.probes import broker_connection
-from evictd.infra.bus.address import parse_address
+from evictd.interfaces.cli.connection import warn_about_dropped_messages
+from evictd.interfaces.doctor.probes import broker_connection
 from evictd_schemas import Decision, NodeCondition, Observation, Pressure, WorkerStatus, topics
 from lab.mosquitto import Mosquitto
 

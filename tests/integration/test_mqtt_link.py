@@ -21,10 +21,10 @@ from tests.integration.link_endpoints import (
 )
 from tests.waiting import until
 
-from evictd.infra.bus import Delivery, RetainedSnapshot, mqtt, retained_message_sync
-from evictd.infra.bus.address import parse_address
-from evictd.infra.bus.presence import NodeTaken, Replaced
-from evictd.infra.bus.retained_loss_detection import Revision
+from evictd.bus import Delivery, RetainedSnapshot, mqtt, retained_message_sync
+from evictd.bus.address import parse_address
+from evictd.bus.presence import NodeTaken, Replaced
+from evictd.bus.retained_loss_detection import Revision
 from evictd_schemas import WorkerStatus, topics
 
 

@@ -10,12 +10,12 @@ import pytest
 from tests.integration.deployment import LOCAL_NODE, until
 from tests.integration.monitored_node import run_monitored_node, run_webhook
 
-from evictd.cli.connection import run_async
-from evictd.core.events.envelope import encode_data
-from evictd.core.events.evictions import Evicted
 from evictd.core.text.restore_outlook import Outlook
-from evictd.gateway.notifications.apprise_process import deliver
-from evictd.gateway.notifications.saved_notices import NOTICES_FILE
+from evictd.interfaces.cli.connection import run_async
+from evictd.interfaces.gateway.notifications.apprise_process import deliver
+from evictd.interfaces.gateway.notifications.saved_notices import NOTICES_FILE
+from evictd.messages.events.envelope import encode_data
+from evictd.messages.events.evictions import Evicted
 from evictd_schemas import Event
 
 

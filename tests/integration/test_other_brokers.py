@@ -7,7 +7,7 @@ from contextlib import closing, suppress
 import pytest
 from tests.integration.link_endpoints import STATUS, StubEvictor, command_topic, running
 
-from evictd.infra.bus import Delivery, mqtt
+from evictd.bus import Delivery, mqtt
 from lab.mqtt_packets import encode_publish, with_length
 
 RECEIVE_MAXIMUM = 3

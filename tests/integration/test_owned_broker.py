@@ -27,14 +27,14 @@ from tests.integration.owned_broker import (
 )
 from tests.waiting import until
 
+from evictd.bus.address import Address
+from evictd.bus.broker import OwnedBroker, access_list, account, mosquitto, owned_address
+from evictd.bus.broker.acl import USERS, TopicResponder
+from evictd.bus.broker.directory import BrokerDirectory
+from evictd.bus.client import REFUSALS_MAX, connect
 from evictd.client import connect as connect_cache
 from evictd.core.errors import HostError, InputError, PeerError
 from evictd.core.protocol.topic_templates import TopicPair
-from evictd.infra.broker import OwnedBroker, access_list, account, mosquitto, owned_address
-from evictd.infra.broker.acl import USERS, TopicResponder
-from evictd.infra.broker.directory import BrokerDirectory
-from evictd.infra.bus.address import Address
-from evictd.infra.bus.client import REFUSALS_MAX, connect
 from evictd_schemas import topics
 from evictd_schemas.topics import ALL, Role
 
@@ -303,8 +303,8 @@ async def test_crashed_broker_is_restarted(broker: OwnedBroker) -> None:
 PARENT_PROGRAM = """
 import asyncio, sys
 from pathlib import Path
-from evictd.infra import logs
-from evictd.infra.broker.mosquitto import OwnedBroker
+from evictd.system import logs
+from evictd.bus.broker.mosquitto import OwnedBroker
 
 logs.configure(worker="all", node="edge-7")
 

@@ -22,8 +22,8 @@ from tests.integration.owned_broker import (
 )
 from tests.waiting import until
 
-from evictd.infra import files
-from evictd.infra.broker import OwnedBroker, mosquitto, owned_address
+from evictd.bus.broker import OwnedBroker, mosquitto, owned_address
+from evictd.system import files
 
 
 @pytest.fixture
@@ -121,7 +121,7 @@ async def test_broker_starts_once_any_disk_has_room(directory: Path, full_disks:
 @pytest.mark.parametrize(
     ("target", "error"),
     [
-        ("evictd.infra.files.write_atomically", OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))),
+        ("evictd.system.files.write_atomically", OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))),
         ("asyncio.create_subprocess_exec", BlockingIOError(errno.EAGAIN, "out of PIDs")),
         ("asyncio.create_subprocess_exec", RuntimeError("can't start new thread")),
     ],

@@ -13,8 +13,8 @@ from typing import Any
 
 from tests.waiting import until
 
+from evictd.bus import mqtt
 from evictd.client import Cache, connect
-from evictd.infra.bus import mqtt
 from evictd_schemas import WorkerStatus, topics
 
 NODE = "edge-7"
@@ -28,11 +28,11 @@ from msgspec import Struct
 
 from evictd.core.effects import Publish, Retract
 from evictd.core.errors import EvictdError
-from evictd.infra import logs
-from evictd.infra.bus.address import parse_address
-from evictd.infra.worker.supervisor import Process, WorkerSpec, run_workers
-from evictd.infra.worker.decoder import Publisher
-from evictd.infra.worker.loop import run_steps
+from evictd.system import logs
+from evictd.bus.address import parse_address
+from evictd.framework.supervisor import Process, WorkerSpec, run_workers
+from evictd.framework.decoder import Publisher
+from evictd.framework.loop import run_steps
 from evictd_schemas import Eviction, topics
 from evictd_schemas.topics import Role
 

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from evictd.collector.schedule import KernelPsiTrigger
-from evictd.infra.concurrency import in_thread
+from evictd.system.concurrency import in_thread
+from evictd.workers.collector.schedule import KernelPsiTrigger
 
 
 @pytest.fixture

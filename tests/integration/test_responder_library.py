@@ -12,7 +12,7 @@ from tests.integration.deployment import Deployment, until
 from tests.integration.responder_harness import ResponderHarness, run_harness
 from tests.integration.scenarios.conftest import DEMO, settings
 
-from evictd.infra.broker.acl import access_list
+from evictd.bus.broker.acl import access_list
 
 DRAIN, NEXT = "acme.io/drain", "imperative-eviction.k8s.io/evictor"
 DECLARES_DRAIN = {"evictionResponders": [{"name": DRAIN, "priority": 10000}]}

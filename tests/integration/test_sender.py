@@ -9,11 +9,11 @@ from tests.bus_recorder import BusRecorder
 from tests.integration.link_endpoints import DECISION, NODE, StubEvictor, external_client, running
 from tests.waiting import until
 
-from evictd.infra.bus import mqtt
-from evictd.infra.bus.address import parse_address
-from evictd.infra.bus.client import IN_FLIGHT_MAX, connect
-from evictd.infra.bus.retained_message_sync import Outbox
-from evictd.infra.bus.sender import Sender
+from evictd.bus import mqtt
+from evictd.bus.address import parse_address
+from evictd.bus.client import IN_FLIGHT_MAX, connect
+from evictd.bus.retained_message_sync import Outbox
+from evictd.bus.sender import Sender
 from evictd_schemas import topics
 from evictd_schemas.topics import Role
 
@@ -69,7 +69,7 @@ async def test_message_that_is_never_acknowledged_is_sent_on_a_new_connection(br
     async with running(StubEvictor(broker.url)) as process, external_client(broker) as reader:
         with monkeypatch.context() as patch:
             lost = Mock()
-            patch.setattr("evictd.infra.bus.sender.publish_nowait", lost)
+            patch.setattr("evictd.bus.sender.publish_nowait", lost)
             process.publish(DECISION, b'{"epoch":100,"rev":1}')
             await until(lambda: lost.called)
 

@@ -7,7 +7,7 @@ import pytest
 from tests.bus_recorder import BusRecorder
 from tests.integration.link_endpoints import NODE, StubEvictor, external_client, running
 
-from evictd.infra.bus import Delivery
+from evictd.bus import Delivery
 from evictd_schemas import topics
 from lab.mosquitto import Mosquitto
 

@@ -11,13 +11,13 @@ import pytest
 from aiomqtt import MqttError
 
 from evictd.app.credentials import bridge_settings, broker_address
+from evictd.bus import client as mqtt
+from evictd.bus.broker import OwnedBroker
 from evictd.client import connect
 from evictd.config import load
 from evictd.config.credential_redaction import redact_for_display, redact_for_export
 from evictd.core.errors import EvictdError
-from evictd.fleet.certificates import create_certificates
-from evictd.infra.broker import OwnedBroker
-from evictd.infra.bus import client as mqtt
+from evictd.interfaces.fleet.certificates import create_certificates
 from evictd_schemas.configuration import Configuration
 from lab.ports import free_port
 from lab.worker_processes import TIMEOUT_SECONDS, until

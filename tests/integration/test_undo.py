@@ -10,10 +10,10 @@ import pytest
 from msgspec import structs
 from tests.unit.responder.factories import make_work
 
+from evictd.bus.address import parse_address
 from evictd.client import connect
-from evictd.infra.bus.address import parse_address
-from evictd.responder.command_hook import build_environment
-from evictd.responder.from_config import build_responders
+from evictd.workers.responder.hooks.command_hook import build_environment
+from evictd.workers.responder.hooks.from_config import build_responders
 from evictd_schemas import EvictionSpec, Observation, Pod, PodTarget, Target, topics
 from evictd_schemas.configuration import ConfiguredResponder
 

@@ -18,9 +18,9 @@ from typing import Any
 import yaml
 from tests.integration.fake_cgroups import FakeCgroups, create_cgroups
 
-from evictd.fleet.directory import FleetDirectory
-from evictd.fleet.logins import Login, LoginRole
-from evictd.infra.broker import owned_address
+from evictd.bus.broker import owned_address
+from evictd.interfaces.fleet.directory import FleetDirectory
+from evictd.interfaces.fleet.logins import Login, LoginRole
 from lab.worker_processes import TIMEOUT_SECONDS, WorkerProcesses, until
 
 HOST, PORT = "192.0.2.1", 8883

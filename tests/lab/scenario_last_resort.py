@@ -8,7 +8,7 @@ import pytest
 from tests.lab.pid_namespace import host, score_of
 from tests.lab.workloads import MIB, MemoryLoad, workloads
 
-from evictd.responder.builtin import steering
+from evictd.workers.responder import steering
 from lab.node import Node, condition, request
 
 __all__ = ["host"]

@@ -15,10 +15,10 @@ from tests.lab.pid_namespace import host, score_of
 from evictd.core.effects import StopResult
 from evictd.core.workloads.host_processes import process_pod
 from evictd.core.workloads.pods import pod_reference
-from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes import oom_scores
 from evictd.runtimes.process_runtime import ProcessRuntime
 from evictd.runtimes.processes import OWN_PROC, open_process
+from evictd.system.kernel_values import read_boot_id
 from evictd_schemas import Pod
 
 __all__ = ["host"]

@@ -15,9 +15,9 @@ from tests.lab.pid_namespace import host
 from evictd.core.effects import StopResult
 from evictd.core.workloads.pods import pod_reference
 from evictd.core.workloads.processes import build_target
-from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes.processes import OWN_PROC, TICKS_PER_SECOND, open_process
 from evictd.runtimes.workload_process_runtime import WorkloadProcessRuntime
+from evictd.system.kernel_values import read_boot_id
 from evictd_schemas import Observation, Pod
 from evictd_schemas.processes import WorkloadProcess
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import click
 
-from evictd.cli.commands import GROUPS, evictd
+from evictd.interfaces.cli.commands import GROUPS, evictd
 from lab.paths import ROOT
 
 PAGE = ROOT / "docs/reference/commands.md"

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
-from evictd.cli.health import HEARTBEAT_TIMEOUT_SECONDS
+from evictd.interfaces.cli.health import HEARTBEAT_TIMEOUT_SECONDS
 
 SCRIPTS = Path(__file__).parents[2] / "deploy/container"
 LIBRARY = '''"""Module."""

@@ -10,9 +10,9 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 PURE = re.compile(
-    r"services/evictd/((core|eviction_manager|eviction_requests|host)/"
-    r"|responder/(handler_state_machine|builtin/policy/)"
-    r"|(evaluator|evictor|controller)/(?!service|message_routing|hold))"
+    r"services/evictd/((core|messages|rules)/"
+    r"|responder/handler_state_machine|workers/responder/policy/"
+    r"|workers/(evaluator|evictor|controller)/(?!service|message_routing|hold))"
 )
 
 
@@ -104,7 +104,7 @@ def test_no_lab_or_integration_fixture_outlives_its_module():
     "package", ["evictd_schemas", "evictd.core.effects", "evictd.responder", "evictd.testing"]
 )
 def test_import_loads_no_runtime_or_test_framework(package):
-    heavy = {"aiodocker", "pytest", "evictd.collector", "evictd.cli"}
+    heavy = {"aiodocker", "pytest", "evictd.workers.collector", "evictd.interfaces.cli"}
     if package != "evictd.testing":
         heavy |= {"aiomqtt", "sqlite3", "yaml"}
     probe = f"import sys, {package}; print(*sys.modules)"

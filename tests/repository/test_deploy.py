@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
-from evictd.infra.broker import USERS, access_list
+from evictd.bus.broker import USERS, access_list
 
 ROOT = Path(__file__).parents[2]
 SYSTEM = "docker-compose.yml"

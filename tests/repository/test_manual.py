@@ -12,8 +12,8 @@ import pytest
 import yaml
 from tests.repository import command_list
 
-from evictd.cli.commands import SUBCOMMANDS
 from evictd.config.loader import load
+from evictd.interfaces.cli.commands import SUBCOMMANDS
 
 ROOT = Path(__file__).parents[2]
 MANUAL = ROOT / "docs"

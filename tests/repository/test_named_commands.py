@@ -7,8 +7,8 @@ from pathlib import Path
 import click
 import pytest
 
-from evictd.cli.commands import SHORTCUTS, evictd
-from evictd.cli.resource_selection import ALIASES, KINDS
+from evictd.interfaces.cli.commands import SHORTCUTS, evictd
+from evictd.interfaces.cli.resource_selection import ALIASES, KINDS
 
 ROOT = Path(__file__).parents[2]
 SOURCES = (

@@ -16,13 +16,13 @@ import pytest
 from click.testing import CliRunner
 from msgspec import inspect
 
-from evictd.cli.commands import evictd
-from evictd.cli.parameter_types import Duration
-from evictd.cli.simulate import simulate_command
 from evictd.config import load_text
 from evictd.core.errors import InputError
-from evictd.core.observations import observation_problems
-from evictd.core.validation.decoding import decode
+from evictd.interfaces.cli.commands import evictd
+from evictd.interfaces.cli.parameter_types import Duration
+from evictd.interfaces.cli.simulate import simulate_command
+from evictd.messages.observations import observation_problems
+from evictd.messages.validation.decoding import decode
 from evictd.runtimes.docker.labels import parse_labels
 from evictd_schemas import Observation, topics
 from evictd_schemas.configuration import Configuration

@@ -11,9 +11,9 @@ SEARCHES = re.compile(r"(starts|ends)with|remove(pre|suf)fix|r?(partition|split|
 PROSE = re.compile(r"\w,? \w|^; $")
 READERS = {
     "app/credentials.py": "the signature of evictd's option files",
-    "doctor/checks/broker.py": "the broker's refusals",
-    "eviction_requests/kubernetes_default_responder.py": "the upstream message format",
-    "infra/journal/migrations.py": "evictd's earlier releases",
+    "interfaces/doctor/checks/broker.py": "the broker's refusals",
+    "rules/eviction_requests/kubernetes_default_responder.py": "the upstream message format",
+    "framework/journal/migrations.py": "evictd's earlier releases",
     "runtimes/docker/reclaim/image_origins.py": "the engine's comment on an import",
     "runtimes/kubernetes/runtime.py": "the API server's refusals",
 }

@@ -9,10 +9,15 @@ import msgspec
 from anyio.abc import TaskGroup
 from tests.bus_recorder import BusRecorder
 
+from evictd.bus import Router
 from evictd.core.compiled_config import Rules
-from evictd.infra.bus import Router
-from evictd.infra.clock import LoopClock
-from evictd.simulation.node import BUILDERS, SimulatedCollector, SimulatedMachine, SimulatedNode
+from evictd.interfaces.simulation.node import (
+    BUILDERS,
+    SimulatedCollector,
+    SimulatedMachine,
+    SimulatedNode,
+)
+from evictd.system.clock import LoopClock
 from evictd_schemas.topics import Role
 
 NODE = "edge-7"

@@ -13,13 +13,12 @@ import msgspec
 from msgspec import structs
 from tests.simulation.harness import NODE, EventLog
 
+from evictd.bus import Router
 from evictd.config import load_text, rules_of
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.signals.quantities import MIB
 from evictd.core.usage.starvation import build_reading
-from evictd.infra.bus import Router
-from evictd.infra.clock import LoopClock
-from evictd.simulation.node import (
+from evictd.interfaces.simulation.node import (
     BUILDERS,
     SimulatedCollector,
     SimulatedMachine,
@@ -27,6 +26,7 @@ from evictd.simulation.node import (
     SimulatedWorkload,
     steady,
 )
+from evictd.system.clock import LoopClock
 from evictd_schemas import Decision, topics
 from evictd_schemas.oom_kills import OomKill
 from evictd_schemas.topics import Role

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from evictd.core.effects import Emit, Publish
-from evictd.simulation.loader import load_scenario
-from evictd.simulation.runner import ScenarioRunner
+from evictd.interfaces.simulation.loader import load_scenario
+from evictd.interfaces.simulation.runner import ScenarioRunner
 from evictd_schemas import EvictionRequest
 from lab.incidents.controller import report_stop
 from lab.incidents.notifications import record_problems

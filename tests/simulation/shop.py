@@ -5,7 +5,7 @@ from tests.simulation.harness import NODE
 from evictd.core.compiled_config import KUBELET, Candidates, Mode, Rules
 from evictd.core.signals.quantities import MIB
 from evictd.core.signals.thresholds import Amount, Threshold
-from evictd.simulation.node import SimulatedMachine, SimulatedWorkload, steady
+from evictd.interfaces.simulation.node import SimulatedMachine, SimulatedWorkload, steady
 
 
 def shop(hog_mib: int = 3000) -> SimulatedMachine:

@@ -9,13 +9,13 @@ import msgspec
 import pytest
 from tests.simulation.harness import NODE, EventLog, Harness
 
+from evictd.bus import Router
 from evictd.core.compiled_config import HOST, Candidates, Rules
 from evictd.core.compiled_config import Mode as NodeMode
 from evictd.core.signals.quantities import MIB
 from evictd.core.signals.thresholds import Amount, Threshold
-from evictd.infra.bus import Router
-from evictd.simulation.demo import DrainResponder
-from evictd.simulation.node import SimulatedMachine, SimulatedWorkload, stepping
+from evictd.interfaces.simulation.demo import DrainResponder
+from evictd.interfaces.simulation.node import SimulatedMachine, SimulatedWorkload, stepping
 from evictd_schemas import Decision, DeclaredResponder, topics
 from evictd_schemas.topics import Role
 

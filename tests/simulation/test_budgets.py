@@ -8,11 +8,17 @@ import msgspec
 import pytest
 from tests.simulation.harness import NODE, Harness
 
+from evictd.bus import Router
 from evictd.core.compiled_config import HOST, Budget, Candidates, Mode, Portion, Rules
 from evictd.core.signals.quantities import MIB
 from evictd.core.signals.thresholds import Amount, Threshold
-from evictd.infra.bus import Router
-from evictd.simulation.node import Curve, SimulatedMachine, SimulatedWorkload, steady, stepping
+from evictd.interfaces.simulation.node import (
+    Curve,
+    SimulatedMachine,
+    SimulatedWorkload,
+    steady,
+    stepping,
+)
 from evictd_schemas import Decision, Eviction, PodReference, topics
 
 pytestmark = pytest.mark.looptime

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from evictd.simulation.loader import load_scenario
-from evictd.simulation.runner import run_scenario
+from evictd.interfaces.simulation.loader import load_scenario
+from evictd.interfaces.simulation.runner import run_scenario
 
 HEADER = """\
 configuration: {mode: act}

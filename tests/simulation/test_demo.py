@@ -2,9 +2,9 @@
 
 import pytest
 
-from evictd.core.events.definition import event_title
-from evictd.infra.clock import LoopClock
-from evictd.simulation import demo
+from evictd.interfaces.simulation import demo
+from evictd.messages.events.definition import event_title
+from evictd.system.clock import LoopClock
 
 EXPECTED_EVENTS = (
     ("NodeHasInsufficientMemory", ""),

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from evictd.simulation.loader import load_scenario
-from evictd.simulation.report import TimelineEntry
-from evictd.simulation.runner import run_scenario
+from evictd.interfaces.simulation.loader import load_scenario
+from evictd.interfaces.simulation.report import TimelineEntry
+from evictd.interfaces.simulation.runner import run_scenario
 
 
 @pytest.mark.parametrize(

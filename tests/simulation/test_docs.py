@@ -3,10 +3,10 @@
 import re
 from pathlib import Path
 
-from evictd.simulation.loader import parse_scenario
-from evictd.simulation.report import format_table
-from evictd.simulation.runner import run_scenario
-from evictd.simulation.scenario import PodForm, ScenarioForm, StepForm
+from evictd.interfaces.simulation.loader import parse_scenario
+from evictd.interfaces.simulation.report import format_table
+from evictd.interfaces.simulation.runner import run_scenario
+from evictd.interfaces.simulation.scenario import PodForm, ScenarioForm, StepForm
 
 DOCUMENT = Path(__file__).parents[2] / "docs/guides/simulation-and-replay.md"
 

@@ -9,7 +9,7 @@ import pytest
 from tests.simulation.reactive_host import ReactiveHost
 
 from evictd.core import structs
-from evictd.simulation.clock import START
+from evictd.interfaces.simulation.clock import START
 from lab.incidents.notifications import deliver_events
 
 PAGE = (Path(__file__).parents[2] / "docs/development/from-sample-to-restore.md").read_text()

@@ -6,7 +6,7 @@ from tests.simulation.harness import NODE, Harness
 from tests.simulation.shop import rules_of, shop
 
 from evictd.core.compiled_config import Mode
-from evictd.simulation.node import BUILDERS
+from evictd.interfaces.simulation.node import BUILDERS
 from evictd_schemas import Decision, Pressure, topics
 from evictd_schemas.topics import Role
 

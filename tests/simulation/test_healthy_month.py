@@ -7,8 +7,8 @@ import pytest
 
 from evictd.config import load_text, rules_of
 from evictd.core.effects import Emit
-from evictd.simulation.clock import VirtualTime
-from evictd.simulation.pods import build_pod
+from evictd.interfaces.simulation.clock import VirtualTime
+from evictd.interfaces.simulation.pods import build_pod
 from evictd_schemas import Layout, Observation, SignalReading
 from lab.incidents.notifications import deliver_events
 from lab.incidents.patterns import DAY, GIB, HOUR, MIB, MINUTE

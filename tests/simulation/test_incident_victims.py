@@ -5,8 +5,8 @@ import math
 
 import pytest
 
-from evictd.simulation.loader import load_scenario
-from evictd.simulation.runner import run_scenario
+from evictd.interfaces.simulation.loader import load_scenario
+from evictd.interfaces.simulation.runner import run_scenario
 
 HOUR, DAY = 3_600, 86_400
 

@@ -7,10 +7,10 @@ import pytest
 
 from evictd.config import ConfigurationError
 from evictd.core.errors import InputError
-from evictd.simulation.loader import load_scenario, parse_scenario
-from evictd.simulation.report import TimelineEntry
-from evictd.simulation.runner import run_scenario
-from evictd.simulation.scenario import Scenario
+from evictd.interfaces.simulation.loader import load_scenario, parse_scenario
+from evictd.interfaces.simulation.report import TimelineEntry
+from evictd.interfaces.simulation.runner import run_scenario
+from evictd.interfaces.simulation.scenario import Scenario
 
 NO_PRESSURE = "steps: [{signals: {memory.available: 3Gi of 4Gi}}]\n"
 

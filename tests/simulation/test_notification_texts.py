@@ -14,7 +14,7 @@ from pathlib import Path
 import looptime
 import pytest
 from tests.simulation.scenario_events import record_scenario
-from tests.unit.gateway.notifications.events import (
+from tests.unit.interfaces.gateway.notifications.events import (
     API,
     DISK,
     HOUR,
@@ -34,19 +34,27 @@ from tests.unit.gateway.notifications.events import (
     restore,
     stop,
 )
-from tests.unit.problems.examples import STATES
+from tests.unit.interfaces.problems.examples import STATES
 
 from evictd.core import structs
-from evictd.core.events import cleanups, evictions, kernel, pressure, restores, warnings, workers
-from evictd.core.events.definition import DEFINITIONS
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.text.advice import suggest_setting
 from evictd.core.text.host_features import NO_MEMORY_ACCOUNTING
 from evictd.core.text.restore_outlook import Outlook
-from evictd.gateway.notifications.drains import DrainSummaries
-from evictd.gateway.notifications.messages import compose, group_notices
-from evictd.problems import find_problems
-from evictd.simulation.clock import START
+from evictd.interfaces.gateway.notifications.drains import DrainSummaries
+from evictd.interfaces.gateway.notifications.messages import compose, group_notices
+from evictd.interfaces.problems import find_problems
+from evictd.interfaces.simulation.clock import START
+from evictd.messages.events import (
+    cleanups,
+    evictions,
+    kernel,
+    pressure,
+    restores,
+    warnings,
+    workers,
+)
+from evictd.messages.events.definition import DEFINITIONS
 from evictd_schemas import AddressChange, StepOutcome
 from lab.incidents.generator import CAUSES, generate
 from lab.incidents.host import Host

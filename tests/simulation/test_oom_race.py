@@ -5,7 +5,7 @@ import pytest
 from tests.simulation.reactive_host import ReactiveHost
 
 from evictd.core.effects import StopOutcome, StopResult
-from evictd.host.usage.verification import describe_relief
+from evictd.rules.host.usage.verification import describe_relief
 
 pytestmark = pytest.mark.looptime
 

@@ -1,7 +1,7 @@
 """Names in a scenario's pods resolve as they do on a real host."""
 
-from evictd.simulation.loader import load_scenario
-from evictd.simulation.runner import run_scenario
+from evictd.interfaces.simulation.loader import load_scenario
+from evictd.interfaces.simulation.runner import run_scenario
 
 SCENARIO = """
 configuration: {mode: act, workloads: {web: {protect: true, dependsOn: [api]}, api: {}}}

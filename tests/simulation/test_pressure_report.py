@@ -11,8 +11,8 @@ from evictd import config
 from evictd.app import event_log
 from evictd.app.pressure_log import PressureLog, Record
 from evictd.core.compiled_config import Mode
-from evictd.simulation.node import SimulatedMachine, SimulatedWorkload, growing, steady
-from evictd.views.reports.pressure_report import build_report
+from evictd.interfaces.simulation.node import SimulatedMachine, SimulatedWorkload, growing, steady
+from evictd.interfaces.views.reports.pressure_report import build_report
 
 pytestmark = pytest.mark.looptime
 

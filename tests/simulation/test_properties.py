@@ -11,10 +11,10 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from evictd.eviction_manager.decision import Action
-from evictd.simulation.loader import parse_scenario
-from evictd.simulation.report import TimelineEntry
-from evictd.simulation.runner import run_scenario
+from evictd.interfaces.simulation.loader import parse_scenario
+from evictd.interfaces.simulation.report import TimelineEntry
+from evictd.interfaces.simulation.runner import run_scenario
+from evictd.rules.eviction_manager.decision import Action
 
 THRESHOLDS: list[dict[str, Any]] = [
     {},

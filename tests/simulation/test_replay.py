@@ -8,12 +8,11 @@ import anyio
 import msgspec
 import pytest
 
+from evictd.bus import Delivery, Router
 from evictd.config import load_text, rules_of
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import InputError
-from evictd.infra.bus import Delivery, Router
-from evictd.infra.clock import LoopClock
-from evictd.simulation.node import (
+from evictd.interfaces.simulation.node import (
     BUILDERS,
     SimulatedCollector,
     SimulatedMachine,
@@ -22,7 +21,7 @@ from evictd.simulation.node import (
     growing,
     steady,
 )
-from evictd.simulation.recording import (
+from evictd.interfaces.simulation.recording import (
     RecordedMessage,
     Recorder,
     Recording,
@@ -30,7 +29,8 @@ from evictd.simulation.recording import (
     parse_recording,
     to_recorded_message,
 )
-from evictd.simulation.replay import replay
+from evictd.interfaces.simulation.replay import replay
+from evictd.system.clock import LoopClock
 from evictd_schemas import Decision, DiskDecline, topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import Role

@@ -10,10 +10,10 @@ import pytest
 from tests.simulation.harness import NODE, EventLog, Harness
 from tests.simulation.shop import rules_of, shop
 
-from evictd.infra.bus import Router
-from evictd.simulation.loader import load_scenario
-from evictd.simulation.node import SimulatedMachine, growing
-from evictd.simulation.runner import run_scenario
+from evictd.bus import Router
+from evictd.interfaces.simulation.loader import load_scenario
+from evictd.interfaces.simulation.node import SimulatedMachine, growing
+from evictd.interfaces.simulation.runner import run_scenario
 from evictd_schemas import Decision, OperatorCommand, Stopped, topics
 from evictd_schemas.topics import Role
 

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from evictd.simulation.loader import load_scenario
-from evictd.simulation.report import format_table
-from evictd.simulation.runner import run_scenario
+from evictd.interfaces.simulation.loader import load_scenario
+from evictd.interfaces.simulation.report import format_table
+from evictd.interfaces.simulation.runner import run_scenario
 
 
 @pytest.mark.parametrize("name", ["restore-after-leak", "restore-despite-full-disk"])

@@ -21,23 +21,24 @@ from evictd.app.host_discovery import (
 )
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.app.reloader import ConfigReloader, StartupConfig
+from evictd.bus import Listener
+from evictd.bus.address import Address
 from evictd.config import served_patterns
 from evictd.core.compiled_config import LastResort
 from evictd.core.effects import ControllerEffect
 from evictd.core.errors import HostError
-from evictd.infra import logs, storage, stored_holds
-from evictd.infra.bus import Listener
-from evictd.infra.bus.address import Address
-from evictd.infra.concurrency import in_thread
-from evictd.infra.runtime_directory import runtime_directory
-from evictd.infra.tuning.allocator import use_single_arena
-from evictd.infra.tuning.gc_tuning import collect_periodically
-from evictd.infra.tuning.lazy_imports import import_aiohttp_without_certificates, read_version
-from evictd.infra.tuning.process_protection import name_process, protect_process
-from evictd.infra.worker.context import WorkerContext
-from evictd.infra.worker.health import report_nothing
-from evictd.infra.worker.supervisor import Process, Worker, WorkerSpec, run_workers
+from evictd.framework.context import WorkerContext
+from evictd.framework.health import report_nothing
+from evictd.framework.supervisor import Process, Worker, WorkerSpec, run_workers
 from evictd.runtimes import Runtime
+from evictd.system import logs, storage
+from evictd.system.concurrency import in_thread
+from evictd.system.runtime_directory import runtime_directory
+from evictd.system.storage import stored_holds
+from evictd.system.tuning.allocator import use_single_arena
+from evictd.system.tuning.gc_tuning import collect_periodically
+from evictd.system.tuning.lazy_imports import import_aiohttp_without_certificates, read_version
+from evictd.system.tuning.process_protection import name_process, protect_process
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ALL, Role
 
@@ -115,8 +116,8 @@ class Application:
             await run_workers(process, (*self._build_worker_specs(runtimes), *self.extra_workers))
 
     def _run_responders(self, broker: Address) -> AbstractAsyncContextManager[Callable[[], str]]:
-        from evictd.responder.from_config import build_responders
-        from evictd.responder.in_process_supervisor import run_embedded
+        from evictd.workers.responder.hooks.from_config import build_responders
+        from evictd.workers.responder.hooks.in_process_supervisor import run_embedded
 
         engine = engine_address(self.configuration)
         kubernetes = self.configuration.sources.runtimes.kubernetes
@@ -165,12 +166,12 @@ class Application:
                 home_only=True,
             )
         if Role.EVALUATOR in self.roles:
-            from evictd.evaluator.service import Evaluator
+            from evictd.workers.evaluator.service import Evaluator
 
             yield WorkerSpec(role=Role.EVALUATOR, build=Evaluator)
         if Role.EVICTOR in self.roles:
             from evictd.core.usage import history as usage_history
-            from evictd.evictor.service import Evictor
+            from evictd.workers.evictor.service import Evictor
 
             directory = state_directory_of(self.configuration)
             yield WorkerSpec(
@@ -182,8 +183,8 @@ class Application:
                 ),
             )
         if Role.CONTROLLER in self.roles:
-            from evictd.controller.service import Controller
-            from evictd.eviction_requests.state import TargetState
+            from evictd.rules.eviction_requests.state import TargetState
+            from evictd.workers.controller.service import Controller
 
             yield WorkerSpec(
                 role=Role.CONTROLLER,
@@ -192,13 +193,13 @@ class Application:
                 effects=ControllerEffect,
             )
         if Role.RESPONDER in self.roles:
-            from evictd.responder.builtin import address_monitor, steering
-            from evictd.responder.builtin.disk_reclaim import Disks
-            from evictd.responder.builtin.hold_file import HOLD_FILE_NAME
-            from evictd.responder.builtin.policy import outages
-            from evictd.responder.builtin.policy.state import ResponderEffect, StopState
-            from evictd.responder.builtin.service import DefaultResponder
             from evictd.runtimes.process_runtime import ProcessRuntime
+            from evictd.workers.responder import address_monitor, steering
+            from evictd.workers.responder.disk_reclaim import Disks
+            from evictd.workers.responder.hold_file import HOLD_FILE_NAME
+            from evictd.workers.responder.policy import outages
+            from evictd.workers.responder.policy.state import ResponderEffect, StopState
+            from evictd.workers.responder.service import DefaultResponder
 
             directory = state_directory_of(self.configuration)
             yield WorkerSpec(
@@ -231,8 +232,8 @@ def _create_collector(
         from evictd.app.kubernetes import create_collector
 
         return create_collector(context, sources, runtimes)
-    from evictd.collector.inventory.service import FILE_NAME
-    from evictd.collector.service import Collector
+    from evictd.workers.collector.inventory.service import FILE_NAME
+    from evictd.workers.collector.service import Collector
 
     history_path = state_directory_of(configuration) / FILE_NAME
     return Collector(context, sources, runtimes, history_path=history_path)

@@ -26,9 +26,9 @@ from evictd.config.loader import load_one_key
 from evictd.config.parser import is_blank, read_file
 from evictd.core import structs
 from evictd.core.errors import EvictdError, HostError, InputError
-from evictd.infra import storage
-from evictd.infra.concurrency import DECODE_ERRORS
-from evictd.infra.files import write_atomically
+from evictd.system import storage
+from evictd.system.concurrency import DECODE_ERRORS
+from evictd.system.files import write_atomically
 
 KEEP_LAST_VALID = "EVICTD_KEEP_LAST_VALID_CONFIG"
 LAST_VALID_SUFFIX = ".last-valid-configuration.json"

@@ -7,16 +7,16 @@ from dataclasses import replace
 from pathlib import Path
 
 from evictd.app.single_container import is_single_container
+from evictd.bus.address import PORT_MAX, Address, parse_address
+from evictd.bus.broker import owned_address
+from evictd.bus.broker.acl import OPERATOR, TopicResponder
+from evictd.bus.broker.bridge import BridgeSettings
+from evictd.bus.tls import create_context
 from evictd.client import Cache, connect
 from evictd.config import SYSTEM_STATE, default_state_directory, is_owned
 from evictd.config.validation.responders import responder_topics
 from evictd.core.errors import HostError, InputError, PeerError
-from evictd.infra.broker import owned_address
-from evictd.infra.broker.acl import OPERATOR, TopicResponder
-from evictd.infra.broker.bridge import BridgeSettings
-from evictd.infra.bus.address import PORT_MAX, Address, parse_address
-from evictd.infra.bus.tls import create_context
-from evictd.infra.files import try_parse_number
+from evictd.system.files import try_parse_number
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.connections import Tls
 

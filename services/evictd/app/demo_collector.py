@@ -11,15 +11,15 @@ from typing import Any
 
 import msgspec
 
+from evictd.bus import Bus, Delivery
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
-from evictd.core.demo.samples import repeat_sample, sample_after_period, sample_after_reclaim
 from evictd.core.protocol.constants import COLLECTION_SECONDS
 from evictd.core.protocol.orders import OrderKind
-from evictd.core.validation.authorship import is_hand_published
-from evictd.infra.bus import Bus, Delivery
-from evictd.infra.concurrency import DECODE_ERRORS
-from evictd.infra.worker.node_ownership import NODES_MAX
+from evictd.framework.node_ownership import NODES_MAX
+from evictd.messages.demo_samples import repeat_sample, sample_after_period, sample_after_reclaim
+from evictd.messages.validation.authorship import is_hand_published
+from evictd.system.concurrency import DECODE_ERRORS
 from evictd_schemas import Eviction, Observation, Order, Pressure, topics
 from evictd_schemas.topics import ParsedTopic
 

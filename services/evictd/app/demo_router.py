@@ -21,11 +21,11 @@ import msgspec
 import structlog
 
 from evictd.app.demo_collector import DemoCollector, try_decode
+from evictd.bus import Delivery, RetainedSnapshot, Router
 from evictd.core.compiled_config import Rules
-from evictd.core.events.workers import MessageRejected
-from evictd.infra.bus import Delivery, RetainedSnapshot, Router
-from evictd.infra.concurrency import DECODE_ERRORS
-from evictd.infra.worker.node_ownership import NODES_MAX
+from evictd.framework.node_ownership import NODES_MAX
+from evictd.messages.events.workers import MessageRejected
+from evictd.system.concurrency import DECODE_ERRORS
 from evictd_schemas import Decision, Observation, Timestamp, topics
 from evictd_schemas.topics import ParsedTopic
 

@@ -6,8 +6,8 @@ from evictd.app.host_discovery import detect_engine, is_same_engine
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.core import structs
 from evictd.core.errors import HostError
-from evictd.infra.concurrency import in_thread
-from evictd.infra.reload_requests import Reloader
+from evictd.framework.reload_requests import Reloader
+from evictd.system.concurrency import in_thread
 from evictd_schemas import ConfigurationStatus, ReloadRequest
 
 SOCKET_KEY = "sources.runtimes.docker.socket"

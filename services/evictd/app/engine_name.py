@@ -8,8 +8,8 @@ import msgspec
 from msgspec import Struct
 
 from evictd.core.errors import PeerError
-from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.runtimes.engine_socket import ENGINE_TIMEOUT_SECONDS, SocketConnection, find_successor
+from evictd.system.concurrency import DECODE_ERRORS
 
 RESPONSE_BYTES_MAX = 1 << 20
 """Size limit for the engine's `/info` response, which is normally a few kilobytes."""

@@ -15,9 +15,9 @@ import anyio
 import msgspec
 import structlog
 
+from evictd.bus import Delivery, RetainedSnapshot
 from evictd.core.errors import HostError
-from evictd.infra.bus import Delivery, RetainedSnapshot
-from evictd.infra.concurrency import DECODE_ERRORS, in_thread
+from evictd.system.concurrency import DECODE_ERRORS, in_thread
 from evictd_schemas import Event, topics
 
 CURRENT = "events.jsonl"

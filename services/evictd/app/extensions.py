@@ -5,10 +5,10 @@ from collections.abc import Callable, Sequence, Set
 from evictd.app.demo_router import DemoRouter
 from evictd.app.event_log import EventLog
 from evictd.app.pressure_log import PressureLog
+from evictd.bus import Router
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.constants import NODE_PRESSURE
-from evictd.infra.bus import Router
-from evictd.infra.worker.supervisor import Extensions, Process, Recorder, WorkerSpec
+from evictd.framework.supervisor import Extensions, Process, Recorder, WorkerSpec
 from evictd_schemas.topics import Role
 
 

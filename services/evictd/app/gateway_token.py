@@ -16,7 +16,7 @@ import structlog
 from evictd.config.overrides import SECRET_BYTES_MAX
 from evictd.config.validation.integrations import TOKEN, TOKEN_RULE
 from evictd.core.errors import InputError
-from evictd.infra import storage
+from evictd.system import storage
 from evictd_schemas.integrations import Gateway
 
 TOKEN_FILE = "gateway-token"  # noqa: S105 - a file name

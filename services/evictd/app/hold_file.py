@@ -12,9 +12,9 @@ import msgspec
 
 from evictd.core.errors import HostError
 from evictd.core.protocol.holds import is_hold_active
-from evictd.core.validation.operator_commands import parse_hold_file
-from evictd.infra import files, storage
-from evictd.responder.builtin.hold_file import FILE_BYTES_MAX, HOLD_FILE_NAME
+from evictd.messages.validation.operator_commands import parse_hold_file
+from evictd.system import files, storage
+from evictd.workers.responder.hold_file import FILE_BYTES_MAX, HOLD_FILE_NAME
 from evictd_schemas import OperatorCommand
 from evictd_schemas.topics import Role
 

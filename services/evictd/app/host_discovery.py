@@ -15,9 +15,9 @@ from urllib.parse import urlsplit
 import structlog
 
 from evictd.core.errors import InputError
-from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes import engine_mount
 from evictd.runtimes.cgroup import mounts
+from evictd.system.kernel_values import read_boot_id
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.sources import DockerSource
 from evictd_schemas.topics import segment_problem

@@ -8,17 +8,17 @@ from dataclasses import dataclass, field
 import anyio
 
 from evictd.app.runtimes import runtimes
-from evictd.collector.background_reader import DEADLINE_SECONDS
-from evictd.collector.observation import build_observation, drop_invalid_pods
-from evictd.collector.sampler import Sample, Sampler
 from evictd.config import rules_of
 from evictd.core import structs
 from evictd.core.errors import InputError
 from evictd.core.text.redaction import redact
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME
-from evictd.infra.clock import SystemClock
-from evictd.infra.concurrency import in_thread
 from evictd.runtimes import Runtime, Workload
+from evictd.system.clock import SystemClock
+from evictd.system.concurrency import in_thread
+from evictd.workers.collector.background_reader import DEADLINE_SECONDS
+from evictd.workers.collector.observation import build_observation, drop_invalid_pods
+from evictd.workers.collector.sampler import Sample, Sampler
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration
 

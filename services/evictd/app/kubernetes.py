@@ -6,19 +6,19 @@ from contextlib import AbstractAsyncContextManager
 from evictd.app.credentials import operator_address
 from evictd.app.host_discovery import local_node_name
 from evictd.app.live_configuration import LiveConfiguration
-from evictd.collector.kubelet_collector import KubeletCollector, sample_node
-from evictd.collector.sampler import Sample
-from evictd.collector.service import SampleRequest
 from evictd.core.compiled_config import ControllerRules, Mode
 from evictd.core.effects import BusEffect
-from evictd.infra.clock import SystemClock
-from evictd.infra.concurrency import in_thread
-from evictd.infra.worker.context import WorkerContext
-from evictd.kubernetes_adapter.service import run_adapter
-from evictd.kubernetes_adapter.taint import NodeTaint
+from evictd.framework.context import WorkerContext
 from evictd.runtimes import Runtime
 from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
 from evictd.runtimes.settings import SettingsFor, build_settings_lookup
+from evictd.system.clock import SystemClock
+from evictd.system.concurrency import in_thread
+from evictd.workers.collector.kubelet_collector import KubeletCollector, sample_node
+from evictd.workers.collector.sampler import Sample
+from evictd.workers.collector.service import SampleRequest
+from evictd.workers.kubernetes_adapter.service import run_adapter
+from evictd.workers.kubernetes_adapter.taint import NodeTaint
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.sources import Sources
 

@@ -5,8 +5,8 @@ from functools import lru_cache, partial
 
 from evictd.config import rules_for, rules_of
 from evictd.core.compiled_config import Rules
-from evictd.core.demo.detection import NodeKind
-from evictd.infra.worker.node_ownership import NODES_MAX
+from evictd.framework.node_ownership import NODES_MAX
+from evictd.messages.demo_detection import NodeKind
 from evictd.runtimes.interface import ConfigurableReclaimer, Runtime, SettingsCache
 from evictd.runtimes.settings import (
     WorkloadSettings,

@@ -5,7 +5,7 @@ import os
 from pathlib import Path
 
 from evictd.core.errors import HostError
-from evictd.infra.runtime_directory import runtime_directory
+from evictd.system.runtime_directory import runtime_directory
 
 
 def liveness_files(worker: str = "*") -> list[Path]:

@@ -12,9 +12,9 @@ import structlog
 
 from evictd.app.credentials import state_directory_of
 from evictd.app.single_container import is_single_container
+from evictd.bus import Delivery, RetainedSnapshot
 from evictd.config import served_patterns
-from evictd.infra.bus import Delivery, RetainedSnapshot
-from evictd.infra.runtime_directory import runtime_directory
+from evictd.system.runtime_directory import runtime_directory
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
 

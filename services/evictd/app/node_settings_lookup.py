@@ -7,8 +7,8 @@ from evictd.app.host_discovery import local_node_name
 from evictd.client import Cache
 from evictd.config.compile import offline_rules_of, rules_of
 from evictd.core.compiled_config import Rules
-from evictd.core.demo.detection import NodeKind, node_kind
 from evictd.core.errors import InputError
+from evictd.messages.demo_detection import NodeKind, node_kind
 from evictd_schemas import Observation, topics
 from evictd_schemas.configuration import Configuration
 

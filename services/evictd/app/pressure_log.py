@@ -18,23 +18,23 @@ import msgspec
 from msgspec import Struct
 
 from evictd.app.event_log import RotatingLog, read_records, rotated_path
+from evictd.bus import Delivery, RetainedSnapshot
 from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.compiled_config import Mode
-from evictd.core.events.cleanups import CleanupEvent, ReclaimFinished
-from evictd.core.events.definition import EventData, ReportRole, SignalEvent, find_definition
-from evictd.core.events.envelope import read_data
-from evictd.core.events.evictions import EvictionRequested, EvictionResult
-from evictd.core.events.kernel import SystemOOM
-from evictd.core.events.pressure import ThresholdEvent, WouldEvict
-from evictd.core.events.warnings import DiskFilling
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.protocol.offender import Offender
 from evictd.core.signals.names import ConditionType, condition_of
 from evictd.core.time import in_utc
 from evictd.core.workloads.names import qualified_name
-from evictd.infra.bus import Delivery, RetainedSnapshot
-from evictd.infra.concurrency import DECODE_ERRORS
+from evictd.messages.events.cleanups import CleanupEvent, ReclaimFinished
+from evictd.messages.events.definition import EventData, ReportRole, SignalEvent, find_definition
+from evictd.messages.events.envelope import read_data
+from evictd.messages.events.evictions import EvictionRequested, EvictionResult
+from evictd.messages.events.kernel import SystemOOM
+from evictd.messages.events.pressure import ThresholdEvent, WouldEvict
+from evictd.messages.events.warnings import DiskFilling
+from evictd.system.concurrency import DECODE_ERRORS
 from evictd_schemas import Decision, Event, Pressure, topics
 from evictd_schemas.common import Timestamp
 

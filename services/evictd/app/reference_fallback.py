@@ -15,12 +15,12 @@ from typing import TypedDict, Unpack
 
 from evictd.app.config_files import ConfigText
 from evictd.app.credentials import NO_LOGIN, bridge_settings
+from evictd.bus.tls import create_context, is_pem, read_pem
 from evictd.config import Loaded, is_owned, load
 from evictd.config.overrides import BROKER_KEYS, list_value_files
 from evictd.config.referenced_files import ReferencedFiles
 from evictd.core import structs
 from evictd.core.errors import EvictdError, HostError, InputError
-from evictd.infra.bus.tls import create_context, is_pem, read_pem
 from evictd_schemas.connections import Bridge, Tls
 from evictd_schemas.integrations import Gateway
 

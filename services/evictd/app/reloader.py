@@ -18,7 +18,7 @@ from evictd.config.reloading import apply_reloadable, describe_changes, list_pen
 from evictd.core import structs
 from evictd.core.errors import EvictdError, InputError
 from evictd.core.text.redaction import redact
-from evictd.infra.concurrency import in_thread
+from evictd.system.concurrency import in_thread
 from evictd_schemas import ConfigurationStatus, ReloadRequest
 
 CHANGES_MAX = 100

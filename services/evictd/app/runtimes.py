@@ -12,7 +12,7 @@ from evictd.config import is_owned
 from evictd.config.compile import is_loopback
 from evictd.core.workloads.host_processes import BROKERS
 from evictd.runtimes import Runtime
-from evictd.runtimes.builds.runtime import BuildRuntime
+from evictd.runtimes.build_runtime import BuildRuntime
 from evictd.runtimes.cgroup.runtime import CgroupPaths, CgroupRuntime
 from evictd.runtimes.settings import SettingsFor, build_settings_lookup, compile_reclaim_settings
 from evictd_schemas.configuration import Configuration

@@ -11,8 +11,8 @@ import structlog
 
 from evictd.app.config_files import locate_state_directory
 from evictd.core.errors import EvictdError
-from evictd.infra import storage
-from evictd.infra.concurrency import DECODE_ERRORS
+from evictd.system import storage
+from evictd.system.concurrency import DECODE_ERRORS
 
 SUFFIX = ".last-valid-references.json"
 

@@ -12,13 +12,13 @@ from pathlib import Path
 
 from evictd.app.credentials import bridge_settings
 from evictd.app.gateway_token import load_token
+from evictd.bus.tls import create_context
 from evictd.config import ConfigProblem, Loaded
 from evictd.config.errors import KeyPath, Note, nearest_location
 from evictd.config.listen_address import parse_listen_address
 from evictd.config.validation.settings import DEFAULTS_LOCATION
 from evictd.core.errors import InputError
-from evictd.infra import apprise_installation
-from evictd.infra.bus.tls import create_context
+from evictd.system import apprise_installation
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.connections import Tls
 

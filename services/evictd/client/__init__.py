@@ -9,10 +9,10 @@
 See docs/reference/python-api.md.
 """
 
+from evictd.bus import Bus, Delivery, RetainedSnapshot
+from evictd.bus.address import Address, parse_address
 from evictd.client.cache import Cache, CacheEntry, Change, Unreadable, connect
 from evictd.core.errors import EvictdError, InputError, PeerError
-from evictd.infra.bus import Bus, Delivery, RetainedSnapshot
-from evictd.infra.bus.address import Address, parse_address
 
 __all__ = [
     "Address",

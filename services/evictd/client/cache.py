@@ -15,15 +15,15 @@ from typing import Any
 
 import msgspec
 
+from evictd.bus import Bus, Delivery, RetainedSnapshot, Router
+from evictd.bus.address import Address, parse_address
+from evictd.bus.mqtt import MqttLink
+from evictd.bus.retained_loss_detection import Revision, read_revision
 from evictd.core.network import bridge_topics
-from evictd.core.observations import merge_observation
 from evictd.core.protocol.constants import PresenceStatus
-from evictd.core.validation.decoding import Decoded, decode
-from evictd.core.validation.topic_advice import explain_output_topic
-from evictd.infra.bus import Bus, Delivery, RetainedSnapshot, Router
-from evictd.infra.bus.address import Address, parse_address
-from evictd.infra.bus.mqtt import MqttLink
-from evictd.infra.bus.retained_loss_detection import Revision, read_revision
+from evictd.messages.observations import merge_observation
+from evictd.messages.validation.decoding import Decoded, decode
+from evictd.messages.validation.topic_advice import explain_output_topic
 from evictd_schemas import Eviction, Observation, Registration, WorkerStatus, topics
 from evictd_schemas.topics import ParsedTopic, Topic
 

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from pathlib import Path
 
+from evictd.bus.tls import is_pem
 from evictd.config.errors import KeyPath, Note
 from evictd.core.structs import asdict, replace
-from evictd.infra.bus.tls import is_pem
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.connections import Bridge, Tls
 

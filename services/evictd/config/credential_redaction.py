@@ -2,9 +2,9 @@
 
 from collections.abc import Callable, Sequence
 
+from evictd.bus.tls import is_pem
 from evictd.core.structs import asdict, replace
 from evictd.core.text.redaction import REDACTED, redact_arguments, redact_url
-from evictd.infra.bus.tls import is_pem
 from evictd_schemas.configuration import Configuration, ConfiguredResponder, Workload
 from evictd_schemas.connections import Bridge, Tls
 from evictd_schemas.integrations import HomeAssistant

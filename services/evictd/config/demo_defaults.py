@@ -16,7 +16,7 @@ import msgspec
 
 from evictd.config.profiles import configured_thresholds, merge_settings, resolve_thresholds
 from evictd.core import structs
-from evictd.core.demo.detection import DEMO_PATTERN, TRY_IT_NODE
+from evictd.messages.demo_detection import DEMO_PATTERN, TRY_IT_NODE
 from evictd_schemas.configuration import NodeOverride, NodeSettings, Signals
 
 EVICT_ALL = NodeSettings(mode="act", candidates="all")

@@ -10,7 +10,7 @@ from evictd.config.compile import is_loopback, settings_of
 from evictd.config.demo_defaults import SHIPPED_DEMO_ENTRY
 from evictd.config.profiles import DEFAULT_SERVED_PATTERNS
 from evictd.core import structs
-from evictd.core.demo.detection import DEMO_PATTERN, NodeKind
+from evictd.messages.demo_detection import DEMO_PATTERN, NodeKind
 from evictd_schemas.configuration import Configuration
 
 STACK_BROKER = "EVICTD_STACK_BROKER"

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from evictd.config.errors import Note
 from evictd.config.profiles import merge_settings
 from evictd.core import structs
-from evictd.core.validation.fields import is_key_name, is_prefixed_key
+from evictd.messages.validation.fields import is_key_name, is_prefixed_key
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings, Signals
 from evictd_schemas.sources import RuntimeSources
 

@@ -4,7 +4,7 @@ import re
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import NamedTuple
 
-from evictd.infra.bus.address import PORT_MAX
+from evictd.bus.address import PORT_MAX
 
 ADDRESS = re.compile(r"(?:\[(?P<ipv6>[0-9A-Fa-f:]+)\]|(?P<host>[^:]*)):(?P<port>[0-9]{1,5})")
 ALIASES = {"localhost": "127.0.0.1", "": "0.0.0.0"}  # noqa: S104 - `:PORT` means every interface

@@ -18,13 +18,13 @@ from evictd.config.named_thresholds import compile_named_thresholds
 from evictd.config.validation.quantities import describe_fault
 from evictd.core import structs
 from evictd.core.compiled_config import HOST, KUBELET, Profile
-from evictd.core.demo.detection import DEMO_PATTERN
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.protocol.orders import HOST_RECLAIM_STEPS
 from evictd.core.signals import quantities
 from evictd.core.signals.filesystems import CONTAINERFS_SIGNALS, IMAGEFS_SIGNALS
 from evictd.core.signals.threshold_settings import Fault, parse_minimum_reclaim, parse_thresholds
 from evictd.core.signals.thresholds import Threshold
+from evictd.messages.demo_detection import DEMO_PATTERN
 from evictd_schemas.configuration import NodeSettings, Signals
 
 UNCAPPED_GRACE_PERIOD = -1

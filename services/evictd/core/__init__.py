@@ -9,12 +9,9 @@ runs, replay, simulation and conformance tests can therefore run the same code.
 - `usage`: usage over time
 - `disk`: disk items, and what a reclaim keeps
 - `protocol`: the constants of the eviction protocol, and the rules for orders and holds
-- `events`: the definition of every event
-- `validation`: message decoding and validation
 - `text`: shared sentences and formats
-- `demo`: demo nodes
 - `network`: addresses, certificates and bridges
 
-A step reads `compiled_config`, `observations` and `time`, and returns `effects`. `admission` is the
+A step reads `compiled_config` and `time`, and returns `effects`. `admission` is the
 kubelet's rule for new pods. The remaining modules are small utilities.
 """

@@ -7,24 +7,21 @@ The submodules are internal:
 
 - `api`: `Responder` and `Work`
 - `handler_state_machine`, `handler_runner`, `broker_connection`: running a responder
-- `command_hook`, `container_exec`, `pod_exec`, `remote_hooks`: the configurable responders
-- `from_config`, `in_process_supervisor`: running configured responders in the worker
-- `builtin`: the default responder, which stops workloads through a runtime
 
 A responder registers on the bus and watches the Evictions. When the controller makes it *Active*,
 its *handler* runs, and its *reports* carry heartbeats, progress and finally completion. The next
-responder then takes over. Read `api` first and `handler_state_machine` next, or begin with the
-overview in `builtin` for the worker that stops workloads.
+responder then takes over. Read `api` first and `handler_state_machine` next. The worker that stops
+workloads is in `evictd.workers.responder`.
 
 Importing this package loads no runtime, worker or MQTT client.
 """
 
+from evictd.bus.workload_topics import TopicSubscription
 from evictd.core.errors import EvictdError, InputError
-from evictd.infra.bus.workload_topics import TopicSubscription
 from evictd.responder.api import Expected, Respond, Responder, Work
 from evictd.responder.handler_state_machine import CancelReason
-lazy from evictd.infra.bus.address import Address
-lazy from evictd.infra.bus.presence import Replaced
+lazy from evictd.bus.address import Address
+lazy from evictd.bus.presence import Replaced
 lazy from evictd.responder.broker_connection import run, serve
 
 __all__ = [

@@ -16,11 +16,11 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
+from evictd.bus.workload_topics import ExternalTopics, TopicSubscription, filter_problem
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import HEARTBEAT_SECONDS
-from evictd.eviction_requests.validation import registration_problems
-from evictd.infra.bus.workload_topics import ExternalTopics, TopicSubscription, filter_problem
 from evictd.responder.handler_state_machine import CancelReason
+from evictd.rules.eviction_requests.validation import registration_problems
 from evictd_schemas import Eviction, LabelSelector, PodReference, Reason, Registration
 
 TIMEOUT_SECONDS = 600.0

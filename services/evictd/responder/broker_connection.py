@@ -20,22 +20,22 @@ import anyio
 import msgspec
 import structlog
 
+from evictd.bus import Delivery, RetainedSnapshot, Router
+from evictd.bus.address import Address, parse_address
+from evictd.bus.mqtt import MqttLink
+from evictd.bus.presence import Presence, ProcessIdentity
+from evictd.bus.revision_counter import Epoch, first_epoch
 from evictd.client import Cache, connect
 from evictd.client.cache import ALL_NODES
 from evictd.core import structs
 from evictd.core.errors import EvictdError, PeerError
 from evictd.core.protocol.constants import ONLINE_STATUSES
-from evictd.eviction_requests.responders import DEFAULT_DEADLINE_SECONDS, active_responder
-from evictd.infra import logs
-from evictd.infra.bus import Delivery, RetainedSnapshot, Router
-from evictd.infra.bus.address import Address, parse_address
-from evictd.infra.bus.mqtt import MqttLink
-from evictd.infra.bus.presence import Presence, ProcessIdentity
-from evictd.infra.clock import SystemClock
-from evictd.infra.concurrency import DECODE_ERRORS, leaf_exceptions
-from evictd.infra.revision_counter import Epoch, first_epoch
 from evictd.responder.api import Responder
 from evictd.responder.handler_runner import ResponderRunner
+from evictd.rules.eviction_requests.responders import DEFAULT_DEADLINE_SECONDS, active_responder
+from evictd.system import logs
+from evictd.system.clock import SystemClock
+from evictd.system.concurrency import DECODE_ERRORS, leaf_exceptions
 from evictd_schemas import Registration, WorkerStatus, topics
 from evictd_schemas.topics import Role
 

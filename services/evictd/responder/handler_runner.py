@@ -15,17 +15,16 @@ import anyio
 import structlog
 from anyio.abc import TaskGroup, TaskStatus
 
+from evictd.bus import Bus, Delivery, RetainedSnapshot
+from evictd.bus.revision_counter import Epoch
+from evictd.bus.workload_topics import ExternalTopics
 from evictd.core.effects import Assigned, Tick
 from evictd.core.protocol.constants import EXPECTED_MAX
 from evictd.core.text.redaction import redact
 from evictd.core.workloads.names import qualified_name
-from evictd.infra.bus import Bus, Delivery, RetainedSnapshot
-from evictd.infra.bus.workload_topics import ExternalTopics
-from evictd.infra.clock import Clock
-from evictd.infra.revision_counter import Epoch
-from evictd.infra.worker.decoder import DecodedMessage, MessageDecoder
-from evictd.infra.worker.inbox import Inbox
-from evictd.infra.worker.publisher import Publisher
+from evictd.framework.decoder import DecodedMessage, MessageDecoder
+from evictd.framework.inbox import Inbox
+from evictd.framework.publisher import Publisher
 from evictd.responder.api import Expected, Responder, Work
 from evictd.responder.handler_state_machine import (
     ActivationEffect,
@@ -44,6 +43,7 @@ from evictd.responder.handler_state_machine import (
     advance,
     is_active,
 )
+from evictd.system.clock import Clock
 from evictd_schemas import Eviction, Report, topics
 from evictd_schemas.topics import Role
 

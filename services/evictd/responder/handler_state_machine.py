@@ -28,9 +28,9 @@ from evictd.core.effects import (
 )
 from evictd.core.protocol.constants import MESSAGE_LENGTH_MAX, ConditionReason, ResponderState
 from evictd.core.time import Now, truncate_to_second
-from evictd.eviction_requests.conditions import failure_reason, is_eviction_finished
-from evictd.eviction_requests.metadata import report_topic
-from evictd.eviction_requests.responders import responder_status
+from evictd.rules.eviction_requests.conditions import failure_reason, is_eviction_finished
+from evictd.rules.eviction_requests.metadata import report_topic
+from evictd.rules.eviction_requests.responders import responder_status
 from evictd_schemas import Eviction, Report, ResponderStatus
 
 FORGET_SECONDS = 60.0

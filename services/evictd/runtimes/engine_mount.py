@@ -7,8 +7,8 @@ its own, and looks like a host without an engine.
 import os
 from pathlib import Path
 
-from evictd.infra.mounts import parse_mounts
 from evictd.runtimes.cgroup.mounts import try_read_text
+from evictd.system.mounts import parse_mounts
 from evictd_schemas.sources import DockerSource
 
 MOUNT_TABLE = Path("/proc/self/mountinfo")

@@ -16,9 +16,9 @@ from contextlib import closing
 from pathlib import Path
 
 from evictd.core.errors import PeerError
-from evictd.infra.mounts import Mount, find_mount_point, parse_mounts
 from evictd.runtimes.cgroup.mounts import try_read_text
 from evictd.runtimes.own_container import read_own_container_id
+from evictd.system.mounts import Mount, find_mount_point, parse_mounts
 
 ENGINE_TIMEOUT_SECONDS = 3.0
 OWN_PROCESS = Path("/proc/self")

@@ -17,8 +17,8 @@ from evictd.core.effects import StartOutcome, StopOutcome, StopResult
 from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.workloads.outages import ExitStatus
 from evictd.core.workloads.restore_waits import Surroundings, SurroundingsQuery
-from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.runtimes.settings import ReclaimOptions
+from evictd.system.scheduling import URGENCY, Urgency
 from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome, Stopped
 
 KILLED_EXIT_CODE = 137

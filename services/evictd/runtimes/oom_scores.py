@@ -13,7 +13,7 @@ from msgspec import Struct
 from evictd.core.workloads.host_processes import explain_exemption, is_host_process, matches_name
 from evictd.core.workloads.kinds import BUILD_RUNTIME
 from evictd.core.workloads.pods import pod_reference
-from evictd.runtimes.builds.steps import list_members, parse_runtime_id, visit_members
+from evictd.runtimes.build_steps import list_members, parse_runtime_id, visit_members
 from evictd.runtimes.process_runtime import open_target
 from evictd.runtimes.processes import (
     CONTAINER_ID,

@@ -4,9 +4,9 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from evictd.infra.mounts import parse_mountinfo
-from evictd.infra.procfs import parse_cgroups
 from evictd.runtimes.cgroup.mounts import try_read_text
+from evictd.system.mounts import parse_mountinfo
+from evictd.system.procfs import parse_cgroups
 
 FULL_ID = re.compile(r"[0-9a-f]{64}")
 OWN_MOUNTS = ("/etc/hostname", "/etc/hosts", "/etc/resolv.conf")

@@ -14,8 +14,6 @@ from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResu
 from evictd.core.errors import HostError
 from evictd.core.workloads.host_processes import PROCESS_NAMESPACE, PROCESS_RUNTIME, process_pod
 from evictd.core.workloads.processes import EXIT_SECONDS
-from evictd.infra.concurrency import RunBlocking, in_thread
-from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes.interface import KILL_SECONDS, Change, Listing, StopOperation
 from evictd.runtimes.processes import (
     OWN_PROC,
@@ -24,6 +22,8 @@ from evictd.runtimes.processes import (
     is_in_container,
     open_process,
 )
+from evictd.system.concurrency import RunBlocking, in_thread
+from evictd.system.kernel_values import read_boot_id
 from evictd_schemas import Pod, PodReference
 
 POLL_SECONDS = 0.02

@@ -10,9 +10,9 @@ from pathlib import Path
 
 from evictd.core.errors import HostError
 from evictd.core.text.formatting import sanitize_text
-from evictd.infra.procfs import ProcessStat, ProcessStatus, parse_cgroups, parse_process_stat
 from evictd.runtimes.interface import instance_uid
 from evictd.runtimes.pidfds import signal_pidfd
+from evictd.system.procfs import ProcessStat, ProcessStatus, parse_cgroups, parse_process_stat
 from evictd_schemas import TrackedProcess
 
 OWN_PROC = Path("/proc")

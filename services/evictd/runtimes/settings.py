@@ -23,7 +23,6 @@ from evictd.config.workload_entries import (
 from evictd.core import structs
 from evictd.core.disk.keep_entries import keeps_container
 from evictd.core.protocol.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
-from evictd.core.validation.declared_responders import declared_responder_problems
 from evictd.core.workloads.identity import (
     find_shortened_name,
     is_deployment_name,
@@ -38,7 +37,8 @@ from evictd.core.workloads.policy import (
     parse_priority,
     qualify_names,
 )
-from evictd.eviction_requests.responders import REGISTERED_PRIORITY
+from evictd.messages.validation.declared_responders import declared_responder_problems
+from evictd.rules.eviction_requests.responders import REGISTERED_PRIORITY
 from evictd_schemas import DeclaredResponder, Pod, Resources
 from evictd_schemas.configuration import Configuration, Requests, Workload
 from evictd_schemas.reclaim import UnusedImages as UnusedImagesSection

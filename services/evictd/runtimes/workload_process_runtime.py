@@ -24,11 +24,11 @@ from evictd.core.workloads.processes import (
     pair_with_workloads,
     unwrap_program,
 )
-from evictd.infra.concurrency import RunBlocking, in_thread
-from evictd.infra.kernel_values import read_boot_id
 from evictd.runtimes.oom_scores import is_cgroup_of
 from evictd.runtimes.process_runtime import SingleProcessRuntime
 from evictd.runtimes.processes import OWN_PROC, PROCESS_ERRORS, ProcessHandle, open_process
+from evictd.system.concurrency import RunBlocking, in_thread
+from evictd.system.kernel_values import read_boot_id
 from evictd_schemas import Observation, Pod, PodReference
 from evictd_schemas.processes import WorkloadProcess
 

@@ -6,10 +6,10 @@
 Production code never imports this package. See docs/reference/python-api.md.
 """
 
+from evictd.bus import Router
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
-from evictd.infra.bus import Router
-from evictd.infra.clock import LoopClock
 from evictd.runtimes import Change, ChangeKind, Listing, Workload
+from evictd.system.clock import LoopClock
 from evictd.testing.fake_runtime import FakeRuntime
 from evictd.testing.harness import ResponderHarness, responder_harness
 

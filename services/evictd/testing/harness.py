@@ -18,20 +18,20 @@ import anyio
 import msgspec
 from anyio.abc import TaskGroup
 
-from evictd.controller.service import Controller
+from evictd.bus import Delivery, RetainedSnapshot, Router
+from evictd.bus.revision_counter import Epoch
 from evictd.core import structs
 from evictd.core.backoff import BackOff
 from evictd.core.compiled_config import Mode, Rules
-from evictd.infra.bus import Delivery, RetainedSnapshot, Router
-from evictd.infra.clock import LoopClock
-from evictd.infra.concurrency import inline
-from evictd.infra.journal.interface import MemoryJournal
-from evictd.infra.revision_counter import Epoch
-from evictd.infra.worker.context import WorkerContext
-from evictd.infra.worker.inbox import Inbox
+from evictd.framework.context import WorkerContext
+from evictd.framework.inbox import Inbox
+from evictd.framework.journal.interface import MemoryJournal
 from evictd.responder.api import Responder
 from evictd.responder.broker_connection import ResponderIdentity, ResponderPresence
 from evictd.responder.handler_runner import ResponderRunner
+from evictd.system.clock import LoopClock
+from evictd.system.concurrency import inline
+from evictd.workers.controller.service import Controller
 from evictd_schemas import (
     DeclaredResponder,
     Eviction,

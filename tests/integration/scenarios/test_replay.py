@@ -10,7 +10,7 @@ import pytest
 from tests.integration.deployment import ROLES, TIMEOUT_SECONDS, Deployment, until
 from tests.integration.scenarios.conftest import DEMO, TRANSITION_SECONDS, ObservationFactory, pod
 
-from evictd.simulation.recording import read_recording
+from evictd.interfaces.simulation.recording import read_recording
 
 ROOT = f"evictd/v1/{DEMO}"
 WEB = pod("web", usage_mib=512, request_mib=256)

@@ -26,7 +26,7 @@ from tests.lab.browser import (
     sign_in,
 )
 from tests.lab.dashboard import EXAMPLES, evictd, observe, run_evictd, visit
-from tests.unit.views.bus import EVICTED
+from tests.unit.interfaces.views.bus import EVICTED
 
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from lab.worker_processes import TIMEOUT_SECONDS, WorkerProcesses, until

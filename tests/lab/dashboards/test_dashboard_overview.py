@@ -23,11 +23,11 @@ from tests.lab.browser import (
     panel,
 )
 from tests.lab.dashboard import EXAMPLES, Json, add_problem, ago, evictd, visit
-from tests.unit.views.bus import EVICTED, FORECAST
+from tests.unit.interfaces.views.bus import EVICTED, FORECAST
 
-from evictd.views.predictions.next_eviction import find_next_eviction
-from evictd.views.resources.usage_trend import find_usage_trend
-from evictd.views.status import NodeStatus
+from evictd.interfaces.views.predictions.next_eviction import find_next_eviction
+from evictd.interfaces.views.resources.usage_trend import find_usage_trend
+from evictd.interfaces.views.status import NodeStatus
 from lab.worker_processes import WorkerProcesses
 
 __all__ = ["browser", "evictd", "expected_errors", "forbid_blocking_calls", "page"]

@@ -38,7 +38,7 @@ from tests.lab.compose_checkout import (
 from tests.lab.conftest import until
 from tests.lab.hung_engine import engine_process, suspended
 
-from evictd.infra.kernel_values import read_kernel_integer
+from evictd.system.kernel_values import read_kernel_integer
 from lab.compose_stack import FULL, TOPICS, WITH_PROXY, ComposeStack
 from lab.node import request
 from lab.paths import ROOT

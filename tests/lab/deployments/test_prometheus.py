@@ -12,8 +12,8 @@ import pytest
 from tests.integration.gateway_api import TOKEN, fetch
 from tests.integration.monitored_node import run_monitored_node
 
-from evictd.gateway.metrics.counters import COUNTERS
-from evictd.gateway.metrics.gauges import GAUGES
+from evictd.interfaces.gateway.metrics.counters import COUNTERS
+from evictd.interfaces.gateway.metrics.gauges import GAUGES
 from lab.ports import free_port
 from lab.worker_processes import until
 

@@ -14,7 +14,7 @@ from tests.lab.compose_checkout import IDLE
 from tests.lab.single_container import SingleContainer, run_single_container
 from tests.rigs.images.host import Host, connect
 
-from evictd.infra.capabilities import CAP_SYS_PTRACE, read_capabilities
+from evictd.system.capabilities import CAP_SYS_PTRACE, read_capabilities
 from lab.compose_stack import ComposeStack, build_stack
 from lab.docker_engine import ENGINE_SCRIPT, PREPARATION_SECONDS, make_engine
 from lab.paths import ROOT

@@ -12,12 +12,12 @@ import anyio
 import pytest
 from tests.waiting import until
 
-from evictd.infra.concurrency import in_thread
 from evictd.runtimes.docker import Engine
 from evictd.runtimes.docker.reclaim import image_usage, image_usage_file
 from evictd.runtimes.docker.reclaim.image_usage import ImageUsageTracker
 from evictd.runtimes.docker.reclaim.image_usage_file import ImageUsageStore
 from evictd.runtimes.docker.reclaim.image_uses import ImageUses
+from evictd.system.concurrency import in_thread
 
 DAY_SECONDS = 86_400.0
 

@@ -9,10 +9,10 @@ from msgspec import structs
 from tests.unit.responder.factories import make_work
 
 from evictd.core.errors import EvictdError, HostError
-from evictd.infra.concurrency import in_thread
-from evictd.responder.command_hook import LINE_BYTES_MAX
-from evictd.responder.from_config import build_responders
 from evictd.runtimes import instance_uid
+from evictd.system.concurrency import in_thread
+from evictd.workers.responder.hooks.command_hook import LINE_BYTES_MAX
+from evictd.workers.responder.hooks.from_config import build_responders
 from evictd_schemas import EvictionSpec, PodTarget, Target
 from evictd_schemas.configuration import ConfiguredResponder
 from lab.docker_engine import DockerEngine

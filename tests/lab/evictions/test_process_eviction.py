@@ -9,7 +9,7 @@ import pytest
 from tests.lab.servers.cases import CASES, GUNICORN
 from tests.lab.servers.host import THRESHOLD_MIB, Server, ServerHost, run_servers
 
-from evictd.doctor.checks.process_coverage import Gap
+from evictd.interfaces.doctor.checks.process_coverage import Gap
 from lab.servers import CRASH_RECOVERY
 
 pytestmark = pytest.mark.timeout(180, func_only=True)

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 from tests.lab.fleet import Fleet, create_network, run_center
 
-from evictd.fleet.logins import Login, LoginRole
+from evictd.interfaces.fleet.logins import Login, LoginRole
 from lab.paths import ROOT
 from lab.worker_processes import until
 

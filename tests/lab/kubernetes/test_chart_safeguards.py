@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from tests.lab.helm_release import Release, wait
 
-from evictd.infra.openssl import run_openssl
+from evictd.system.openssl import run_openssl
 from lab.kubernetes.control_plane import CHART, ControlPlane
 from lab.kubernetes.mock_kubelet import MockKubelet, run_mock_kubelet
 from lab.ports import free_port

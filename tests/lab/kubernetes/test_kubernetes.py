@@ -12,15 +12,15 @@ from typing import Any
 import pytest
 from tests import waiting
 
-from evictd.collector.kubelet_collector import sample_node
 from evictd.config.loader import load_text
 from evictd.core.effects import PodEvictionOutcome, StopResult
 from evictd.core.errors import PeerError
-from evictd.doctor.checks.kubernetes import NATIVE_API, check_kubernetes
-from evictd.doctor.probes.kubernetes import probe_kubernetes
-from evictd.infra.clock import SystemClock
+from evictd.interfaces.doctor.checks.kubernetes import NATIVE_API, check_kubernetes
+from evictd.interfaces.doctor.probes.kubernetes import probe_kubernetes
 from evictd.runtimes.kubernetes import client, nodes
 from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
+from evictd.system.clock import SystemClock
+from evictd.workers.collector.kubelet_collector import sample_node
 from evictd_schemas import PodReference
 from evictd_schemas.sources import KubernetesSource
 from lab.kubernetes.control_plane import PERMISSIONS, ControlPlane, Namespace

@@ -11,9 +11,9 @@ from tests import waiting
 from tests.unit.responder.factories import make_work
 
 from evictd.core.errors import HostError, PeerError
-from evictd.responder.command_hook import LINE_BYTES_MAX
-from evictd.responder.from_config import build_responders
-from evictd.responder.pod_exec import PodCommand
+from evictd.workers.responder.hooks.command_hook import LINE_BYTES_MAX
+from evictd.workers.responder.hooks.from_config import build_responders
+from evictd.workers.responder.hooks.pod_exec import PodCommand
 from evictd_schemas import (
     Eviction,
     EvictionSpec,

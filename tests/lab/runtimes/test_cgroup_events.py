@@ -17,11 +17,11 @@ from tests.unit.runtimes.changes import watching
 from tests.unit.runtimes.runtime_contract import listed, running
 from tests.waiting import until
 
-from evictd.infra.concurrency import in_thread
-from evictd.responder.builtin.runtime_executor import RuntimeExecutor
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.cgroup import runtime as cgroup_runtime
 from evictd.runtimes.cgroup.cache import CgroupCache
+from evictd.system.concurrency import in_thread
+from evictd.workers.responder.runtime_executor import RuntimeExecutor
 from lab.node import RESPONDER, Node, request
 
 

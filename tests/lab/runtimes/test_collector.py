@@ -14,16 +14,16 @@ import msgspec
 import pytest
 from tests.lab.cgroup_sampling import cgroup_sources, eventually
 
-from evictd.collector.schedule import KernelPsiTrigger, register_trigger
-from evictd.collector.service import Collector
-from evictd.infra.bus import Delivery, RetainedSnapshot, Router
-from evictd.infra.clock import SystemClock
-from evictd.infra.concurrency import in_thread
-from evictd.infra.journal.interface import MemoryJournal
-from evictd.infra.revision_counter import Epoch
-from evictd.infra.worker.context import WorkerContext
-from evictd.infra.worker.inbox import Inbox
+from evictd.bus import Delivery, RetainedSnapshot, Router
+from evictd.bus.revision_counter import Epoch
+from evictd.framework.context import WorkerContext
+from evictd.framework.inbox import Inbox
+from evictd.framework.journal.interface import MemoryJournal
 from evictd.runtimes.cgroup.runtime import CgroupRuntime
+from evictd.system.clock import SystemClock
+from evictd.system.concurrency import in_thread
+from evictd.workers.collector.schedule import KernelPsiTrigger, register_trigger
+from evictd.workers.collector.service import Collector
 from evictd_schemas import Event, Observation, Pod, topics
 from evictd_schemas.sources import Sources
 
@@ -58,7 +58,7 @@ children[0].wait()
 FILE_SYSTEMS = """
 import json, os, subprocess, sys
 from pathlib import Path
-from evictd.collector.sources import disk
+from evictd.workers.collector.sources import disk
 folder, proc = Path(sys.argv[1]), Path("/proc")
 nodefs, imagefs, bound = folder / "nodefs", folder / "imagefs", folder / "bound"
 for place in (nodefs, imagefs, bound):

@@ -20,11 +20,11 @@ from tests.unit.runtimes.runtime_contract import listed, running
 from tests.waiting import until
 
 from evictd.core.effects import StopOutcome, StopResult
-from evictd.infra.concurrency import in_thread
-from evictd.infra.scheduling import URGENCY, Urgency
-from evictd.responder.builtin.runtime_executor import RuntimeExecutor
 from evictd.runtimes.docker import client, direct_stop
 from evictd.runtimes.docker.direct_stop import STOPPED_DIRECTLY
+from evictd.system.concurrency import in_thread
+from evictd.system.scheduling import URGENCY, Urgency
+from evictd.workers.responder.runtime_executor import RuntimeExecutor
 
 HOG = "python3 -c 'b\"x\" * (200 << 20)'"
 IDLE = "while :; do sleep 0.1; done"

@@ -8,8 +8,8 @@ import anyio
 import msgspec
 import pytest
 from tests.lab.docker_bench import DockerBench, allow_slow_engine
-from tests.unit.responder.builtin.fake_node import NODE, FakeNode, eviction
 from tests.unit.runtimes.runtime_contract import RuntimeContract, listed, running
+from tests.unit.workers.responder.fake_node import NODE, FakeNode, eviction
 
 from evictd.core.effects import StartResult, StopResult
 from evictd.runtimes.docker import DockerRuntime, Engine

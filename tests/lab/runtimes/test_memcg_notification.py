@@ -11,18 +11,18 @@ import pytest
 from tests.lab.cgroup_sampling import cgroup_sources, eventually
 from tests.lab.workloads import MIB, MemoryLoad, workloads
 
-from evictd.collector import memory_watcher, schedule
-from evictd.collector.sources import memory
-from evictd.infra.clock import SystemClock
-from evictd.infra.concurrency import cancel_and_wait, in_thread
+from evictd.system.clock import SystemClock
+from evictd.system.concurrency import cancel_and_wait, in_thread
+from evictd.workers.collector import memory_watcher, schedule
+from evictd.workers.collector.sources import memory
 from evictd_schemas import Pressure, SignalReading, ThresholdStatus
 
 CAPACITY = 1024 * MIB
 THRESHOLD = CAPACITY - 64 * MIB
 ARM_ON_READ_ONLY_MOUNT = """
 import asyncio, pathlib, subprocess, sys
-from evictd.collector.memcg_notifier import MemcgNotifier
-from evictd.infra.concurrency import in_thread
+from evictd.workers.collector.memcg_notifier import MemcgNotifier
+from evictd.system.concurrency import in_thread
 subprocess.run(["mount", "--bind", "-o", "ro", *sys.argv[1:]], check=True)
 notifier = MemcgNotifier(in_thread, lambda: None)
 asyncio.run(notifier.arm(pathlib.Path(sys.argv[2]), lambda: 1 << 20))

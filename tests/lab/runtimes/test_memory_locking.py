@@ -7,7 +7,7 @@ import pytest
 
 PROGRAM = """
 import contextlib, mmap
-from evictd.infra.tuning.process_protection import lock_memory
+from evictd.system.tuning.process_protection import lock_memory
 with contextlib.suppress(OSError):
     lock_memory()
 used, unused = b"x" * (32 << 20), mmap.mmap(-1, 256 << 20)

@@ -19,11 +19,11 @@ from tests.unit.runtimes.runtime_contract import listed
 from tests.waiting import until
 
 from evictd.core.effects import StartResult
-from evictd.infra.concurrency import in_thread
-from evictd.infra.scheduling import URGENCY, Urgency
-from evictd.responder.builtin.runtime_executor import RuntimeExecutor
 from evictd.runtimes.docker import DockerRuntime, Engine, direct_stop
 from evictd.runtimes.interface import Workload
+from evictd.system.concurrency import in_thread
+from evictd.system.scheduling import URGENCY, Urgency
+from evictd.workers.responder.runtime_executor import RuntimeExecutor
 from lab.timeouts import TIMEOUT_FACTOR
 
 pytestmark = pytest.mark.timeout(180 * TIMEOUT_FACTOR, func_only=True)

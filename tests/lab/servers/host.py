@@ -17,8 +17,8 @@ import yaml
 from tests.lab.projects import act_mode_settings
 from tests.lab.servers.cases import BROKER, BYSTANDER, IMAGE, POSTGRES_IMAGE, REDIS_IMAGE, Case
 
-from evictd.doctor.checks.process_coverage import Coverage
-from evictd.doctor.probes.config import probe_config, resolve_config
+from evictd.interfaces.doctor.checks.process_coverage import Coverage
+from evictd.interfaces.doctor.probes.config import probe_config, resolve_config
 from lab.cgroups import IS_CGROUP_V1, MEMORY_CGROUPS
 from lab.docker_engine import (
     ENGINE_SCRIPT,

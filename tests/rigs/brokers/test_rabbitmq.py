@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from tests.integration.doctor_runs import parse_findings, run_cli
 
-from evictd.doctor.probes.broker_features import Feature
+from evictd.interfaces.doctor.probes.broker_features import Feature
 from lab.ports import free_port
 from lab.worker_processes import until
 

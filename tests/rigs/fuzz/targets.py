@@ -11,20 +11,20 @@ from typing import Any
 
 import msgspec
 
+from evictd.bus import Delivery
+from evictd.bus.retained_loss_detection import read_revision
 from evictd.config import load_text, rules_of
-from evictd.controller.message_routing import MessageRouter
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.errors import InputError
 from evictd.core.signals import quantities, threshold_settings
 from evictd.core.time import Now
-from evictd.core.validation.decoding import Decoded
-from evictd.core.validation.hand_published_samples import complete
-from evictd.core.validation.problem import Problem
-from evictd.evictor.message_validation import validate_message as validate_for_evictor
-from evictd.infra.bus import Delivery
-from evictd.infra.bus.retained_loss_detection import read_revision
-from evictd.infra.worker.decoder import MessageDecoder
-from evictd.responder.builtin.service import validate_message as validate_for_responder
+from evictd.framework.decoder import MessageDecoder
+from evictd.messages.validation.decoding import Decoded
+from evictd.messages.validation.hand_published_samples import complete
+from evictd.messages.validation.problem import Problem
+from evictd.workers.controller.message_routing import MessageRouter
+from evictd.workers.evictor.message_validation import validate_message as validate_for_evictor
+from evictd.workers.responder.service import validate_message as validate_for_responder
 from evictd_schemas import Event, Observation, topics
 
 ROOT = Path(__file__).parents[3]

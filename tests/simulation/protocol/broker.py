@@ -1,4 +1,4 @@
-"""An in-memory MQTT broker, and replacements for the functions of `evictd.infra.bus.client`.
+"""An in-memory MQTT broker, and replacements for the functions of `evictd.bus.client`.
 
 Everything above those functions is the real code: the link, its snapshots, queues and ledger.
 """
@@ -10,8 +10,8 @@ from contextlib import asynccontextmanager
 import anyio
 from aiomqtt import MqttError
 
-from evictd.infra.bus import Delivery
-from evictd.infra.bus.router import _compile_filters
+from evictd.bus import Delivery
+from evictd.bus.router import _compile_filters
 
 
 class Wire:

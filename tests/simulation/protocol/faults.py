@@ -1,12 +1,12 @@
 """Faults that the simulation must find. Each function takes a `monkeypatch`."""
 
-from evictd.controller import recovery, service
-from evictd.controller.previous_run import PreviousRun
-from evictd.controller.target_queue import QueuedInput
-from evictd.infra.journal.completeness import CompletenessFile
-from evictd.infra.worker.inbox import Inbox
-from evictd.responder.builtin.bus_holds import BusHolds
-from evictd.responder.builtin.policy import commitment
+from evictd.framework.inbox import Inbox
+from evictd.framework.journal.completeness import CompletenessFile
+from evictd.workers.controller import recovery, service
+from evictd.workers.controller.previous_run import PreviousRun
+from evictd.workers.controller.target_queue import QueuedInput
+from evictd.workers.responder.bus_holds import BusHolds
+from evictd.workers.responder.policy import commitment
 
 
 def let_responder_trust_its_copy_of_an_eviction(patch):

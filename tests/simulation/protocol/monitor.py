@@ -7,14 +7,14 @@ from math import inf
 from msgspec import json
 from tests.simulation.protocol.sequential_model import SequentialModel
 
-from evictd.controller.rejected_requests import is_rejection
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, PRESSURE_REQUESTERS
-from evictd.eviction_requests.conditions import (
+from evictd.rules.eviction_requests.conditions import (
     failure_reason,
     has_eviction_intent,
     is_eviction_finished,
     is_request_finished,
 )
+from evictd.workers.controller.rejected_requests import is_rejection
 from evictd_schemas import Eviction, EvictionRequest, Report, RequestStatus, topics
 
 DELAY_SECONDS = 1.0

@@ -12,21 +12,21 @@ import pytest
 from tests.simulation.protocol import broker as fake_client
 from tests.simulation.protocol.broker import Connection
 
-from evictd.controller.service import Controller
+from evictd.bus import mqtt, receive_queue, retain_flag_monitor, sender, side_connection
+from evictd.bus.address import Address
 from evictd.core.effects import ControllerEffect
-from evictd.evaluator.service import Evaluator
-from evictd.eviction_requests.state import TargetState
-from evictd.evictor.service import Evictor
-from evictd.infra.bus import mqtt, receive_queue, retain_flag_monitor, sender, side_connection
-from evictd.infra.bus.address import Address
-from evictd.infra.concurrency import inline
-from evictd.infra.journal import sqlite
-from evictd.infra.stored_holds import read_stored_holds
-from evictd.infra.worker import health, supervisor
-from evictd.infra.worker.supervisor import Process, WorkerSpec
-from evictd.responder.builtin.policy.state import ResponderEffect, StopState
-from evictd.responder.builtin.service import DefaultResponder
-from evictd.simulation.node import BOOT_ID, CollectorWorker
+from evictd.framework import health, supervisor
+from evictd.framework.journal import sqlite
+from evictd.framework.supervisor import Process, WorkerSpec
+from evictd.interfaces.simulation.node import BOOT_ID, CollectorWorker
+from evictd.rules.eviction_requests.state import TargetState
+from evictd.system.concurrency import inline
+from evictd.system.storage.stored_holds import read_stored_holds
+from evictd.workers.controller.service import Controller
+from evictd.workers.evaluator.service import Evaluator
+from evictd.workers.evictor.service import Evictor
+from evictd.workers.responder.policy.state import ResponderEffect, StopState
+from evictd.workers.responder.service import DefaultResponder
 from evictd_schemas.topics import Role
 
 CURRENT_PROCESS = ContextVar("current_process")

@@ -18,10 +18,10 @@ from tests.simulation.shop import rules_of
 
 from evictd.core import structs
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
-from evictd.eviction_requests.conditions import is_eviction_finished
-from evictd.eviction_requests.responders import active_responder
-from evictd.infra.clock import LoopClock
-from evictd.simulation.node import SimulatedMachine, SimulatedWorkload, steady
+from evictd.interfaces.simulation.node import SimulatedMachine, SimulatedWorkload, steady
+from evictd.rules.eviction_requests.conditions import is_eviction_finished
+from evictd.rules.eviction_requests.responders import active_responder
+from evictd.system.clock import LoopClock
 from evictd_schemas import DeclaredResponder, Eviction, EvictionRequest, topics
 from evictd_schemas.topics import Role
 

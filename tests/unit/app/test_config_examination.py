@@ -11,10 +11,10 @@ from click.testing import CliRunner
 from evictd.app import config_files
 from evictd.app.config_examination import examine_config
 from evictd.app.config_files import KEEP_LAST_VALID, find_last_used_file, save_config_path
-from evictd.cli.commands import evictd
-from evictd.cli.config_loading import load_running_config, load_startup_config
 from evictd.core.errors import InputError
-from evictd.infra import files
+from evictd.interfaces.cli.commands import evictd
+from evictd.interfaces.cli.config_loading import load_running_config, load_startup_config
+from evictd.system import files
 
 BLANKS = [b"", b" \n\t\n", b"# mode: act\n", b"---\n", b"\xef\xbb\xbf"]
 DAMAGED = [b"\0" * 512, b"mode: act\n\0\0", b"\xff\xfe", None]

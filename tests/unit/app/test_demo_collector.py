@@ -7,14 +7,14 @@ import msgspec
 import pytest
 
 from evictd.app.demo_collector import IDLE_SECONDS, STARTUP_SECONDS, DemoCollector
+from evictd.bus import Delivery, Router
 from evictd.config import rules_of
 from evictd.core import structs
-from evictd.core.demo.detection import TRY_IT_NODE, NodeKind
 from evictd.core.protocol.constants import COLLECTION_SECONDS
 from evictd.core.time import Now
-from evictd.evaluator.step import evaluate
-from evictd.eviction_manager.evaluation.state import EvaluatorState, ObservationUpdate
-from evictd.infra.bus import Delivery, Router
+from evictd.messages.demo_detection import TRY_IT_NODE, NodeKind
+from evictd.rules.eviction_manager.evaluation.state import EvaluatorState, ObservationUpdate
+from evictd.workers.evaluator.step import evaluate
 from evictd_schemas import (
     Eviction,
     EvictionStatus,

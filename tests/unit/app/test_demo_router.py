@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from evictd.app.demo_router import RESULT_TIMEOUT_SECONDS, DemoRouter
-from evictd.infra.bus import Delivery, RetainedSnapshot
+from evictd.bus import Delivery, RetainedSnapshot
 from evictd_schemas import Observation, topics
 
 pytestmark = pytest.mark.looptime

@@ -8,8 +8,8 @@ import pytest
 
 from evictd.app import event_log
 from evictd.app.event_log import CURRENT, EventLog, RotatingLog, read_events, read_records
-from evictd.infra.bus import Delivery
-from evictd.infra.concurrency import in_thread
+from evictd.bus import Delivery
+from evictd.system.concurrency import in_thread
 from evictd_schemas import Layout
 
 TOPIC = "evictd/v1/edge/events/controller/Evicted"

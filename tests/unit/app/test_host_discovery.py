@@ -13,9 +13,9 @@ from click.testing import CliRunner
 from evictd.app import host_discovery, runtimes
 from evictd.app.config_files import CONFIG_PATH_FILE, find_last_used_file, save_config_path
 from evictd.app.engine_name import engine_name
-from evictd.cli import evictd
 from evictd.config import load_text
 from evictd.core.errors import InputError
+from evictd.interfaces.cli import evictd
 from evictd.runtimes.settings import WorkloadSettings
 from evictd_schemas.configuration import Configuration
 

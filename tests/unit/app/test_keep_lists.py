@@ -11,8 +11,8 @@ from evictd.app.keep_checks import find_keep_warnings
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.app.runtimes import runtimes
 from evictd.config import load_text
-from evictd.infra.concurrency import in_thread
 from evictd.runtimes.docker.reclaim import image_usage_file
+from evictd.system.concurrency import in_thread
 
 IMAGE, DANGLING, DIGEST = "0123" * 16, "4e56" * 16, "abcd" * 16
 EVERYTHING = {"shop/report:1", "sha256:4e564e564e56", "sha256:other", "_/job-a", "_/job-b"}

@@ -4,7 +4,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from evictd.app.next_steps import NextSteps, list_steps
-from evictd.infra.bus import Delivery, RetainedSnapshot
+from evictd.bus import Delivery, RetainedSnapshot
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
 

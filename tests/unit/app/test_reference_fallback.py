@@ -14,9 +14,9 @@ from evictd.app.gateway_token import load_token
 from evictd.app.live_configuration import LiveConfiguration
 from evictd.app.reloader import ConfigReloader
 from evictd.app.saved_references import SUFFIX, read_references, save_references
-from evictd.cli.config_loading import load_running_config, load_startup_config
 from evictd.core.errors import EvictdError, InputError
-from evictd.fleet.certificates import create_certificates
+from evictd.interfaces.cli.config_loading import load_running_config, load_startup_config
+from evictd.interfaces.fleet.certificates import create_certificates
 from evictd_schemas import ReloadRequest
 from evictd_schemas.configuration import Configuration
 

@@ -8,9 +8,9 @@ from tests.integration.fake_cgroups import create_cgroups
 from tests.unit.runtimes.docker.engine_double import EngineDouble
 
 from evictd.app.host_sample import sample_host
-from evictd.collector.background_reader import DEADLINE_SECONDS
-from evictd.collector.sources import workloads
 from evictd.config import load_text
+from evictd.workers.collector.background_reader import DEADLINE_SECONDS
+from evictd.workers.collector.sources import workloads
 
 
 def test_sample_includes_workloads_that_are_slow_to_measure(tmp_path, monkeypatch):

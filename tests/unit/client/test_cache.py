@@ -5,9 +5,9 @@ import asyncio
 import msgspec
 import pytest
 
+from evictd.bus import Router
 from evictd.client import Cache
 from evictd.client import cache as client_cache
-from evictd.infra.bus import Router
 from evictd_schemas import EvictionRequest, OperatorCommand, WorkerStatus, topics
 
 NODE = "edge-7"

@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 
 from evictd.config import load_text
-from evictd.views.configuration.effective import host_warnings
+from evictd.interfaces.views.configuration.effective import host_warnings
 from evictd_schemas import Layout, Observation, Pod, SignalReading
 
 GIB = 1 << 30

@@ -6,7 +6,7 @@ import pytest
 
 from evictd.config import load_text
 from evictd.core.errors import InputError
-from evictd.views.configuration.effective import host_warnings
+from evictd.interfaces.views.configuration.effective import host_warnings
 from evictd_schemas import Observation, SignalReading
 
 

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from evictd.cli.commands import evictd
 from evictd.config import ConfigurationError, load_text
+from evictd.interfaces.cli.commands import evictd
 
 RESPONDER = "responders: [{name: acme.io/save, exec: [redis-cli, save], container: db}]\n"
 

@@ -5,7 +5,7 @@ from msgspec import structs
 from tests.unit.config.observed_host import observe_host, pod, warnings
 
 from evictd.config import load_text, rules_of
-from evictd.views.configuration.effective import host_warnings, threshold_rows
+from evictd.interfaces.views.configuration.effective import host_warnings, threshold_rows
 from evictd_schemas import Observation
 
 MERGE_DEFAULTS = "mergeDefaultEvictionSettings: true\n"

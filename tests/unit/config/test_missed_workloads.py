@@ -6,7 +6,7 @@ import pytest
 
 from evictd.config import load_text
 from evictd.config.validation.patterns import match_warnings
-from evictd.views.configuration.running_configuration import describe_missed_workloads
+from evictd.interfaces.views.configuration.running_configuration import describe_missed_workloads
 from evictd_schemas import Observation, Pod
 
 RESTART, LOW, PROTECT = "{restartAbove: 80%}", "{priority: low}", "{protect: true}"

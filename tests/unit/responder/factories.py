@@ -1,7 +1,7 @@
 """Build `Work` objects for calling a handler directly, without a runner."""
 
-from evictd.infra.bus import Bus, Router
-from evictd.infra.bus.workload_topics import ExternalTopics
+from evictd.bus import Bus, Router
+from evictd.bus.workload_topics import ExternalTopics
 from evictd.responder import Work
 from evictd_schemas import Eviction, EvictionSpec, Metadata, PodTarget, Target
 

@@ -9,7 +9,7 @@ from tests.unit.responder.factories import make_work
 
 from evictd.responder import CancelReason, Responder
 from evictd.responder.api import TIMEOUT_SECONDS
-from evictd.responder.command_hook import build_environment
+from evictd.workers.responder.hooks.command_hook import build_environment
 
 MANUAL = Path(__file__).parents[3] / "docs"
 TEXT = (MANUAL / "guides/writing-a-responder.md").read_text()

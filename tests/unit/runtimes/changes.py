@@ -4,8 +4,8 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from evictd.infra.concurrency import cancel_and_wait
 from evictd.runtimes import Change, Runtime
+from evictd.system.concurrency import cancel_and_wait
 
 
 @asynccontextmanager

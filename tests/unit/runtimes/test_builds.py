@@ -6,15 +6,15 @@ from asyncio import run
 
 import pytest
 
-from evictd.collector.sources import workloads
 from evictd.config import load_text
 from evictd.core.effects import StopResult
-from evictd.responder.builtin.runtime_executor import RuntimeExecutor
 from evictd.runtimes import oom_scores
-from evictd.runtimes.builds.runtime import BuildRuntime
-from evictd.runtimes.builds.steps import list_members
+from evictd.runtimes.build_runtime import BuildRuntime
+from evictd.runtimes.build_steps import list_members
 from evictd.runtimes.processes import ProcessHandle
 from evictd.runtimes.settings import build_settings_lookup
+from evictd.workers.collector.sources import workloads
+from evictd.workers.responder.runtime_executor import RuntimeExecutor
 
 FIRST, SECOND = "q7x1c0b8w2m5k9d3f6h4j0n1p", "a7x1c0b8w2m5k9d3f6h4j0n1z"
 THIRD = "m7x1c0b8w2m5k9d3f6h4j0n1k"

@@ -8,10 +8,10 @@ import pytest
 from tests.unit.runtimes.cgroup_tree import Tree, listed
 
 from evictd.core.effects import StartResult
-from evictd.infra.concurrency import in_thread
 from evictd.runtimes.cgroup import mounts, owners
 from evictd.runtimes.cgroup.runtime import UNWATCHED, CgroupPaths, CgroupRuntime
 from evictd.runtimes.settings import WorkloadSettings
+from evictd.system.concurrency import in_thread
 
 
 @pytest.fixture

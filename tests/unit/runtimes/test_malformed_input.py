@@ -15,7 +15,6 @@ from tests.corruption import FileWriter, random_corruptions, single_corruptions,
 
 from evictd.core.effects import StopResult
 from evictd.core.errors import EvictdError, HostError
-from evictd.infra.concurrency import in_thread
 from evictd.runtimes import Listing
 from evictd.runtimes.cgroup import processes
 from evictd.runtimes.cgroup import runtime as cgroup_runtime
@@ -25,6 +24,7 @@ from evictd.runtimes.systemd import units
 from evictd.runtimes.systemd.dependents import DependentsStore
 from evictd.runtimes.systemd.systemctl_client import Systemctl, UnitStop
 from evictd.runtimes.systemd.units import StopSet, Unit, resolve_stop_sets
+from evictd.system.concurrency import in_thread
 from evictd_schemas import PodReference
 from evictd_schemas.topics import segment_problem
 

@@ -15,12 +15,12 @@ from tests.waiting import until
 
 from evictd.core.effects import StopResult
 from evictd.core.errors import PeerError
-from evictd.infra.concurrency import cancel_and_wait, in_thread
-from evictd.responder.builtin.runtime_executor import RuntimeExecutor
 from evictd.runtimes.cgroup import runtime as cgroup_runtime
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.docker import listing as docker_listing
 from evictd.runtimes.systemd import systemctl_client
+from evictd.system.concurrency import cancel_and_wait, in_thread
+from evictd.workers.responder.runtime_executor import RuntimeExecutor
 
 
 async def test_cgroup_at_its_memory_limit_is_not_listed_continuously(

@@ -12,7 +12,7 @@ from tests.unit.runtimes.docker.engine_double import EngineDouble
 
 from evictd.core.effects import StopResult
 from evictd.core.errors import HostError, PeerError
-from evictd.core.observations import observation_problems
+from evictd.messages.observations import observation_problems
 from evictd.runtimes.cgroup import runtime
 from evictd.runtimes.docker import DockerRuntime, Engine, container_to_pod
 from evictd.runtimes.docker.reclaim import log_truncation

@@ -8,7 +8,7 @@ from evictd.config.validation.commands import command_problems
 from evictd.core.protocol.constants import PresenceStatus
 from evictd.core.protocol.topic_templates import TopicPair, can_overlap, template_problem
 from evictd.core.text.redaction import ambiguous_login_problem
-from evictd.eviction_requests.validation import registration_problems
+from evictd.rules.eviction_requests.validation import registration_problems
 from evictd_schemas import LabelSelector, Registration
 from evictd_schemas.configuration import Configuration, ConfiguredResponder
 

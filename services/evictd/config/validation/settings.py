@@ -2,7 +2,7 @@
 
 `validate_configuration` is the entry point. Errors reject the configuration, and warnings flag
 valid settings that are probably mistakes. Checks that need the host's
-actual capacity are in `evictd.views.configuration.effective`.
+actual capacity are in `evictd.interfaces.views.configuration.effective`.
 """
 
 import re
@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from evictd.bus.address import PORT_MAX
 from evictd.config.connections import validate_connections
 from evictd.config.errors import (
     ConfigProblem,
@@ -56,9 +57,8 @@ from evictd.core.signals.quantities import (
     fractional_bytes_problem,
 )
 from evictd.core.text.redaction import ambiguous_login_problem, redact_url
-from evictd.core.validation.declared_responders import DEADLINE_SECONDS_MAX
-from evictd.infra.bus.address import PORT_MAX
-from evictd.infra.files import try_parse_number
+from evictd.messages.validation.declared_responders import DEADLINE_SECONDS_MAX
+from evictd.system.files import try_parse_number
 from evictd_schemas.configuration import Configuration, NodeSettings
 from evictd_schemas.sources import Sources
 from evictd_schemas.topics import segment_problem

@@ -10,7 +10,6 @@ from evictd.config.profiles import bytes_of
 from evictd.config.validation.commands import command_problems
 from evictd.config.validation.reclaim import size_problem
 from evictd.core.signals.quantities import MEBIBYTE
-from evictd.core.validation.declared_responders import declared_responder_problems
 from evictd.core.workloads.policy import (
     PRIORITIES,
     UNLESS_CAUSE,
@@ -19,6 +18,7 @@ from evictd.core.workloads.policy import (
     parse_priority,
 )
 from evictd.core.workloads.restart_level import RestartLevelError, parse_restart_level
+from evictd.messages.validation.declared_responders import declared_responder_problems
 from evictd_schemas.configuration import Configuration, Workload
 from evictd_schemas.topics import segment_problem
 

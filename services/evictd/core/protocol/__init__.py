@@ -1,7 +1,7 @@
 """The rules of the messages that several workers share.
 
 `constants` has the enum values and well-known names of the Kubernetes EvictionRequest API, and
-evictd's differences from upstream. The rules of that API are in `evictd.eviction_requests`.
+evictd's differences from upstream. The rules of that API are in `evictd.rules.eviction_requests`.
 
 evictd's additions:
 

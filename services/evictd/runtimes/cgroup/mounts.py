@@ -9,7 +9,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from evictd.infra.files import parse_number, read_kernel_file
+from evictd.system.files import parse_number, read_kernel_file
 
 LIMIT_MAX = 1 << 62
 """Larger limits mean unlimited: the kernel reports 2^63 minus a page, and engines 2^64 - 1."""

@@ -11,9 +11,9 @@ from collections.abc import Set as AbstractSet
 from pathlib import Path
 
 from evictd.core.errors import HostError
-from evictd.infra.instance_map import InstanceMap
-from evictd.infra.procfs import parse_process_stat
 from evictd.runtimes.cgroup.mounts import list_subtree, try_read_text
+from evictd.system.instance_map import InstanceMap
+from evictd.system.procfs import parse_process_stat
 
 OOM_KILL_LINE = re.compile(r"^oom_kill (\d{1,20})$", re.MULTILINE)
 PF_SIGNALED = 0x400

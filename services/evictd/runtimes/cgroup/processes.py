@@ -14,13 +14,13 @@ from pathlib import Path
 from msgspec import Struct
 
 from evictd.core.errors import HostError
-from evictd.infra.files import parse_number, parse_pid, split_lines
-from evictd.infra.kernel_values import read_boot_id
-from evictd.infra.procfs import parse_process_stat
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.cgroup.mounts import Hierarchies, is_directory, try_read_text, unique_paths
 from evictd.runtimes.interface import WorkloadPaths, instance_uid
 from evictd.runtimes.pidfds import open_pidfd, signal_pidfd
+from evictd.system.files import parse_number, parse_pid, split_lines
+from evictd.system.kernel_values import read_boot_id
+from evictd.system.procfs import parse_process_stat
 
 PROCESSES_MAX = 50_000
 """Maximum PIDs read per cgroup. A larger cgroup is a fork bomb and is killed as a whole."""

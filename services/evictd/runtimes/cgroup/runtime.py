@@ -16,15 +16,12 @@ from pathlib import Path
 import anyio
 from msgspec import Struct
 
+from evictd.bus.limits import TokenBucket
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import HostError
 from evictd.core.workloads.policy import RestorePolicy
 from evictd.core.workloads.restart_level import is_stop_forbidden
-from evictd.infra.concurrency import RunBlocking, in_thread
-from evictd.infra.limits import TokenBucket
-from evictd.infra.procfs import parse_cgroups
-from evictd.infra.scheduling import URGENCY, Urgency, limit_threads
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.cgroup.cache import CgroupCache
 from evictd.runtimes.cgroup.oom_kills import OomKillTracker
@@ -56,6 +53,9 @@ from evictd.runtimes.interface import (
     Workload,
 )
 from evictd.runtimes.settings import SettingsFor, apply_settings, no_settings
+from evictd.system.concurrency import RunBlocking, in_thread
+from evictd.system.procfs import parse_cgroups
+from evictd.system.scheduling import URGENCY, Urgency, limit_threads
 from evictd_schemas import Pod, PodReference, Resources
 from evictd_schemas.topics import segment_problem
 

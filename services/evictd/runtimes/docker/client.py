@@ -19,8 +19,6 @@ import msgspec
 
 from evictd.core.errors import PeerError
 from evictd.core.workloads.pods import UNKNOWN_GRACE_SECONDS_MAX
-from evictd.infra.scheduling import URGENCY, Urgency
-from evictd.infra.slow_read import SlowRead
 from evictd.runtimes.docker.models import (
     CacheRecord,
     ContainerDetails,
@@ -38,6 +36,8 @@ from evictd.runtimes.docker.models import (
 )
 from evictd.runtimes.docker.socket_client import SCHEME, SocketClient
 from evictd.runtimes.settings import BUILD_CACHE_SECONDS
+from evictd.system.scheduling import URGENCY, Urgency
+from evictd.system.slow_read import SlowRead
 
 CONNECT_SECONDS = 2.0
 """Connection timeout. A local socket connects immediately or not at all."""

@@ -17,8 +17,6 @@ from evictd.core import structs
 from evictd.core.effects import StopOutcome, StopResult
 from evictd.core.errors import HostError
 from evictd.core.workloads.pods import UNKNOWN_GRACE_SECONDS_MAX
-from evictd.infra.concurrency import RunBlocking
-from evictd.infra.scheduling import URGENCY, Urgency
 from evictd.runtimes.cgroup.mounts import try_read_text
 from evictd.runtimes.cgroup.processes import Cgroup, kill_cgroup
 from evictd.runtimes.docker.container_to_pod import ENGINE_GRACE_SECONDS
@@ -27,6 +25,8 @@ from evictd.runtimes.docker.listing import ListedContainer
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.interface import KILL_SECONDS
 from evictd.runtimes.pidfds import open_pidfd, signal_pidfd
+from evictd.system.concurrency import RunBlocking
+from evictd.system.scheduling import URGENCY, Urgency
 
 ENGINE_RESPONSE_SECONDS = 0.25
 """How long the engine may take to verify the container. It normally needs milliseconds."""

@@ -16,7 +16,6 @@ from msgspec import Struct
 from evictd.config import seconds_of
 from evictd.config.validation.workloads import DEPENDENCY_NAME
 from evictd.core import structs
-from evictd.core.observations import PRIORITY_MAX
 from evictd.core.workloads.label_values import BOOLEANS, unquote
 from evictd.core.workloads.pods import PRIORITY_SYSTEM_CRITICAL
 from evictd.core.workloads.policy import (
@@ -33,6 +32,7 @@ from evictd.core.workloads.restart_level import (
     normalize_level,
     parse_restart_level,
 )
+from evictd.messages.observations import PRIORITY_MAX
 from evictd.runtimes.label_problems import find_misspelt_protection, suggest_name
 from evictd.runtimes.settings import parse_responders
 from evictd_schemas import DeclaredResponder

@@ -12,9 +12,9 @@ import structlog
 
 from evictd.core.bounded import store_recent
 from evictd.core.errors import PeerError
-from evictd.infra.concurrency import cancel_and_wait
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import container_uid
+from evictd.system.concurrency import cancel_and_wait
 
 ENGINE_RECOVERY_SECONDS = 3_600.0
 """How long to wait for a hung engine."""

@@ -19,7 +19,6 @@ from evictd.core.workloads.pods import pod_reference
 from evictd.core.workloads.policy import EvictionAction
 from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd.core.workloads.roles import correct_frontend
-from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.docker import container_to_pod, naming, protection
 from evictd.runtimes.docker.cgroup_search import CgroupSearch
@@ -42,6 +41,7 @@ from evictd.runtimes.docker.traffic_carriers import add_restart_conditions
 from evictd.runtimes.interface import Listing, Workload, WorkloadPaths
 from evictd.runtimes.own_container import read_own_container_id
 from evictd.runtimes.settings import SettingsFor
+from evictd.system.concurrency import RunBlocking
 from evictd_schemas import Pod, PodReference
 from evictd_schemas.topics import segment_problem
 

@@ -4,12 +4,12 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from evictd.infra.mounts import parse_mountinfo
-from evictd.infra.procfs import parse_cgroups
 from evictd.runtimes.cgroup.mounts import Hierarchies, is_directory, try_read_text
 from evictd.runtimes.docker.cgroup_search import CgroupSearch
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.interface import WorkloadPaths, WritableMount
+from evictd.system.mounts import parse_mountinfo
+from evictd.system.procfs import parse_cgroups
 
 
 def find_writable_layer(container: ContainerDetails, proc: Path) -> str | None:

@@ -18,8 +18,6 @@ from evictd.core.workloads.outages import ExitStatus
 from evictd.core.workloads.pods import known_grace_seconds
 from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd.core.workloads.restore_waits import Surroundings, SurroundingsQuery
-from evictd.infra.concurrency import RunBlocking, in_thread
-from evictd.infra.scheduling import Throttle, limit_threads
 from evictd.runtimes.docker import container_to_pod, exits, naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import is_instance_running
@@ -59,6 +57,8 @@ from evictd.runtimes.own_container import FULL_ID
 from evictd.runtimes.settings import ReclaimOptions, SettingsFor, no_settings
 from evictd.runtimes.storage import EngineStorage, EngineUsage, UsagePart
 from evictd.runtimes.systemd import Manager
+from evictd.system.concurrency import RunBlocking, in_thread
+from evictd.system.scheduling import Throttle, limit_threads
 from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome, Stopped
 
 CONFIRM_SECONDS = 5.0

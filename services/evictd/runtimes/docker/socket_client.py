@@ -7,8 +7,8 @@ import aiodocker
 import aiohttp
 
 from evictd.core.errors import EvictdError
-from evictd.infra.concurrency import in_thread
 from evictd.runtimes.engine_socket import find_successor, get_current_path
+from evictd.system.concurrency import in_thread
 
 SCHEME = "unix://"
 

@@ -10,7 +10,6 @@ import anyio
 
 from evictd.core import structs
 from evictd.core.errors import PeerError
-from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.listing import EngineCache
@@ -24,6 +23,7 @@ from evictd.runtimes.storage import (
     StoredMount,
     UsagePart,
 )
+from evictd.system.concurrency import RunBlocking
 
 CONTAINERS_MAX = 1_000
 """Of more containers than this, only the newest are listed."""

@@ -16,14 +16,14 @@ from msgspec import Struct
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError
 from evictd.core.workloads.outages import ExitStatus
-from evictd.infra.concurrency import RunBlocking
-from evictd.infra.procfs import parse_cgroups
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.systemd import Manager, protected_units
 from evictd.runtimes.systemd.exits import read_unit_exit
 from evictd.runtimes.systemd.systemctl_client import wait_until_stopping
 from evictd.runtimes.systemd.units import StopSet
+from evictd.system.concurrency import RunBlocking
+from evictd.system.procfs import parse_cgroups
 
 LABEL = "PODMAN_SYSTEMD_UNIT"
 """The label in which Podman records the systemd unit that created a container."""

@@ -20,7 +20,7 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.errors import InputError, PeerError
 from evictd.core.text.redaction import redact
-from evictd.infra.concurrency import DECODE_ERRORS
+from evictd.system.concurrency import DECODE_ERRORS
 from evictd_schemas.sources import KubernetesSource
 
 try:

@@ -22,8 +22,8 @@ import msgspec
 from anyio.abc import ByteReceiveStream
 from msgspec import Meta, Struct
 
-from evictd.infra.concurrency import DECODE_ERRORS, in_thread
 from evictd.runtimes.kubernetes.kubeconfig import Cluster, Plugin
+from evictd.system.concurrency import DECODE_ERRORS, in_thread
 
 UNATTENDED_SECONDS = 20.0
 """The limit for a login that no user is watching. A worker counts as stuck after 30 s."""

@@ -12,7 +12,6 @@ import msgspec
 from msgspec import Raw, Struct, field
 
 from evictd.core.backoff import BackOff
-from evictd.infra.concurrency import DECODE_ERRORS
 from evictd.runtimes.kubernetes.client import (
     REQUEST_SECONDS,
     ApiError,
@@ -21,6 +20,7 @@ from evictd.runtimes.kubernetes.client import (
     api_path,
     read_lines,
 )
+from evictd.system.concurrency import DECODE_ERRORS
 
 PAGE_SIZE = 250
 WATCH_SECONDS = 60

@@ -12,10 +12,10 @@ from msgspec import Struct
 
 from evictd.core.bounded import keep_newest
 from evictd.core.effects import StartOutcome, StartResult
-from evictd.infra.concurrency import RunBlocking
-from evictd.infra.state_file import StateFile
 from evictd.runtimes.systemd.systemctl_client import Manager
 from evictd.runtimes.systemd.units import StopSet
+from evictd.system.concurrency import RunBlocking
+from evictd.system.storage.state_file import StateFile
 
 FILE_NAME = "systemd-companions"
 """Name of the dependents file in the state directory. It grows to a few hundred KiB."""

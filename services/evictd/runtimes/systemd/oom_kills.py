@@ -9,8 +9,8 @@ from pathlib import Path
 
 import anyio
 
-from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.cgroup.oom_kills import count_kills
+from evictd.system.concurrency import RunBlocking
 
 POLL_SECONDS = 0.1
 

@@ -26,9 +26,6 @@ from evictd.core.workloads.outages import ExitStatus
 from evictd.core.workloads.pods import PROTECTED_ANNOTATION
 from evictd.core.workloads.policy import RestorePolicy
 from evictd.core.workloads.restart_level import is_stop_forbidden
-from evictd.infra.concurrency import RunBlocking, cancel_and_wait, in_thread
-from evictd.infra.procfs import parse_cgroups
-from evictd.infra.scheduling import limit_threads
 from evictd.runtimes.cgroup import mounts, owners, processes
 from evictd.runtimes.change_monitor import ChangeMonitor, wait_for_change
 from evictd.runtimes.interface import (
@@ -46,6 +43,9 @@ from evictd.runtimes.systemd.exits import read_unit_exit
 from evictd.runtimes.systemd.oom_kills import wait_for_oom_kill
 from evictd.runtimes.systemd.systemctl_client import STOP_TIMEOUT_SECONDS_MAX, Manager
 from evictd.runtimes.systemd.units import UNITS_MAX, StopSet, StopSets, Unit, resolve_stop_sets
+from evictd.system.concurrency import RunBlocking, cancel_and_wait, in_thread
+from evictd.system.procfs import parse_cgroups
+from evictd.system.scheduling import limit_threads
 from evictd_schemas import Pod, PodReference, Resources
 from evictd_schemas.sources import SystemdSource
 from evictd_schemas.topics import segment_problem

@@ -19,8 +19,6 @@ from msgspec import Struct
 
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, HostError, PeerError
-from evictd.infra.concurrency import RunBlocking, in_thread
-from evictd.infra.scheduling import SharedRead, Throttle
 from evictd.runtimes.cgroup.owners import is_systemd_booted
 from evictd.runtimes.interface import KILL_SECONDS, StopOperation
 from evictd.runtimes.systemd import protected_units, units
@@ -32,6 +30,8 @@ from evictd.runtimes.systemd.units import (
     Unit,
     resolve_stop_sets,
 )
+from evictd.system.concurrency import RunBlocking, in_thread
+from evictd.system.scheduling import SharedRead, Throttle
 
 SYSTEMCTL_TIMEOUT_SECONDS = 5.0
 """Timeout for calls that do not wait for a job. systemd normally responds in milliseconds."""

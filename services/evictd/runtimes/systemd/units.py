@@ -10,9 +10,9 @@ from datetime import UTC, datetime
 
 from msgspec import Struct
 
-from evictd.infra.files import PROCESS_ID_MAX, split_lines, try_parse_number
 from evictd.runtimes.cgroup.mounts import normalize_limit
 from evictd.runtimes.interface import instance_uid
+from evictd.system.files import PROCESS_ID_MAX, split_lines, try_parse_number
 
 SUFFIXES = (".service", ".scope", ".slice")
 """The unit types that contain processes."""

@@ -2,9 +2,9 @@
 
 import pytest
 
+from evictd.bus.address import parse_address
 from evictd.config.compile import is_loopback
-from evictd.doctor.checks.broker import Listener
-from evictd.infra.bus.address import parse_address
+from evictd.interfaces.doctor.checks.broker import Listener
 
 
 @pytest.mark.parametrize(

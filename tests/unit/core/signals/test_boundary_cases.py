@@ -19,7 +19,7 @@ from evictd.core.signals.thresholds import (
     merge_thresholds,
     threshold_identity,
 )
-from evictd.eviction_manager.inputs import acting_threshold, sort_by_urgency
+from evictd.rules.eviction_manager.inputs import acting_threshold, sort_by_urgency
 
 
 def parse_value(text: str) -> Value:

@@ -29,7 +29,7 @@ from evictd.core.signals.thresholds import (
     threshold_identity,
     value_text,
 )
-from evictd.eviction_manager.inputs import acting_threshold, sort_by_urgency
+from evictd.rules.eviction_manager.inputs import acting_threshold, sort_by_urgency
 from evictd_schemas import Layout, SignalReading
 from evictd_schemas.configuration import Signals
 

@@ -1,7 +1,7 @@
 """Deploy a Coolify application on the engine double."""
 
-from tests.unit.evictor.harnesses.default_host import DefaultHost
 from tests.unit.runtimes.docker.listings import list_pods
+from tests.unit.workers.evictor.harnesses.default_host import DefaultHost
 
 from evictd.core import structs
 

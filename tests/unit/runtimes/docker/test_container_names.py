@@ -10,10 +10,10 @@ from evictd.config.validation.patterns import match_warnings
 from evictd.core.disk.keep_entries import keeps_container
 from evictd.core.effects import StopResult
 from evictd.core.workloads.identity import identify_stopped
+from evictd.interfaces.views.configuration.running_configuration import describe_missed_workloads
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.docker.reclaim import log_truncation
 from evictd.runtimes.settings import build_settings_lookup
-from evictd.views.configuration.running_configuration import describe_missed_workloads
 from evictd_schemas import Observation, PodReference, Stopped
 
 

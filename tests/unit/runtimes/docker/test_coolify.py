@@ -3,18 +3,18 @@
 from datetime import UTC, datetime
 
 import pytest
-from tests.unit.evictor.harnesses.default_host import DAY, flat, leak, ramp
-from tests.unit.evictor.harnesses.evictor import NODE
 from tests.unit.runtimes.docker.coolify import NEW, OLD, UUID, DeployedHost, deploy
 from tests.unit.runtimes.docker.listings import configure, list_pods
+from tests.unit.workers.evictor.harnesses.default_host import DAY, flat, leak, ramp
+from tests.unit.workers.evictor.harnesses.evictor import NODE
 
 from evictd.config import load_text
 from evictd.config.validation.patterns import match_warnings
 from evictd.config.workload_entries import find_entry
 from evictd.core.protocol.holds import is_covered
 from evictd.core.workloads.identity import is_started_again, refers_to
-from evictd.operations.name_lookup import resolve_container
-from evictd.views.configuration.suggested_entries import suggest_entries
+from evictd.interfaces.operations.name_lookup import resolve_container
+from evictd.interfaces.views.configuration.suggested_entries import suggest_entries
 from evictd_schemas import Observation, OperatorCommand, PodReference, Stopped
 
 APP = f"{UUID}/{UUID}"

@@ -8,9 +8,14 @@ from tests.sockets import short_path
 from tests.unit.runtimes.docker import endpoints
 from tests.unit.runtimes.docker.engine_double import EngineDouble
 
-from evictd.doctor.checks.engine import REQUIRED_ENDPOINTS, UNTESTED_ENDPOINTS
-from evictd.doctor.probes import engine_api
-from evictd.doctor.probes.engine_api import NONEXISTENT_ID, EngineProbe, environment, probe_engine
+from evictd.interfaces.doctor.checks.engine import REQUIRED_ENDPOINTS, UNTESTED_ENDPOINTS
+from evictd.interfaces.doctor.probes import engine_api
+from evictd.interfaces.doctor.probes.engine_api import (
+    NONEXISTENT_ID,
+    EngineProbe,
+    environment,
+    probe_engine,
+)
 
 REMOVING = ("DELETE /images/sha256:{id}", "DELETE /images/{id}", "DELETE /containers/{id}")
 """Endpoints needed only by the reclaim steps that are enabled."""

@@ -8,10 +8,10 @@ from aiohttp.test_utils import RawTestServer
 from tests.unit.responder.factories import make_work
 
 from evictd.core.errors import HostError, PeerError
-from evictd.responder.command_hook import NO_CONTAINER
-from evictd.responder.container_exec import ContainerCommand, find_container
 from evictd.runtimes.docker.exec import ExecEngine
 from evictd.runtimes.docker.models import ContainerDetails, ContainerState
+from evictd.workers.responder.hooks.command_hook import NO_CONTAINER
+from evictd.workers.responder.hooks.container_exec import ContainerCommand, find_container
 
 
 @pytest.mark.parametrize(

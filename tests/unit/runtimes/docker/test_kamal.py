@@ -3,14 +3,14 @@
 from datetime import UTC, datetime
 
 import pytest
-from tests.unit.evictor.harnesses.default_host import DAY, flat, leak, ramp
 from tests.unit.runtimes.docker.coolify import DeployedHost
 from tests.unit.runtimes.docker.kamal import NEW, OLD, WEB, deploy
 from tests.unit.runtimes.docker.listings import configure, list_pods
+from tests.unit.workers.evictor.harnesses.default_host import DAY, flat, leak, ramp
 
 from evictd.core.protocol.holds import is_covered
 from evictd.core.workloads.identity import is_started_again
-from evictd.views.configuration.suggested_entries import suggest_entries
+from evictd.interfaces.views.configuration.suggested_entries import suggest_entries
 from evictd_schemas import OperatorCommand, Stopped
 
 

@@ -4,10 +4,10 @@ import msgspec
 import pytest
 from tests.unit.runtimes.docker.listings import list_pods
 
-from evictd.cli.resource_selection import parse_selections
 from evictd.core.compiled_config import Budget
 from evictd.core.workloads.label_hashes import hash_labels
-from evictd.eviction_requests.responders import selects_pod
+from evictd.interfaces.cli.resource_selection import parse_selections
+from evictd.rules.eviction_requests.responders import selects_pod
 from evictd_schemas import LabelSelector, Registration
 
 IDENTITY = {

@@ -10,7 +10,7 @@ from tests.unit.runtimes.docker.endpoints import DISCOVERY
 from tests.unit.runtimes.docker.engine_double import EngineDouble
 
 from evictd.core.errors import PeerError
-from evictd.doctor.probes.engine_api import probe_engine
+from evictd.interfaces.doctor.probes.engine_api import probe_engine
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.docker.stats import StatsReader
 

@@ -13,7 +13,6 @@ from tests.unit.runtimes.docker.image_engine import ImageEngine
 from tests.unit.runtimes.systemd.systemd_double import SystemdDouble
 
 from evictd.core.effects import StartResult, StopResult
-from evictd.infra.concurrency import in_thread
 from evictd.runtimes import StoppedLister
 from evictd.runtimes.docker import DockerRuntime, Engine, protection, runtime, systemd_units
 from evictd.runtimes.docker.container_to_pod import is_own_command
@@ -21,6 +20,7 @@ from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits
 from evictd.runtimes.settings import ReclaimOptions, UnusedImages
+from evictd.system.concurrency import in_thread
 from evictd_schemas import Pod
 
 LABEL = "PODMAN_SYSTEMD_UNIT"

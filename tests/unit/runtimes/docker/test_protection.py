@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 import pytest
 from tests.unit.runtimes.docker.listings import list_pods
 
-from evictd.views.predictions.eligibility import list_ignored_settings
+from evictd.interfaces.views.predictions.eligibility import list_ignored_settings
 from evictd_schemas import Observation
 
 FROM_COMPOSE_IMAGE = {

@@ -13,9 +13,9 @@ from aiohttp import web
 
 from evictd.app.engine_name import engine_name
 from evictd.core.errors import PeerError
-from evictd.infra.concurrency import in_thread
 from evictd.runtimes import engine_socket
 from evictd.runtimes.docker import Engine, connection_monitor
+from evictd.system.concurrency import in_thread
 
 OWN_ID = "a" * 64
 

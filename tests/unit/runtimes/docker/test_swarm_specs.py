@@ -7,9 +7,9 @@ import pytest
 from tests.unit.runtimes.docker.listings import add_task
 
 from evictd.core.effects import StopResult
-from evictd.doctor.checks.engine import check_labels
-from evictd.doctor.checks.findings import Severity
-from evictd.doctor.probes.engine_api import EngineProbe
+from evictd.interfaces.doctor.checks.engine import check_labels
+from evictd.interfaces.doctor.checks.findings import Severity
+from evictd.interfaces.doctor.probes.engine_api import EngineProbe
 from evictd.runtimes.docker import client, swarm
 
 PROXY = Path(__file__).parents[4] / "deploy/compose.socket-proxy.yml"

@@ -11,13 +11,13 @@ from tests.waiting import until
 
 from evictd.core.effects import StopResult
 from evictd.core.errors import HostError
-from evictd.infra.clock import SystemClock
-from evictd.infra.concurrency import in_thread
-from evictd.infra.state_file import StateFile
-from evictd.responder.builtin.disk_reclaim import Disks
-from evictd.responder.builtin.hold_file import Holds
 from evictd.runtimes.docker import DockerPaths, DockerRuntime, Engine
 from evictd.runtimes.settings import DeadContainers, LongLogs, ReclaimOptions, UnusedImages
+from evictd.system.clock import SystemClock
+from evictd.system.concurrency import in_thread
+from evictd.system.storage.state_file import StateFile
+from evictd.workers.responder.disk_reclaim import Disks
+from evictd.workers.responder.hold_file import Holds
 from evictd_schemas.sources import Sources
 
 NO_THREAD = "no thread can be started"

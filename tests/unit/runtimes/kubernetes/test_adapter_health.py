@@ -5,8 +5,8 @@ from unittest.mock import AsyncMock, Mock
 import anyio
 import pytest
 
-from evictd.kubernetes_adapter import service
-from evictd.kubernetes_adapter.health import FAULT_SECONDS, AdapterHealth
+from evictd.workers.kubernetes_adapter import service
+from evictd.workers.kubernetes_adapter.health import FAULT_SECONDS, AdapterHealth
 
 pytestmark = pytest.mark.looptime
 

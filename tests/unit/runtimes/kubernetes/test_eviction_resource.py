@@ -4,12 +4,12 @@ from datetime import UTC, datetime
 
 import pytest
 from msgspec import structs
-from tests.unit.evictor.harnesses.default_host import DefaultHost, flat, leak
-from tests.unit.responder.builtin.policy.driver import eviction
+from tests.unit.workers.evictor.harnesses.default_host import DefaultHost, flat, leak
+from tests.unit.workers.responder.policy.driver import eviction
 
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
-from evictd.kubernetes_adapter.pod_events import build_events
-from evictd.kubernetes_adapter.resources import build_eviction_status, confine_reason
+from evictd.workers.kubernetes_adapter.pod_events import build_events
+from evictd.workers.kubernetes_adapter.resources import build_eviction_status, confine_reason
 from evictd_schemas import ResponderStatus, RetryableFailure
 
 

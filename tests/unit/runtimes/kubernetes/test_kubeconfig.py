@@ -12,8 +12,8 @@ import pytest
 from aiohttp import test_utils, web
 
 from evictd.core.errors import EvictdError, InputError
-from evictd.infra.openssl import run_openssl
 from evictd.runtimes.kubernetes import client, credential_plugin
+from evictd.system.openssl import run_openssl
 from evictd_schemas.sources import KubernetesSource
 
 NEW_KEY = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"

@@ -3,10 +3,10 @@
 import anyio
 import msgspec
 import pytest
-from tests.unit.evictor.harnesses.evictor import NODE, EvictorHarness, rules_of
+from tests.unit.workers.evictor.harnesses.evictor import NODE, EvictorHarness, rules_of
 
-from evictd.infra.bus import Delivery, Router
-from evictd.kubernetes_adapter.taint import STALE_SECONDS, PressureCache
+from evictd.bus import Delivery, Router
+from evictd.workers.kubernetes_adapter.taint import STALE_SECONDS, PressureCache
 from evictd_schemas import topics
 
 

@@ -13,11 +13,11 @@ from tests.unit.runtimes.systemd.systemd_double import (
 )
 
 from evictd.core.effects import StartResult, StopResult
-from evictd.infra.concurrency import in_thread
 from evictd.runtimes.systemd import Manager, Systemctl, SystemdRuntime, dependents
 from evictd.runtimes.systemd.dependents import DependentsStore, DependentsTracker
 from evictd.runtimes.systemd.systemctl_client import SYSTEMCTL_TIMEOUT_SECONDS, SystemctlResult
 from evictd.runtimes.systemd.units import StopSet, Unit
+from evictd.system.concurrency import in_thread
 
 SLICES = select_units(slices=("batch",))
 JOBS = ("in-a.service", "in-b.service")

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 import pytest
-from tests.unit.responder.builtin.fake_node import NODE, FakeNode, eviction
 from tests.unit.runtimes.systemd.systemd_double import SystemdDouble, make_runtime
+from tests.unit.workers.responder.fake_node import NODE, FakeNode, eviction
 from tests.waiting import until
 
 from evictd.core.protocol.constants import DEFAULT_RESPONDER

@@ -9,13 +9,13 @@ import msgspec
 
 from evictd.core.bounded import store_recent
 from evictd.core.errors import PeerError
-from evictd.infra.concurrency import RunBlocking
-from evictd.infra.state_file import StateFile
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.models import EngineInfo, HistoryEntry, Image, ImageSummary
 from evictd.runtimes.docker.reclaim.image_names import digests_of
 from evictd.runtimes.docker.reclaim.image_origins import Origin, find_local_origin, has_successor
 from evictd.runtimes.docker.reclaim.image_uses import IMAGES_MAX
+from evictd.system.concurrency import RunBlocking
+from evictd.system.storage.state_file import StateFile
 
 FILE_NAME = "pinned-images.json"
 FILE_SECONDS = 2.0

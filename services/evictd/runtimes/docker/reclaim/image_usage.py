@@ -26,7 +26,6 @@ from msgspec import Struct
 
 from evictd.core.bounded import keep_newest
 from evictd.core.errors import EvictdError, PeerError
-from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.event_filters import CONTAINER_CHANGES
 from evictd.runtimes.docker.models import EngineEvent, ImageSummary
@@ -43,6 +42,7 @@ from evictd.runtimes.docker.reclaim.image_usage_file import (
     UsageSnapshot,
 )
 from evictd.runtimes.docker.reclaim.image_uses import ImageUses
+from evictd.system.concurrency import RunBlocking
 
 CONTAINERS_DIRECTORY = "containers"
 """The engine's container directory, relative to its data root."""

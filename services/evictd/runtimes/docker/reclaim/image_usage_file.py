@@ -13,10 +13,10 @@ import msgspec
 from msgspec import Raw, Struct
 
 from evictd.core import structs
-from evictd.infra.concurrency import RunBlocking
-from evictd.infra.kernel_values import read_boot_id
-from evictd.infra.state_file import StateFile
 from evictd.runtimes.docker.reclaim.image_uses import boot_seconds
+from evictd.system.concurrency import RunBlocking
+from evictd.system.kernel_values import read_boot_id
+from evictd.system.storage.state_file import StateFile
 
 FILE_NAME = "image-uses"
 """Name of the image usage file in the state directory. It grows to a few MB."""

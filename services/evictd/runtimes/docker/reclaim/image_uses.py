@@ -5,7 +5,7 @@ from math import inf
 
 from msgspec import Struct
 
-from evictd.infra.clock import SystemClock
+from evictd.system.clock import SystemClock
 
 IMAGES_MAX = 10_000
 """Maximum images tracked. The least recently used are dropped and later count as new."""

@@ -17,12 +17,12 @@ from evictd.core.errors import HostError, PeerError
 from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.text.reclaim_descriptions import LOGS_SECTION, MAX_SIZE_OPTION, list_names
 from evictd.core.workloads.names import qualified_name
-from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import identify_listed
 from evictd.runtimes.docker.reclaim.step import ReclaimItem, ReclaimStep
 from evictd.runtimes.engine_mount import SINGLE_CONTAINER_VARIABLE
 from evictd.runtimes.settings import LongLogs
+from evictd.system.concurrency import RunBlocking
 from evictd_schemas import Kept, Pod
 
 MOUNTED_DATA_ROOT = "/engine"

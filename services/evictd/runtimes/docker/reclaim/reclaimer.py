@@ -24,7 +24,6 @@ from evictd.core.protocol.orders import (
     TRUNCATE_LOGS,
     UNUSED_IMAGES,
 )
-from evictd.infra.concurrency import RunBlocking
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.models import ContainerDetails
 from evictd.runtimes.docker.reclaim.build_cache import BuildCacheStep
@@ -41,6 +40,7 @@ from evictd.runtimes.docker.reclaim.unused_images import UnusedImagesStep
 from evictd.runtimes.interface import ShouldContinue
 from evictd.runtimes.settings import ReclaimOptions
 from evictd.runtimes.storage import DeliberateImage
+from evictd.system.concurrency import RunBlocking
 from evictd_schemas import Kept, StepOutcome
 
 KEPT_SECONDS = 3.0

@@ -7,10 +7,10 @@ import pytest
 from tests.unit.runtimes.docker.reclaim.steps import run_step
 from tests.waiting import until
 
-from evictd.collector.inventory.remedies import add_remedy
 from evictd.runtimes.docker import DockerRuntime, Engine
 from evictd.runtimes.docker.reclaim import dangling_images
 from evictd.runtimes.settings import ReclaimOptions, UnusedImages
+from evictd.workers.collector.inventory.remedies import add_remedy
 from evictd_schemas import DiskItem
 
 LAYERS = {"RootFS": {"Layers": ["sha256:1"]}}

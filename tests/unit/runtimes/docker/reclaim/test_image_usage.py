@@ -11,7 +11,6 @@ from tests.unit.runtimes.docker.image_engine import ImageEngine
 from tests.waiting import until
 
 from evictd.core.errors import PeerError
-from evictd.infra.concurrency import in_thread
 from evictd.runtimes.docker import Engine
 from evictd.runtimes.docker.reclaim import image_usage, unused_images
 from evictd.runtimes.docker.reclaim.image_usage import ImageUsageTracker
@@ -19,6 +18,7 @@ from evictd.runtimes.docker.reclaim.image_usage_file import ImageUsageStore
 from evictd.runtimes.docker.reclaim.image_uses import ImageUses
 from evictd.runtimes.docker.reclaim.unused_images import UnusedImagesStep
 from evictd.runtimes.settings import UnusedImages
+from evictd.system.concurrency import in_thread
 
 DAY_SECONDS = 86_400.0
 WEEK_SECONDS = 7 * DAY_SECONDS

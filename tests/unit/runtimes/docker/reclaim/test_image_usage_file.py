@@ -8,9 +8,6 @@ import structlog
 from msgspec import structs
 from structlog.testing import capture_logs
 
-from evictd.infra.concurrency import in_thread
-from evictd.infra.kernel_values import BOOT_ID
-from evictd.infra.state_file import FILE_BYTES_MAX
 from evictd.runtimes.docker.reclaim.image_usage import read_directory_stamp
 from evictd.runtimes.docker.reclaim.image_usage_file import (
     DirectoryStamp,
@@ -19,6 +16,9 @@ from evictd.runtimes.docker.reclaim.image_usage_file import (
     UsageSnapshot,
 )
 from evictd.runtimes.docker.reclaim.image_uses import IMAGES_MAX, ImageUses
+from evictd.system.concurrency import in_thread
+from evictd.system.kernel_values import BOOT_ID
+from evictd.system.storage.state_file import FILE_BYTES_MAX
 
 SNAPSHOT = UsageSnapshot(
     unused_seconds={"sha256:old": 500.0, "sha256:new": 0.0},

@@ -13,7 +13,6 @@ from msgspec import structs
 from tests.unit.runtimes.docker.image_engine import CONTAINERD, ImageEngine
 from tests.waiting import until
 
-from evictd.infra.concurrency import in_thread, inline
 from evictd.runtimes.docker import Engine
 from evictd.runtimes.docker.reclaim.dangling_images import DanglingImagesStep
 from evictd.runtimes.docker.reclaim.deliberate_images import DeliberateImages
@@ -23,6 +22,7 @@ from evictd.runtimes.docker.reclaim.image_usage_file import ImageUsageStore
 from evictd.runtimes.docker.reclaim.image_uses import IMAGES_MAX, ImageUses
 from evictd.runtimes.docker.reclaim.unused_images import UnusedImagesStep
 from evictd.runtimes.settings import KeepList, UnusedImages
+from evictd.system.concurrency import in_thread, inline
 
 WEEK_SECONDS = 7 * 24 * 3600.0
 

@@ -1,0 +1,422 @@
+"""Keep the router's and the broker's retained messages consistent. This module does no I/O.
+
+`Outbox` queues messages until the broker acknowledges them. `Intake` passes received messages to
+the router, repairs owned topics that another client overwrote, and reconciles both sides after a
+reconnect.
+"""
+
+import asyncio
+from collections import OrderedDict
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+import structlog
+
+from evictd.bus.presence import Presence, StatusVerdict
+from evictd.bus.receive_queue import CONGESTED_LENGTH
+from evictd.bus.retained_loss_detection import (
+    Revision,
+    RevisionLedger,
+    is_outside_request,
+    read_revision,
+)
+from evictd.bus.router import Delivery, RetainedSnapshot, Router
+from evictd.core.bounded import store_recent
+from evictd.core.network import bridge_topics
+from evictd.core.protocol.constants import CLI_PARTICIPANT
+from evictd.messages.validation.authorship import OUTPUT_TOPICS
+from evictd_schemas import topics
+from evictd_schemas.topics import PAYLOAD_BYTES_MAX, ParsedTopic
+
+EVENTS_MAX = 10_000
+"""Number of events queued during a broker outage. Beyond it, the oldest is dropped and counted."""
+
+OVERWRITE_SECONDS = 1.0
+"""Minimum time between repairs of an overwritten topic, so two writers cannot flood the broker."""
+OVERWRITTEN_MAX = 1_000
+"""Number of topics whose last repair is remembered."""
+
+ConflictHandler = Callable[[ParsedTopic[Any], Revision], bool]
+"""Called when another client publishes a higher revision on a topic that this process owns.
+
+Returns True to keep the topic and republish it.
+"""
+
+ValidationHandler = Callable[[Delivery], None]
+"""Reports errors in another client's message on an owned topic, without acting on the message."""
+
+EditHandler = Callable[[str], None]
+"""Called with the topic on which another client has published its version of a worker's message."""
+
+UrgencyTest = Callable[[str, bytes], bool]
+"""Returns whether a message, given by its topic and payload, may overtake a backlog."""
+
+log = structlog.get_logger(__name__)
+
+
+@dataclass(frozen=True)
+class Outgoing:
+    """A message waiting to be sent to the broker.
+
+    `number` is the queue key of a non-retained message, and None for a retained one.
+    """
+
+    topic: str
+    payload: bytes
+    retain: bool
+    number: int | None = None
+
+
+class Outbox:
+    """A FIFO send queue in which a retained message replaces a queued one on the same topic.
+
+    In a congested queue, urgent retained messages go first.
+    """
+
+    def __init__(self, is_urgent: UrgencyTest = lambda _topic, _payload: False) -> None:
+        self._is_urgent = is_urgent
+        self._waiting: OrderedDict[str | int, Outgoing] = OrderedDict()
+        self._events: OrderedDict[int, None] = OrderedDict()
+        self._in_flight = 0
+        self._number = 0
+        self._filled = asyncio.Event()
+        self._is_paused = False
+        self._drained = asyncio.Event()
+        self._drained.set()
+        self.dropped = 0
+        """Number of events dropped because the queue was full."""
+        self.oversized = 0
+        """Number of messages dropped for exceeding `PAYLOAD_BYTES_MAX`, which could cause a
+        disconnect.
+        """
+
+    def __len__(self) -> int:
+        return len(self._waiting) + self._in_flight
+
+    def __contains__(self, topic: str) -> bool:
+        return topic in self._waiting
+
+    def put(self, topic: str, payload: bytes, *, retain: bool) -> None:
+        """Queue a retained message or an event for the broker."""
+        if len(payload) > PAYLOAD_BYTES_MAX:
+            self.oversized += 1
+            log.error("message is too large and was not sent", topic=topic, bytes=len(payload))
+            return
+        if retain:
+            self._add(topic, Outgoing(topic, payload, retain))
+            if len(self._waiting) > CONGESTED_LENGTH and self._is_urgent(topic, payload):
+                self._waiting.move_to_end(topic, last=False)
+            return
+        self._number += 1
+        self._events[self._number] = None
+        self._add(self._number, Outgoing(topic, payload, retain, self._number))
+        if len(self._events) > EVENTS_MAX:
+            oldest = next(iter(self._events))
+            del self._events[oldest], self._waiting[oldest]
+            self.dropped += 1
+
+    def pause(self, seconds: float) -> None:
+        """Hold messages back for `seconds`. A pause in progress is not extended."""
+        if not self._is_paused:
+            self._is_paused = True
+            asyncio.get_running_loop().call_later(seconds, self._resume)
+
+    def _resume(self) -> None:
+        self._is_paused = False
+        self._filled.set()
+
+    async def take(self) -> Outgoing:
+        """Wait for the next message to send. The caller must then call `confirm` or `requeue`."""
+        while self._is_paused or not self._waiting:
+            self._filled.clear()
+            await self._filled.wait()
+
+        _, outgoing = self._waiting.popitem(last=False)
+        if outgoing.number is not None:
+            del self._events[outgoing.number]
+        self._in_flight += 1
+        return outgoing
+
+    def confirm(self) -> None:
+        """Record that the broker acknowledged one in-flight message."""
+        self._finish_send()
+
+    def requeue(self, outgoing: Outgoing) -> None:
+        """Put an unacknowledged message first in the queue, unless it has been replaced."""
+        key = outgoing.topic if outgoing.number is None else outgoing.number
+        if key not in self._waiting:
+            self._waiting[key] = outgoing
+            self._waiting.move_to_end(key, last=False)
+            if outgoing.number is not None:
+                self._events[outgoing.number] = None
+                self._events.move_to_end(outgoing.number, last=False)
+            self._filled.set()
+        self._finish_send()
+
+    async def drained(self) -> None:
+        """Wait until the broker has acknowledged every queued message."""
+        await self._drained.wait()
+
+    def _add(self, key: str | int, outgoing: Outgoing) -> None:
+        self._waiting[key] = outgoing
+        self._filled.set()
+        self._drained.clear()
+
+    def _finish_send(self) -> None:
+        self._in_flight -= 1
+        if not len(self):
+            self._drained.set()
+
+
+class Intake:
+    """Passes the broker's messages to subscribers and repairs overwritten retained topics."""
+
+    def __init__(
+        self,
+        router: Router,
+        ledger: RevisionLedger,
+        outbox: Outbox,
+        presence: Presence | None,
+        on_conflict: ConflictHandler,
+        *,
+        validate: ValidationHandler = lambda _delivery: None,
+        report_edit: EditHandler = lambda _topic: None,
+    ) -> None:
+        self._router = router
+        self._ledger = ledger
+        self._outbox = outbox
+        self._presence = presence
+        self._on_conflict = on_conflict
+        self._validate = validate
+        self._report_edit = report_edit
+        self._unconfirmed: set[str] = set()
+        self._superseded: dict[str, bytes] = {}
+        self._superseded_statuses: dict[str, bytes] = {}
+        self._republish_at: dict[str, float] = {}
+        self._authoritative: bool | None = None
+        self.marker: bytes | None = None
+        self.complete = asyncio.Event()
+        """Set when the broker echoes the marker that ends the retained message snapshot."""
+        self.own_status_seen = asyncio.Event()
+        """Set when the broker delivers a status that this process wrote."""
+        self.replaced = asyncio.Event()
+        self.status_outdated = asyncio.Event()
+        """Set when this process's status needs to be republished."""
+        self.listed_at = 0.0
+        """Event loop time of the last retained snapshot message.
+
+        Live messages do not count: under pressure they are so frequent that a reader waiting for
+        silence would never finish.
+        """
+
+    def connect(self) -> None:
+        """Reset the per-connection state before connecting to the broker."""
+        self._ledger.connect()
+        self.marker = None
+        self._authoritative = None  # Decided by the connection's first snapshot.
+        for event in (self.complete, self.own_status_seen, self.status_outdated):
+            event.clear()
+
+    def take(self, topic: str, payload: bytes, *, listed: bool) -> None:
+        """Handle one message from the broker."""
+        if listed:
+            self.listed_at = asyncio.get_running_loop().time()
+        parsed = topics.parse(topic)
+        if parsed is None:
+            self._handle_external(topic, payload, listed=listed)
+            return
+        if self._presence is not None and topic in self._presence.identity.peer_topics:
+            self._handle_status(self._presence, topic, payload, listed=listed)
+            return
+        self._ledger.record_received(topic, payload)
+        if parsed.kind is topics.REPORT and not payload:
+            self._router.disown(topic)  # The controller may clear a responder's report.
+            self._ledger.confirm(topic, payload)
+        elif parsed.kind is topics.REPORT and not listed and topic not in self._router.retained:
+            # Eviction names are reused, so clearing a responder's report does not claim its topic.
+            self._router.disown(topic)
+        elif (
+            _is_cli_request(parsed)
+            and not listed
+            and payload != self._router.retained.get(topic, b"")
+        ):
+            self._router.disown(topic)  # Repairing it would undo another command's withdrawal.
+        if payload and not listed and self._is_edit(parsed, topic, payload):
+            self._report_edit(topic)
+        if topic in self._router.own:
+            self._handle_owned(parsed, topic, payload, listed=listed)
+        elif payload and not listed and self._is_sole_writer(parsed):
+            self._validate(Delivery(topic=topic, payload=payload))
+            self._router.publish(topic, b"", retain=True)
+        else:
+            self._forward(parsed, topic, payload, listed=listed)
+
+    def finish_snapshot(self, filters: Sequence[str]) -> None:
+        """Reconcile with the broker once it has sent all its retained messages.
+
+        Clears topics deleted in the meantime, notifies the listeners and republishes owned topics.
+        """
+        own_status = () if self._presence is None else (self._presence.identity.topic,)
+        if self._authoritative is None:
+            owned = (topic for topic in self._router.own if topic in self._router.retained)
+            self._authoritative = self._ledger.is_authoritative((*own_status, *filters), owned)
+        missing = [
+            topic for topic in self._unowned_topics(filters) if topic not in self._ledger.received
+        ]
+        missing = [topic for topic in missing if topic not in own_status]
+        if not self._authoritative:
+            self._unconfirmed.update(missing)
+        self._unconfirmed -= {topic for topic in missing if self._ledger.is_request_deleted(topic)}
+        unconfirmed = frozenset(self._unconfirmed.intersection(missing))
+        for topic in missing:
+            if topic not in unconfirmed:
+                delivery = Delivery(topic=topic, payload=b"", listed=True)
+                self._router.incoming(delivery, retain=True)
+
+        superseded, self._superseded = self._superseded, {}
+        statuses, self._superseded_statuses = self._superseded_statuses, {}
+        self._router.listing(
+            RetainedSnapshot(
+                authoritative=self._authoritative,
+                unconfirmed=unconfirmed,
+                superseded=superseded,
+                superseded_statuses=statuses,
+                ended_connections=(
+                    frozenset() if self._presence is None else self._presence.ended_connections
+                ),
+            )
+        )
+
+        # A status without its request means a deletion, so the controller's copy must go first.
+        early = {f"{topic}/status" for topic in unconfirmed if self._awaits_copy(topic)}
+        for topic in self._router.own - early:
+            if topic in self._router.retained or topic in self._ledger.received:
+                self._republish(topic)
+
+    def _awaits_copy(self, topic: str) -> bool:
+        return is_outside_request(topic) and topic not in self._outbox
+
+    def _handle_external(self, topic: str, payload: bytes, *, listed: bool) -> None:
+        """Forward a workload's message or a bridge's state to listeners, without retaining it."""
+        if topics.is_external(topic) or bridge_topics.is_state(topic):
+            delivery = Delivery(topic=topic, payload=payload, listed=listed)
+            self._router.incoming(delivery, retain=False)
+
+    def _unowned_topics(self, filters: Sequence[str]) -> list[str]:
+        return [
+            topic
+            for topic in (*self._router.retained, *self._router.uncached.sizes)
+            if topic not in self._router.own
+            and any(topics.matches(topic_filter, topic) for topic_filter in filters)
+        ]
+
+    def _is_edit(self, parsed: ParsedTopic[Any], topic: str, payload: bytes) -> bool:
+        """Return whether a message is a changed copy of this process's, or replaces its request.
+
+        Such a copy has this process's epoch. Messages of other workers have their own.
+        """
+        if self._presence is None or payload == self._router.retained.get(topic):
+            return False
+        epochs = [self._presence.epoch.epoch]
+        if parsed.kind is topics.REQUEST and topic in self._router.own:
+            epochs.append(0)
+        elif (
+            parsed.kind not in OUTPUT_TOPICS
+            or parsed.kind.writer not in self._presence.identity.roles
+        ):
+            return False
+        return (read_revision(parsed, payload) or Revision()).epoch in epochs
+
+    def _is_sole_writer(self, parsed: ParsedTopic[Any]) -> bool:
+        """Return whether this process is the only one allowed to publish on the topic.
+
+        Always false for resource usage observations, which users may also publish.
+        """
+        if self._presence is None or parsed.kind is topics.OBSERVATION:
+            return False
+        identity = self._presence.identity
+        return parsed.node == identity.node and parsed.kind.writer in identity.roles
+
+    def _forward(
+        self, parsed: ParsedTopic[Any], topic: str, payload: bytes, *, listed: bool
+    ) -> None:
+        self._unconfirmed.discard(topic)
+        delivery = Delivery(topic=topic, payload=payload, listed=listed)
+        self._router.incoming(delivery, retain=listed or _should_retain(parsed, payload))
+        if topic not in self._router.retained and topic not in self._router.uncached.sizes:
+            self._ledger.discard_received(topic)
+
+    def _handle_status(
+        self, presence: Presence, topic: str, payload: bytes, *, listed: bool
+    ) -> None:
+        if listed or topic != presence.identity.topic:  # Echoes cannot reveal data loss.
+            self._ledger.record_received(topic, payload)
+        verdict = presence.classify(topic, payload)
+        if verdict is StatusVerdict.REPLACED:
+            self.replaced.set()
+        elif verdict is StatusVerdict.OVERWRITE and not listed:
+            self._schedule_republish(topic)
+        elif verdict is not StatusVerdict.OVERWRITE:
+            delivery = Delivery(topic=topic, payload=payload, listed=listed)
+            self._router.incoming(delivery, retain=True)
+        if topic == presence.identity.topic and presence.is_own_status(payload):
+            self.own_status_seen.set()
+        if payload == self.marker:
+            self.complete.set()
+
+    def _handle_owned(
+        self, parsed: ParsedTopic[Any], topic: str, payload: bytes, *, listed: bool
+    ) -> None:
+        current = self._router.retained.get(topic, b"")
+        if payload == current:
+            return
+        revision, own_revision = (
+            read_revision(parsed, text) if text else None for text in (payload, current)
+        )
+        keeps_topic = True
+        if revision is not None and own_revision is not None and revision > own_revision:
+            if parsed.kind is topics.OBSERVATION:  # A user's observation; the collector follows it.
+                self._router.disown(topic)
+                self._forward(parsed, topic, payload, listed=listed)
+                return
+            keeps_topic = self._on_conflict(parsed, revision)
+        if listed:
+            if parsed.kind is topics.DECISION and payload:
+                self._superseded[topic] = payload
+            elif parsed.kind is topics.REQUEST_STATUS and payload:
+                self._superseded_statuses[topic] = payload
+            return  # Owned topics are republished after the snapshot anyway.
+        self._validate(Delivery(topic=topic, payload=payload))
+        if keeps_topic:
+            self._schedule_republish(topic)
+
+    def _schedule_republish(self, topic: str) -> None:
+        loop = asyncio.get_running_loop()
+        last = self._republish_at.get(topic, 0.0)
+        if last > loop.time():
+            return  # already scheduled
+        at = max(loop.time(), last + OVERWRITE_SECONDS)
+        store_recent(self._republish_at, topic, at, OVERWRITTEN_MAX)
+        loop.call_at(at, self._republish, topic)
+
+    def _republish(self, topic: str) -> None:
+        if self._presence is not None and topic == self._presence.identity.topic:
+            self.status_outdated.set()
+        elif topic in self._router.own:
+            self._outbox.put(topic, self._router.retained.get(topic, b""), retain=True)
+
+
+def _is_cli_request(parsed: ParsedTopic[Any]) -> bool:
+    return parsed.kind is topics.REQUEST and parsed.participant == CLI_PARTICIPANT
+
+
+def _should_retain(parsed: ParsedTopic[Any], payload: bytes) -> bool:
+    """Infer whether to retain a live message, since the broker clears its retain flag.
+
+    Events are never retained. Neither is an observation without `pods`, which is a partial update
+    from a user.
+    """
+    if parsed.kind is topics.OBSERVATION and payload:
+        return b'"pods"' in payload
+    return parsed.kind.retained

@@ -1,1 +1,0 @@
-"""Demo nodes, whose observations are published by hand."""

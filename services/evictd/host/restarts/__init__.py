@@ -1,1 +1,0 @@
-"""Restart workloads that stay above their `restartAbove` level."""

@@ -1,0 +1,98 @@
+"""Serve `/metrics`."""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import AsyncIterator, Iterable
+from functools import lru_cache
+from itertools import chain
+
+from aiohttp import web
+from prometheus_client import CollectorRegistry, Gauge, Histogram, generate_latest
+
+from evictd.client import Change
+from evictd.interfaces.gateway.metrics.counters import COUNTERS, EventCounts, ReactionTimer
+from evictd.interfaces.gateway.metrics.gauges import GAUGES, read_gauges
+from evictd.interfaces.gateway.routing import Call, Route
+from evictd.interfaces.gateway.state import GatewayState
+from evictd_schemas import Decision, Event
+
+CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
+
+
+class Metrics:
+    """Counts events as they arrive, and reads everything else only when scraped."""
+
+    def __init__(self, state: GatewayState) -> None:
+        self._state = state
+        self._counts = defaultdict[str, EventCounts](EventCounts)
+        self._timers = defaultdict[str, ReactionTimer](ReactionTimer)
+        self._registry = CollectorRegistry()
+        Gauge(
+            "evictd_broker_connected",
+            "Whether the gateway is connected to the broker.",
+            registry=self._registry,
+        ).set_function(lambda: state.is_ready)
+        self._reaction = Histogram(
+            "evictd_reaction_seconds",
+            "Time from the sample that triggered an eviction to its first responder's activation.",
+            registry=self._registry,
+        )
+        self._scraping = asyncio.Lock()  # bounds the memory for encoding
+        self.route = Route("GET", "/metrics", self.get_metrics, "text/plain")
+        state.subscribe(self._handle_change)
+
+    async def get_metrics(self, _call: Call) -> web.Response:
+        """Return metrics in the Prometheus text format."""
+        async with self._scraping:
+            body = _iterate([*await self._encode_nodes(), generate_latest(self._registry)])
+        return web.Response(body=body, headers={"Content-Type": CONTENT_TYPE})
+
+    async def _encode_nodes(self) -> Iterable[bytearray]:
+        """Return the text of each per-node metric.
+
+        prometheus_client would build an object for every series, and then take seconds to encode
+        those of a thousand nodes.
+        """
+        metrics = {
+            name: bytearray(f"# HELP evictd_{name} {text}\n# TYPE evictd_{name} {kind}\n".encode())
+            for kind, descriptions in (("gauge", GAUGES), ("counter", COUNTERS))
+            for name, text in descriptions.items()
+        }
+        async for node in self._state.iterate_nodes():
+            samples = chain(read_gauges(self._state, node), self._counts[node].read())
+            node_label = _format_label("node", node)
+            for name, labels, value in samples:
+                before, after = _format_series(name, *labels.items())
+                metrics[name] += f"{before}{node_label}{after} {float(value)}\n".encode()
+        return metrics.values()
+
+    def _handle_change(self, change: Change) -> None:
+        node, message = change.place.node, change.found and change.found.message
+        if node not in self._state.nodes:
+            self._counts.pop(node, None)
+            self._timers.pop(node, None)
+        elif isinstance(message, Decision | Event) and not change.listed:
+            if isinstance(message, Event):
+                self._counts[node].add(message)
+            if (seconds := self._timers[node].add(message)) is not None:
+                self._reaction.observe(seconds)
+
+
+async def _iterate(parts: Iterable[bytes | bytearray]) -> AsyncIterator[bytes]:
+    """Let aiohttp send the parts one by one, which avoids copies of the whole response."""
+    for part in parts:
+        yield bytes(part)
+
+
+@lru_cache(1024)
+def _format_series(metric: str, *labels: tuple[str, str]) -> tuple[str, str]:
+    """Return the text before and after the label `node`, which is the same for most nodes."""
+    ordered = sorted(labels)
+    before = "".join(f"{_format_label(name, value)}," for name, value in ordered if name < "node")
+    after = "".join(f",{_format_label(name, value)}" for name, value in ordered if name > "node")
+    return f"evictd_{metric}{{{before}", f"{after}}}"
+
+
+def _format_label(name: str, value: str) -> str:
+    escaped = value.replace("\\", r"\\").replace("\n", r"\n").replace('"', r"\"")
+    return f'{name}="{escaped}"'

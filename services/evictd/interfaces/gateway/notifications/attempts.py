@@ -1,0 +1,34 @@
+"""Choose what to send, so that a message which a service refuses blocks no other. Does no I/O.
+
+Apprise does not say whether a service is down or refuses one message. After repeated failures, each
+retry is therefore followed by a *probe*: one incident alone, and later a substitute for it. If the
+service is down, the probe fails too, and nothing changes.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from evictd.interfaces.gateway.notifications.messages import Incident, Message, compose
+from evictd.interfaces.gateway.notifications.situation import Situation
+
+BODY_BYTES_MAX = 4_000
+"""Further incidents go into the next message. ntfy takes 4,096 bytes, less than Apprise assumes."""
+FULL_PROBES = 2
+"""An incident is tried alone this often before a substitute is."""
+SUBSTITUTE_TITLE_LENGTH_MAX = 100
+SUBSTITUTE_BODY = "The full message was refused. See `evictd status` and `evictd get events`."
+
+
+def fill_message(incidents: Sequence[Incident], situation: Situation) -> Sequence[Incident]:
+    """Return as many of the first incidents as fit into one message, and at least one."""
+    for count in range(len(incidents), 1, -1):
+        body = compose(incidents[:count], situation).body
+        if len(body.encode(errors="replace")) <= BODY_BYTES_MAX:
+            return incidents[:count]
+    return incidents[:1]
+
+
+def build_substitute(message: Message, node: str, probes: int) -> Message:
+    """Return a short message. Every other one omits the title, which may be what is refused."""
+    title = f"A notification was refused ({node})" if (probes - FULL_PROBES) % 2 else message.title
+    return replace(message, title=title[:SUBSTITUTE_TITLE_LENGTH_MAX], body=SUBSTITUTE_BODY)

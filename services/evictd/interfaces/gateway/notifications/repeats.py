@@ -1,0 +1,66 @@
+"""Report the same event at most once per `repeatInterval`."""
+
+from math import inf
+
+from evictd.core.bounded import store_recent
+from evictd.core.protocol.orders import TRUNCATE_LOGS
+from evictd.interfaces.gateway.notifications.notices import Notice
+from evictd.messages.events.cleanups import CleanupEvent
+from evictd.messages.events.definition import EventData
+from evictd.messages.events.evictions import EvictionLoop, EvictionRequested
+from evictd.messages.events.kernel import SystemOOM
+from evictd.messages.events.pressure import NothingLeftToEvict, WouldEvict
+from evictd.messages.events.restores import AddressChanged
+from evictd.messages.events.warnings import DiskFilling
+from evictd.messages.events.workers import ProtectionDegraded
+
+KEYS_MAX = 10_000
+
+type Keys = tuple[str, ...]
+"""What a notice shares with its repeats. It is a repeat only if each of its keys is."""
+
+
+def build_keys(data: EventData, subject: str, event_id: str) -> Keys:
+    """Return an event's keys. The cases are exceptions to its definition."""
+    match data:
+        case CleanupEvent():  # News is another kind of data, or another workload's log.
+            return tuple(
+                f"{step.step} {name}" if step.step == TRUNCATE_LOGS else step.step
+                for step in data.steps
+                for name in step.taken
+            )
+        case NothingLeftToEvict():  # Another cause is news.
+            key = f"{data.signal} {data.culprit}"
+        case SystemOOM():
+            key = f"{subject} {data.limit} {data.ended}"
+        case EvictionLoop(service=None):
+            key = f"loop {data.owner or subject}"
+        case ProtectionDegraded():
+            key = data.message
+        case WouldEvict(offender=cause) | EvictionRequested(offender=cause):
+            is_process = cause and cause.program and not cause.is_pool  # The subject has its PID.
+            key = f"process of {cause.workload}" if cause and is_process else subject
+        case DiskFilling(urgent=True) if data.victims:  # A further writer will be stopped too.
+            key = str(data.signal)
+        case AddressChanged() if data.proxies:  # It needs no operator.
+            key = subject
+        case _:
+            key = event_id if data.is_always_news else f"{data.reason} {subject}"
+    return (key,)
+
+
+class RepeatFilter:
+    """Accepts the notices of one node and kind at most once per interval for the same keys."""
+
+    def __init__(self, interval_seconds: float) -> None:
+        self.interval_seconds = interval_seconds
+        self._accepted: dict[int, float] = {}
+
+    def accept(self, notice: Notice, keys: Keys, now_seconds: float) -> bool:
+        hashes = [hash((notice.node, notice.kind, key)) for key in keys]
+        ages = (now_seconds - self._accepted.get(key, -inf) for key in hashes)
+        if all(age < self.interval_seconds for age in ages):
+            return False
+        for key in hashes:
+            store_recent(self._accepted, key, now_seconds, KEYS_MAX)
+        return True

@@ -1,0 +1,84 @@
+"""Word the events about disks that fill, and about the data that evictd deletes from them."""
+
+from evictd.core.protocol.orders import TRUNCATE_LOGS
+from evictd.core.signals.data_disks import describe_place
+from evictd.core.signals.names import NODEFS_AVAILABLE, Resource, resource_of
+from evictd.core.signals.quantities import format_with_unit
+from evictd.core.text.formatting import format_period
+from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
+from evictd.core.text.reclaim_descriptions import describe_taken, list_names, unit_of
+from evictd.interfaces.gateway.notifications.notices import TEXT_LENGTH_MAX, Role, Wording
+from evictd.interfaces.gateway.notifications.wording.sentences import (
+    Subject,
+    describe_shortage,
+    join_sentences,
+    quote_message,
+)
+from evictd.interfaces.problems import Code
+from evictd.interfaces.problems.resources import name_resource
+from evictd.messages.events.cleanups import CleanupEvent
+from evictd.messages.events.definition import EventData
+from evictd.messages.events.warnings import DiskFilling
+from evictd.rules.host.state.forecasts import Boundary
+
+
+def describe(data: EventData, subject: Subject) -> Wording | None:
+    match data:
+        case DiskFilling():
+            return _describe_forecast(data, subject)
+        case CleanupEvent():
+            return _describe_cleanup(data)
+    return None
+
+
+def _describe_forecast(data: DiskFilling, subject: Subject) -> Wording:
+    signal = data.signal or ""
+    place = describe_place(signal)
+    is_inodes = resource_of(signal) is Resource.INODES
+    title = f"inodes are running out{place}" if is_inodes else f"the disk{place} is filling up"
+    cause = f"something other than a measured workload adds {data.rate}"
+    if subject.name:
+        title = f"{subject} is {'using up the inodes' if is_inodes else 'filling the disk'}{place}"
+        cause = f"it adds {data.rate}{' to its log' * data.logging}"
+    end = ""
+    if data.full_time is not None and data.boundary == Boundary.THRESHOLD:
+        seconds = (data.full_time - subject.time).total_seconds()
+        result = "no inode is left" if is_inodes else "the disk is full"
+        end = f"At this rate, {result} in about {format_period(seconds)}"
+    return Wording(
+        title=title,
+        cause=quote_message(data, cause if data.rate else ""),
+        state=join_sentences(data.outlook, end),
+        advice=data.remedy,
+        role=Role.FORECAST,
+        is_urgent=data.urgent,
+        announces=(Code.DISK_FILLING, name_resource(signal[:TEXT_LENGTH_MAX])),
+    )
+
+
+def _describe_cleanup(data: CleanupEvent) -> Wording:
+    signal = data.signal or NODEFS_AVAILABLE
+    steps = [step for step in data.steps if step.taken]
+    logs = [*step.taken for step in steps if step.step == TRUNCATE_LOGS]
+    others = [describe_taken(step) for step in steps if step.step != TRUNCATE_LOGS]
+    result = f"evictd freed {format_with_unit(signal, sum(map(unit_of(signal), data.steps)))}"
+    if data.enough is not None:
+        result += f", which is {'' if data.enough else 'not '}enough"
+    cause = join_sentences(
+        ", and ".join(filter(None, (describe_shortage(signal), result))),
+        "The logged lines are lost" if logs else "",
+        *(f"It {text}" for text in others),
+        *(f"A step failed: {error}" for error in data.errors or ()),
+    )
+    outcome = ", but space is still low" if data.enough is False else ""
+    if not logs:
+        return Wording(title=f"disk cleaned up{outcome}", cause=cause[:TEXT_LENGTH_MAX])
+    return Wording(
+        title=f"log of {list_names(logs[:1], len(logs))} truncated{outcome}",
+        cause=cause[:TEXT_LENGTH_MAX],
+        advice=join_sentences(
+            f"The logs are those of {list_names(logs, len(logs))}" if len(logs) > 1 else "",
+            f"To rotate a log instead, {ROTATION_ADVICE}",
+            f"Truncation {TRUNCATION_EFFECTS}",
+        ),
+    )

@@ -1,0 +1,53 @@
+"""Word the events about a stopped workload's return, and the address that it returns with."""
+
+from evictd.core.text.formatting import format_period
+from evictd.interfaces.gateway.notifications.notices import Role, Wording
+from evictd.interfaces.gateway.notifications.wording.sentences import (
+    Subject,
+    join_names,
+    join_sentences,
+    quote_message,
+)
+from evictd.messages.events.definition import EventData
+from evictd.messages.events.restores import AddressChanged, Forgotten, Restored
+from evictd_schemas import AddressChange
+
+
+def describe(data: EventData, subject: Subject) -> Wording | None:
+    match data:
+        case Restored():
+            return Wording(
+                title=f"{subject} is running again",
+                state=f"It was stopped for {format_period(data.seconds)}.",
+                past_state=f"Stopped for {format_period(data.seconds)}.",
+                role=Role.END,
+                stopped={subject.name: ""},
+            )
+        case Forgotten():
+            why = "An operator had evictd forget it" if data.wished else "It has been removed"
+            state = f"{why}, so evictd does not start it again."
+            return Wording(title=f"{subject} stopped", past_state=state, role=Role.END)
+        case AddressChanged():
+            return _describe_address(data, subject)
+    return None
+
+
+def _describe_address(data: AddressChanged, subject: Subject) -> Wording:
+    moved = ("it" for change in data.address_changes if change.former)
+    owners = (change.taken_from for change in data.address_changes)
+    targets = " or ".join(dict.fromkeys(filter(None, (*moved, *owners))))
+    remedy = f"Reload any proxy that forwards to {targets}, or requests may go astray"
+    if data.proxies:
+        remedy = f"evictd is reloading {join_names(data.proxies)}"
+    moves = " and ".join(map(_describe_move, data.address_changes))
+    return Wording(
+        title=f"{subject} has a new address",
+        cause=join_sentences(f"it {moves}", remedy) if moves else quote_message(data),
+        is_urgent=not data.proxies,
+    )
+
+
+def _describe_move(change: AddressChange) -> str:
+    owner = f", which {change.taken_from} had" if change.taken_from else ""
+    verb = f"moved from {change.former} to" if change.former else "took"
+    return f"{verb} {change.new}{owner}"

@@ -1,0 +1,173 @@
+"""Decide whether a node's retained messages still describe it.
+
+A node that loses power or its network leaves its last state on the broker. Every view that shows
+that state asks `explain_unreachable` first.
+"""
+
+import math
+import time
+from datetime import UTC, datetime
+from enum import StrEnum
+
+import anyio
+
+from evictd.client import Cache
+from evictd.core import structs
+from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
+from evictd.messages.demo_detection import SIMULATED_MACHINE
+from evictd.messages.observations import GAP_INTERVALS
+from evictd_schemas import Pressure, WorkerStatus, topics
+from evictd_schemas.topics import ALL, WORKERS, Role
+
+REQUIRED_ROLES = tuple(role for role in WORKERS if role is not Role.GATEWAY)
+SERVING_ROLES = (Role.EVALUATOR, Role.EVICTOR, Role.CONTROLLER)
+"""The roles that one node can perform for another."""
+SILENCE_SECONDS_MIN = 20.0
+"""Under pressure the sampling interval is far shorter than ordinary network delays."""
+UNREACHABLE_REASON = "NodeStatusUnknown"
+"""The reason that Kubernetes gives for the conditions of a node whose kubelet is silent."""
+CLOCK_HINT = ", unless the node's clock is behind this host's"
+POLL_SECONDS = 0.1
+
+
+class BridgeState(StrEnum):
+    """Whether a node's bridge reaches the central broker."""
+
+    CONNECTED = "connected"
+    DISCONNECTED = "disconnected"
+
+
+def observation_age_seconds(cache: Cache, node: str, now: datetime) -> float | None:
+    """Return the age of a node's observation, or None if it has none.
+
+    The node's clock matters only for a message that was already retained when the cache connected.
+    """
+    for entry in cache.objects(topics.OBSERVATION, node):
+        cached_seconds = time.monotonic() - entry.received_seconds
+        stamped_seconds = (now - entry.message.time).total_seconds() if entry.listed else 0.0
+        return max(cached_seconds, stamped_seconds)
+    return None
+
+
+def list_protecting_workers(cache: Cache, node: str) -> list[WorkerStatus]:
+    """Return the statuses of the workers on which a node's evictions depend.
+
+    A switch between one process and separate workers leaves the former's last statuses on the
+    broker. They are omitted while all roles are online.
+    """
+    cached = (entry.message for entry in cache.objects(topics.WORKER, node))
+    statuses = [status for status in cached if status.worker != Role.GATEWAY]
+    online = [status for status in statuses if status.status in ONLINE_STATUSES]
+    workers = {status.worker for status in online}
+    return online if ALL in workers or workers.issuperset(REQUIRED_ROLES) else statuses
+
+
+def find_offline_roles(cache: Cache, node: str) -> list[Role]:
+    """Return the roles that once worked for a node and have no connected worker now.
+
+    A node without workers of its own, such as a demo node, depends on those that serve it.
+    Simulated workers never count as offline.
+    """
+    statuses = list_protecting_workers(cache, node)
+    roles: tuple[Role, ...] = REQUIRED_ROLES
+    if not statuses:
+        statuses = [status for _, status in cache.list_serving_workers(node)]
+        roles = SERVING_ROLES
+
+    real = [status for status in statuses if status.machine != SIMULATED_MACHINE]
+    known = {status.worker for status in real}
+    online = {status.worker for status in real if status.status in ONLINE_STATUSES}
+    return [role for role in roles if known & {role, ALL} and not online & {role, ALL}]
+
+
+def explain_unreachable(cache: Cache, node: str, now: datetime) -> str:
+    """Explain why a node counts as disconnected or silent; empty if it is reporting.
+
+    An observation without a sampling interval, such as a hand-written one, never expires.
+    """
+    if disconnection := _explain_disconnection(cache, node):
+        return disconnection
+    if not _is_overdue(cache, node, now):
+        return ""
+    hint = CLOCK_HINT if _may_be_clock_skew(cache, node, now) else ""
+    return f"no observation for more than {get_silence_limit_seconds(cache, node):g} s{hint}"
+
+
+def _explain_disconnection(cache: Cache, node: str) -> str:
+    if cache.is_bridge_down(node):
+        return "its bridge to this broker is disconnected"
+    offline = find_offline_roles(cache, node)
+    if len(offline) == len(REQUIRED_ROLES):
+        return "evictd is not connected to the broker"
+    for role in (Role.COLLECTOR, Role.EVALUATOR):
+        if role in offline:
+            return f"the {role} is not connected to the broker"
+    return ""
+
+
+def _is_overdue(cache: Cache, node: str, now: datetime) -> bool:
+    age_seconds = observation_age_seconds(cache, node, now) or 0.0
+    return age_seconds > get_silence_limit_seconds(cache, node)
+
+
+def _may_be_clock_skew(cache: Cache, node: str, now: datetime) -> bool:
+    """Return whether only the timestamp of its observation makes a node look silent."""
+    if _explain_disconnection(cache, node) or not _is_overdue(cache, node, now):
+        return False
+    return all(
+        time.monotonic() - entry.received_seconds <= get_silence_limit_seconds(cache, node)
+        for entry in cache.objects(topics.OBSERVATION, node)
+    )
+
+
+def get_silence_limit_seconds(cache: Cache, node: str) -> float:
+    """Return the age at which a node's observation expires, which may be infinite."""
+    observation = cache.get(topics.OBSERVATION, node)
+    if observation is None or observation.interval_seconds is None:
+        return math.inf
+    return max(GAP_INTERVALS * observation.interval_seconds, SILENCE_SECONDS_MIN)
+
+
+async def rule_out_clock_skew(cache: Cache, node: str, seconds: float = math.inf) -> None:
+    """Wait up to `seconds` for a live observation if only its timestamp makes a node look silent.
+
+    The age of a live observation does not depend on the node's clock.
+    """
+    with anyio.move_on_after(seconds):
+        while _may_be_clock_skew(cache, node, datetime.now(UTC)):  # noqa: ASYNC110 - also ends by the passing of time
+            await anyio.sleep(POLL_SECONDS)
+
+
+def explain_unresponsive(cache: Cache, node: str, role: Role, now: datetime) -> str:
+    """Explain why a node's worker may not answer a message now; empty if it should."""
+    if role in find_offline_roles(cache, node) and not cache.is_bridge_down(node):
+        return f"the {role} is not connected to the broker"
+    return explain_unreachable(cache, node, now)
+
+
+def get_bridge_state(cache: Cache, node: str) -> BridgeState | None:
+    """Return the state of a node's bridge to the central broker, or None if it has no bridge."""
+    is_connected = cache.is_bridge_connected(node)
+    if is_connected is None:
+        return None
+    return BridgeState.CONNECTED if is_connected else BridgeState.DISCONNECTED
+
+
+def get_current_pressure(cache: Cache, node: str, now: datetime) -> Pressure | None:
+    """Return a node's Pressure message, with Unknown conditions if the node is unreachable."""
+    pressure = cache.get(topics.PRESSURE, node)
+    if pressure is None or not (message := explain_unreachable(cache, node, now)):
+        return pressure
+    conditions = tuple(
+        condition
+        if condition.status == ConditionStatus.UNKNOWN
+        else structs.replace(
+            condition,
+            status=ConditionStatus.UNKNOWN.value,
+            reason=UNREACHABLE_REASON,
+            message=message,
+            last_transition_time=pressure.time,
+        )
+        for condition in pressure.conditions
+    )
+    return structs.replace(pressure, conditions=conditions)

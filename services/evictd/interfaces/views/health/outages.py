@@ -1,0 +1,59 @@
+"""Name the workloads that are down after a stop, a start or a kernel kill."""
+
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from evictd.client import Cache
+from evictd.interfaces.problems import Code, Problem
+from evictd.interfaces.views.reports.history import find_journal
+from evictd.system.storage.state_file import FILE_BYTES_MAX, read_limited
+from evictd.workers.responder.policy import outages
+from evictd_schemas import WorkerStatus, topics
+from evictd_schemas.topics import Role
+
+NAMES_MAX = 3
+OUTAGE_CODES = (
+    Code.START_FAILED,
+    Code.KILLED,
+    Code.REMOVED,
+    Code.CRASH_LOOP,
+    Code.DRAINED,
+    Code.STOPPED,
+    Code.STARTING,
+)
+
+
+def find_responder(cache: Cache, node: str) -> WorkerStatus | None:
+    """Return the status of the node's newest responder."""
+    statuses = (entry.message for entry in cache.objects(topics.WORKER, node))
+    responders = [item for item in statuses if item.worker in (Role.RESPONDER, topics.ALL)]
+    return max(responders, key=lambda status: status.epoch, default=None)
+
+
+def read_outage_state(state_directory: Path) -> outages.OutageState:
+    """Return what the local responder last stored, which is nothing if it is unreadable."""
+    path = find_journal(state_directory, Role.RESPONDER).with_name(outages.FILE_NAME)
+    with suppress(OSError, ValueError, msgspec.DecodeError):
+        return outages.decode_state(read_limited(path, FILE_BYTES_MAX))
+    return outages.OutageState()
+
+
+def describe_outage(problems: Iterable[Problem]) -> str:
+    """Name what is down in a few short sentences; empty if nothing is."""
+    sentences = [
+        f"{item.detail if item.code is Code.DRAINED else item.message}."
+        for item in problems
+        if item.code in OUTAGE_CODES
+    ]
+    further = len(sentences) - NAMES_MAX
+    return " ".join(sentences[:NAMES_MAX]) + (f" And {further} more." if further > 0 else "")
+
+
+def join_names(names: Sequence[str], names_max: int = NAMES_MAX) -> str:
+    """Join at least one name, as in "a and b" or "a, b and 5 more"."""
+    if len(names) > names_max:
+        names = [*names[: names_max - 1], f"{len(names) - names_max + 1} more"]
+    return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))

@@ -1,0 +1,114 @@
+"""Decide which of an operator's actions a node would accept, and which a forecast offers."""
+
+from collections.abc import Iterator
+from datetime import datetime
+from enum import StrEnum
+
+from msgspec import Struct
+
+from evictd.bus.broker.acl import GATEWAY
+from evictd.client import Cache
+from evictd.core.compiled_config import Mode
+from evictd.core.protocol.constants import EVICTD, RESTART_FEATURE, Intent
+from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import is_active
+from evictd.core.workloads.policy import is_freed_by_stop
+from evictd.interfaces.views.health.node_health import explain_unreachable, list_protecting_workers
+from evictd.interfaces.views.predictions.forecasts import list_current_forecasts
+from evictd.rules.eviction_requests.request_sync import check_request_target, check_request_terms
+from evictd_schemas import EvictionRequestSpec, Pod, PodReference, PodTarget, Target, topics
+
+
+class Action(StrEnum):
+    """Something that an operator can ask of a node."""
+
+    RESTART = "Restart"
+    EVICT = "Evict"
+    HOLD = "Hold"
+    RESTORE = "Restore"
+    END_HOLDS = "EndHolds"
+
+
+class ForecastActions(Struct, frozen=True, kw_only=True, rename="camel"):
+    """The actions to offer beside the forecast for this `pod` and `signal`.
+
+    `restartRefusal` says why a restart, which would help, is not among them.
+    """
+
+    pod: PodReference
+    signal: str
+    actions: tuple[Action, ...]
+    restart_refusal: str = ""
+
+
+def explain_missing_restart_support(cache: Cache, node: str) -> str:
+    """Say why a node cannot restart anything; empty if it can. Older workers would only stop."""
+    if not (workers := list_protecting_workers(cache, node)):
+        return f"{node} has no workers of its own that could start a workload"
+    for status in workers:
+        if RESTART_FEATURE not in status.features:
+            return (
+                f"{node} runs evictd {status.version}, which would stop the workload without "
+                "starting it again; upgrade that node"
+            )
+    return ""
+
+
+def explain_restart_obstacle(cache: Cache, node: str, now: datetime) -> str:
+    """Say why no restart may be sent to a node now; empty if one may."""
+    unreachable = explain_unreachable(cache, node, now)
+    return explain_missing_restart_support(cache, node) or (
+        unreachable and f"{node} is unreachable: {unreachable}"
+    )
+
+
+def explain_passive_mode(cache: Cache, node: str) -> str:
+    """Say that a node's mode keeps it from stopping and starting workloads; else empty."""
+    decision = cache.get(topics.DECISION, node)
+    mode = Mode.ACT if decision is None else decision.mode_setting
+    return "" if mode == Mode.ACT else f"evictd stops and starts nothing in {mode} mode."
+
+
+def explain_refusal(cache: Cache, node: str, pod: Pod, now: datetime, *, restart: bool) -> str:
+    """Say why `evictd request` would fail for a running workload; empty if it would be accepted."""
+    if restart and (obstacle := explain_restart_obstacle(cache, node, now)):
+        return f"{qualified_name(pod)} cannot be restarted, because {obstacle}."
+    target = Target(pod=PodTarget(name=pod.name, uid=pod.uid))
+    spec = EvictionRequestSpec(
+        target=target, requester=GATEWAY, intent=Intent.EVICTION, restart=restart
+    )
+    return (
+        check_request_target(EVICTD, target, pod, has_evictions=False)
+        or check_request_terms(EVICTD, pod, spec, hard_requesters=())
+        or explain_passive_mode(cache, node)
+    )
+
+
+def list_accepted_requests(cache: Cache, node: str, pod: Pod, now: datetime) -> Iterator[Action]:
+    """Yield those of a restart and an eviction that the node would accept for a workload."""
+    for action in (Action.RESTART, Action.EVICT):
+        if not explain_refusal(cache, node, pod, now, restart=action is Action.RESTART):
+            yield action
+
+
+def list_forecast_actions(cache: Cache, node: str, now: datetime) -> Iterator[ForecastActions]:
+    """Yield the actions for each forecast about a workload.
+
+    A leak gets only a restart, since an eviction or a hold would prolong its outage. Those two are
+    left for a workload that evictd cannot restart, and for a disk, which a restart does not free.
+    """
+    observation = cache.get(topics.OBSERVATION, node)
+    pods = {pod.uid: pod for pod in (observation and observation.pods) or () if is_active(pod)}
+    for forecast in list_current_forecasts(cache, node, now):
+        if (pod := pods.get(forecast.pod.uid)) is None:
+            continue
+        is_leak = is_freed_by_stop(forecast.signal)
+        refusal = explain_refusal(cache, node, pod, now, restart=True) if is_leak else ""
+        actions: tuple[Action, ...] = ()
+        if is_leak and not refusal:
+            actions = (Action.RESTART,)
+        elif not explain_refusal(cache, node, pod, now, restart=False):
+            actions = (Action.EVICT, Action.HOLD)
+        yield ForecastActions(
+            pod=forecast.pod, signal=forecast.signal, actions=actions, restart_refusal=refusal
+        )

@@ -1,0 +1,67 @@
+"""Find how the restarts in a node's history have ended. An Eviction records only the stop."""
+
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+from typing import NamedTuple
+
+from evictd.messages.events.envelope import read_data
+from evictd.messages.events.restarts import RestartFailed, RestartFailure
+from evictd.messages.events.restores import Restored, StillStopped
+from evictd_schemas import Event
+
+FAILURES: dict[RestartFailure | None, str] = {
+    RestartFailure.CRASHING: "it kept crashing",
+    RestartFailure.EXITED: "it exited",
+    RestartFailure.UNHEALTHY: "it was unhealthy",
+}
+
+
+class PastStop(NamedTuple):
+    """A successful Eviction with this `uid`, which ended at `time`."""
+
+    uid: str
+    workload: str
+    time: datetime
+    is_restart: bool
+
+
+class StartReport(NamedTuple):
+    """An event which shows how a start has ended. `failure` is empty if it has succeeded.
+
+    Unless it `follows_start`, it does so only if the workload's last stop was for a restart.
+    """
+
+    workload: str
+    time: datetime
+    failure: str
+    follows_start: bool
+
+
+def read_start(event: Event) -> StartReport | None:
+    """Return what an event says about a restart, or None if it says nothing."""
+    match data := read_data(event):
+        case RestartFailed(failure=failure):
+            text = FAILURES.get(failure, "it did not become ready")
+        case StillStopped():
+            text = "it did not start"
+        case Restored(is_restart=True):
+            text = ""
+        case _:
+            return None
+    follows_start = not isinstance(data, StillStopped)
+    return StartReport(event.subject, event.time, text, follows_start) if event.subject else None
+
+
+def attribute_starts(stops: Sequence[PastStop], reports: Iterable[StartReport]) -> dict[str, str]:
+    """Return the restarts that have a report by Eviction UID, each with its first failure."""
+    failures: dict[str, str] = {}
+    for report in reports:
+        earlier = (item for item in stops if item.workload == report.workload)
+        latest = max(
+            (item for item in earlier if item.time <= report.time),
+            key=lambda item: item.time,
+            default=None,
+        )
+        if latest is not None and (latest.is_restart or report.follows_start):
+            failures[latest.uid] = failures.get(latest.uid) or report.failure
+    return failures

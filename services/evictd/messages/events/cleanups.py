@@ -1,0 +1,56 @@
+"""Events about data that evictd has deleted to free disk space, or would delete."""
+
+from evictd.core.protocol.offender import NAME_LENGTH_MAX, Excess, Offender
+from evictd.core.protocol.orders import TRUNCATE_LOGS
+from evictd.messages.events.definition import SignalEvent
+from evictd_schemas import Number, StepOutcome
+from evictd_schemas.integrations import NotificationKind
+
+
+class CleanupEvent(SignalEvent, frozen=True, kw_only=True):
+    """The `steps` of a cleanup have run. The owner of each truncated log is an offender."""
+
+    notification = "reclaimed"
+
+    dry_run: bool = False
+    freed_bytes: int | None = None
+    enough: bool | None = None
+    errors: tuple[str, ...] | None = None
+    steps: tuple[StepOutcome, ...] = ()
+
+    @property
+    def notification_kind(self) -> NotificationKind | None:
+        has_deleted = not self.dry_run and any(step.taken for step in self.steps)
+        return self.notification if has_deleted else None
+
+    @property
+    def offenders(self) -> tuple[Offender, ...]:
+        return tuple(
+            Offender(workload=name[:NAME_LENGTH_MAX], excess=Excess.LOGS)
+            for step in self.steps
+            if step.step == TRUNCATE_LOGS and not self.dry_run
+            for name in step.taken
+        )
+
+
+class ReclaimFinished(CleanupEvent, frozen=True, kw_only=True):
+    """The cleanup under disk pressure has ended. A dry run has only `signal` and `steps`."""
+
+    title = "Disk cleanup"
+    has_advice = True
+    incident_nouns = ("log truncation", "log truncations")
+
+    freed_inodes: int | None = None
+
+    @property
+    def inapplicable_keys(self) -> tuple[str, ...]:
+        return ("freedBytes", "freedInodes", "enough", "errors") if self.dry_run else ("dryRun",)
+
+
+class ImageGCFinished(CleanupEvent, frozen=True, kw_only=True):
+    """The cleanup at the image file system's high threshold has ended."""
+
+    title = "Image cleanup"
+
+    usage_percent: Number | None = None
+    usage_percent_after: Number | None = None

@@ -1,0 +1,287 @@
+"""Events about the course of an eviction, from its request through its responders to its end."""
+
+from typing import ClassVar
+
+from evictd.core.protocol.cause_growth import CauseGrowth
+from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionReason
+from evictd.core.protocol.offender import Offender
+from evictd.core.text.restore_outlook import Outlook
+from evictd.core.workloads.processes import ProcessOutcome
+from evictd.messages.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
+from evictd_schemas import PodReference
+from evictd_schemas.common import Timestamp
+from evictd_schemas.eviction import Forced
+from evictd_schemas.integrations import NotificationKind
+
+
+class EvictionRequested(SignalEvent, frozen=True, kw_only=True):
+    """The controller has accepted a request. Only a dry run for pressure is notified."""
+
+    title = "Eviction requested"
+    notification = "wouldEvict"
+    report_role = ReportRole.ACTION
+
+    node: str = ""
+    requester: str = ""
+    request: str = ""
+    type: str = ""
+    dry_run: bool = False
+    offender: IfSet[Offender | None] = None
+    growth: IfSet[CauseGrowth | None] = None
+
+    @property
+    def notification_kind(self) -> NotificationKind | None:
+        return self.notification if self.dry_run and self.signal is not None else None
+
+
+class RequesterWithdrew(EventData, frozen=True, kw_only=True):
+    """A `requester` no longer wants an eviction, which continues for the other `requesters`."""
+
+    title = "Requester withdrew"
+
+    node: str = ""
+    eviction: str = ""
+    dry_run: bool = False
+    drain: IfSet[str | None] = None
+    """The reason of the drain that the eviction is part of."""
+    requester: str = ""
+    requesters: tuple[str, ...] = ()
+
+
+class RespondersOmitted(EventData, frozen=True, kw_only=True):
+    """These `responders` select the target, but do not fit in the chain of its new Eviction."""
+
+    title = "Responders omitted"
+    severity = Level.WARNING
+
+    node: str = ""
+    eviction: str = ""
+    dry_run: bool = False
+    drain: IfSet[str | None] = None
+    """The reason of the drain that the eviction is part of."""
+    responders: tuple[str, ...] = ()
+
+
+class ResponderEvent(EventData, frozen=True, kw_only=True):
+    """An event about one `responder` of the Eviction with the name `eviction`."""
+
+    node: str = ""
+    eviction: str = ""
+    dry_run: bool = False
+    drain: IfSet[str | None] = None
+    """The reason of the drain that the eviction is part of."""
+    responder: str = ""
+
+
+class ResponderTransition(ResponderEvent, frozen=True, kw_only=True):
+    """A responder has changed its state. The fields are those of its status."""
+
+    interrupted_reason: str | None = None
+    deadline_time: Timestamp | None = None
+    report: str = ""
+    failed: bool = False
+
+    @property
+    def log_level(self) -> Level:
+        return Level.WARNING if self.failed else self.severity
+
+    @property
+    def is_routine(self) -> bool:
+        return self.responder == DEFAULT_RESPONDER and self.log_level is Level.INFO
+
+
+class ResponderActive(ResponderTransition, frozen=True):
+    title = "Responder started"
+
+
+class ResponderInterrupted(ResponderTransition, frozen=True):
+    title = "Responder interrupted"
+    severity = Level.WARNING
+
+
+class ResponderCompleted(ResponderTransition, frozen=True):
+    title = "Responder finished"
+
+
+class ResponderStale(ResponderEvent, frozen=True, kw_only=True):
+    """The active responder has sent no heartbeat since `last_sign_time`."""
+
+    title = "Responder silent"
+    severity = Level.WARNING
+
+    last_sign_time: Timestamp | None = None
+
+
+class EvictionResult(SignalEvent, frozen=True, kw_only=True):
+    """The Eviction with the name `eviction` has ended. `signal` is None without pressure."""
+
+    report_role: ClassVar[ReportRole | None] = ReportRole.OUTCOME
+
+    node: str = ""
+    eviction: str = ""
+    dry_run: bool = False
+    drain: IfSet[str | None] = None
+    """The reason of the drain that the eviction is part of."""
+
+
+class Evicted(EvictionResult, frozen=True, kw_only=True):
+    """The target of an Eviction has terminated."""
+
+    title = "Evicted"
+    restart_title = "Restarting"
+    notification = "evicted"
+    is_always_news = True
+    incident_nouns = ("eviction", "evictions")
+    in_home_assistant = True
+    metric_outcome = "evicted"
+
+    pod: PodReference | None = None
+    service: IfSet[str] = ""
+    """Its service, if that has another name, as it does for a replica."""
+    cause: IfSet[str] = ""
+    """The workload or host process whose growth has caused the pressure."""
+    offender: IfSet[Offender | None] = None
+    growth: IfSet[CauseGrowth | None] = None
+    note: IfSet[str] = ""
+    """A clause about the choice, such as why the victim is not the cause itself."""
+    process_failure: IfSet[str] = ""
+    """How an attempt to end only one of its processes has failed."""
+    request_reason: IfSet[str] = ""
+    """The text of a requester other than the evictor."""
+    followers: IfSet[tuple[str, ...]] = ()
+    """The first few workloads that are evicted after it, because they stop together."""
+    requesters: tuple[str, ...] = ()
+    responder: str | None = None
+    """The last responder that started, or None if none did or the kernel ended the target."""
+    failed_responders: tuple[str, ...] = ()
+    interrupted_responders: tuple[str, ...] = ()
+    skipped_responders: tuple[str, ...] = ()
+    force_killed: bool = False
+    warnings: tuple[str, ...] = ()
+    """Why work may have been lost; empty after a clean stop."""
+    restarting: bool = False
+    returns_soon: IfSet[bool] = False
+    """The evictor plans to restore it at once, which amounts to a restart."""
+    restore: IfSet[Outlook | None] = None
+    outlook: str | None = None
+    """A clause that says when or how it runs again, or empty. None in earlier releases."""
+    back_off: IfSet[str] = ""
+    """Why its restore waits."""
+    frees_space: IfSet[bool] = False
+    """Under disk pressure, the stop has closed deleted files."""
+    oom_killed: IfSet[bool] = False
+    forced: Forced | None = None
+    took_seconds: float = 0
+    simulated: IfSet[bool] = False
+
+    @property
+    def is_restart(self) -> bool:
+        return self.restarting or self.returns_soon
+
+
+class ProcessEvicted(SignalEvent, frozen=True, kw_only=True):
+    """One process has been ended. The event's subject is its workload, which keeps running."""
+
+    title = "Process ended"
+    notification = "evicted"
+    is_always_news = True
+    report_role = ReportRole.ACTION
+    incident_nouns = ("ended process", "ended processes")
+    in_home_assistant = True
+    metric_outcome = "process_evicted"
+
+    node: str = ""
+    eviction: str = ""
+    target: str = ""
+    """The request's target, `namespace/WORKLOAD.PROGRAM-PID`."""
+    service: str | None = None
+    program: str | None = None
+    offender: IfSet[Offender | None] = None
+    growth: IfSet[CauseGrowth | None] = None
+
+
+class NotEvicted(EvictionResult, frozen=True, kw_only=True):
+    """An Eviction has ended, and its target still runs."""
+
+    cause: str = ""
+    """The reason of the Failed condition."""
+    mode: str = ""
+    round: int = 0
+
+
+class EvictionFailed(NotEvicted, frozen=True, kw_only=True):
+    """An Eviction has failed, or a request is invalid or has expired. Only pressure is notified."""
+
+    title = "Eviction failed"
+    severity = Level.ERROR
+    notification = "unrelieved"
+    in_home_assistant = True
+    metric_outcome = "failed"
+
+    requester: IfSet[str | None] = None
+    """Set for a request, whose event has only `node` and `cause` besides."""
+
+    @property
+    def notification_kind(self) -> NotificationKind | None:
+        return None if self.signal is None else self.notification
+
+    @property
+    def inapplicable_keys(self) -> tuple[str, ...]:
+        return () if self.requester is None else ("signal", "eviction", "dryRun", "mode", "round")
+
+
+class EvictionCanceled(NotEvicted, frozen=True):
+    title = "Eviction canceled"
+    metric_outcome = "canceled"
+
+
+class DryRunFinished(NotEvicted, frozen=True):
+    title = "Dry run finished"
+    report_role = None  # It adds nothing to its request.
+    metric_outcome = "dry_run"
+
+
+class ProcessEvictionFailed(SignalEvent, frozen=True, kw_only=True):
+    """Ending one process of `pod` has failed. It is not notified if an eviction follows."""
+
+    title = "Ending a process failed"
+    severity = Level.WARNING
+    notification = "unrelieved"
+    is_always_news = True
+
+    pod: PodReference | None = None
+    program: str = ""
+    outcome: str = ""
+    """A `ProcessOutcome`."""
+    needs_operator: bool = False
+
+    @property
+    def notification_kind(self) -> NotificationKind | None:
+        if self.needs_operator:
+            return self.notification
+        return Evicted.notification if self.outcome == ProcessOutcome.WORKLOAD_EXITED else None
+
+
+class EvictionLoop(EventData, frozen=True, kw_only=True):
+    """A workload or its processes have had this many `evictions` in `seconds`."""
+
+    title = "Repeated evictions"
+    severity = Level.WARNING
+    notification = "evicted"
+    is_always_news = True
+    report_role = ReportRole.ACTION
+
+    pod: PodReference | None = None
+    evictions: int = 0
+    seconds: float = 0
+    owner: IfSet[str] = ""
+    """On Kubernetes, the owner of the evicted pods."""
+    service: IfSet[str | None] = None
+    """Set if single processes of this service were ended."""
+
+
+def find_failure_event(cause: str) -> type[NotEvicted]:
+    """Return the event for the reason of an Eviction's Failed condition. Not all are errors."""
+    if cause == ConditionReason.CANCELED:
+        return EvictionCanceled
+    return DryRunFinished if cause == ConditionReason.DRY_RUN else EvictionFailed

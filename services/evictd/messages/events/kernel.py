@@ -1,0 +1,73 @@
+"""Events about the kernel's OOM killer, and about the OOM scores that direct it."""
+
+from evictd.core.protocol.offender import Offender
+from evictd.messages.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
+from evictd_schemas import Cause, PodReference
+from evictd_schemas.integrations import NotificationKind
+
+
+class SystemOOM(EventData, frozen=True, kw_only=True):
+    """The kernel has killed processes. `OomKill` describes the fields that it has too."""
+
+    title = "Killed by the kernel"
+    severity = Level.ERROR
+    notification = "oomKill"
+    report_role = ReportRole.ACTION
+    has_advice = True
+    incident_nouns = ("kernel kill", "kernel kills")
+    in_home_assistant = True
+
+    killed: int = 0
+    victims: tuple[PodReference, ...] = ()
+    """`pod`, unless it is only `likely`."""
+    pod: PodReference | None = None
+    likely: bool = False
+    ended: bool = False
+    limit: str = "unknown"
+    limit_bytes: int | None = None
+    repeated: bool = False
+    """It belongs to a loop, which `OOMKillLoop` reports."""
+    offender: IfSet[Offender | None] = None
+
+    @property
+    def is_at_own_limit(self) -> bool:
+        return self.limit == "workload"
+
+    @property
+    def notification_kind(self) -> NotificationKind | None:
+        return None if self.repeated else self.notification
+
+
+class OOMKillLoop(SignalEvent, frozen=True, kw_only=True):
+    """The kernel keeps killing processes of one workload, and has killed this many `processes`."""
+
+    title = "Repeated kernel kills"
+    severity = Level.ERROR
+    notification = "oomKill"
+    report_role = ReportRole.ACTION
+
+    pod: PodReference | None = None
+    processes: int = 0
+    seconds: float = 0
+    limit: str = "unknown"
+    remedy: str = ""
+
+
+class OOMScoreRaised(SignalEvent, frozen=True, kw_only=True):
+    """The kernel will kill the `processes` of the cause of memory pressure first."""
+
+    title = "OOM score raised"
+    severity = Level.WARNING
+
+    pod: PodReference | None = None
+    processes: int = 0
+    cause: Cause | None = None
+    unit: IfSet[str] = ""
+    """The systemd service of a host process."""
+
+
+class OOMScoreRestored(SignalEvent, frozen=True, kw_only=True):
+    title = "OOM score restored"
+
+    pod: PodReference | None = None
+    processes: int = 0

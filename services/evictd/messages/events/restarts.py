@@ -1,0 +1,51 @@
+"""Events about the outcome of a restart."""
+
+from enum import StrEnum
+
+from evictd.messages.events.definition import EventData, Level
+from evictd_schemas import PodReference
+
+
+class RestartFailure(StrEnum):
+    """How a restarted workload has failed to become ready."""
+
+    CRASHING = "Crashing"
+    """It exits again and again, and its restart policy starts it each time."""
+    EXITED = "Exited"
+    """It has exited, and nothing has started it again."""
+    UNHEALTHY = "Unhealthy"
+    """It runs, but fails its health check."""
+
+
+FAILURE_PHRASES: dict[str, str] = {
+    RestartFailure.CRASHING: "keeps crashing",
+    RestartFailure.EXITED: "has exited",
+    RestartFailure.UNHEALTHY: "fails its health check",
+}
+"""What a workload does after its restart, as predicates of a sentence."""
+
+
+class RestartFailed(EventData, frozen=True, kw_only=True):
+    """A workload that evictd restarted `seconds` ago has not become ready. One event per restart.
+
+    A start that the runtime refuses leaves the workload stopped, and causes `StillStopped` instead.
+    """
+
+    title = "Restart failed"
+    severity = Level.ERROR
+
+    pod: PodReference | None = None
+    """The instance that was stopped, as in the `Evicted` event."""
+    failure: RestartFailure | None = None
+    requested: bool = False
+    """A request asked for the restart. Otherwise `action: restart` or `restartAbove` did."""
+    seconds: float = 0
+
+
+class RunningAgain(EventData, frozen=True, kw_only=True):
+    """A restart has finished, or a workload that was down after a kill or a start has returned."""
+
+    title = "Running again"
+
+    pod: PodReference | None = None
+    """The instance that had ended."""

@@ -1,0 +1,38 @@
+"""Find how long a resource has been short, which can be longer than a threshold has been met.
+
+Swap absorbs a rise until its pages are needed again, and the average of stalls follows them slowly.
+Such a rise did not fit, so it must not settle while the threshold lags.
+"""
+
+from collections.abc import Sequence
+
+from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS
+from evictd.core.time import elapsed_seconds
+from evictd.rules.eviction_manager.inputs import is_hard_threshold
+from evictd_schemas import Moment, ThresholdStatus
+
+SWAP_DELAY_SECONDS_MAX = 300.0
+"""A rise into swap has fitted if no threshold is met within this time."""
+STALL_DELAY_SECONDS = 30.0
+"""The time that the kernel's 10 s average takes to reach 95% of the actual stalls."""
+
+
+def measure_shortage(
+    thresholds: Sequence[ThresholdStatus], now: Moment, continued_seconds: float
+) -> float | None:
+    """Return how long the thresholds' resource has been short, or None. A forecast does not count.
+
+    `continued_seconds` is the duration if it was already short at the previous sample, or else 0.
+    """
+    durations = [
+        elapsed_seconds(item.first_observed or now, now)
+        + STALL_DELAY_SECONDS * (item.signal in STALL_SIGNALS)
+        for item in thresholds
+        # A database that is larger than memory is starved for months, so that counts as low only.
+        if item.met and item.lead_seconds is None and item.signal != PSI_STARVED
+    ]
+    if durations:
+        return max(continued_seconds, *durations)
+    hard = (item for item in filter(is_hard_threshold, thresholds) if item.available is not None)
+    is_low = any((item.available or 0) < (item.quantity or 0) for item in hard)
+    return min(continued_seconds, SWAP_DELAY_SECONDS_MAX) if is_low else None

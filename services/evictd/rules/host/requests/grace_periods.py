@@ -1,0 +1,139 @@
+"""Give the victim of a hard eviction the time that there is, and take it away when it runs out.
+
+Memory and PIDs can be gone in seconds, so their victims get the profile's hard grace period. A disk
+fills slowly enough for its victim's own stop timeout.
+"""
+
+from evictd.core import structs
+from evictd.core.compiled_config import Rules
+from evictd.core.effects import BusEffect
+from evictd.core.signals.names import (
+    DISK_RESOURCES,
+    PSI_MEMORY_FULL,
+    PSI_STARVED,
+    Resource,
+    resource_of,
+)
+from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION
+from evictd.core.time import Now
+from evictd.rules.eviction_manager.inputs import PressureUpdate, is_hard_threshold
+from evictd.rules.eviction_manager.requests.builder import publish_request
+from evictd.rules.eviction_manager.requests.grace import pressure_grace_seconds
+from evictd.rules.eviction_manager.state.evictions import TrackedRequest
+from evictd.rules.host.disk.selection import stops_only_writer
+from evictd.rules.host.disk.time_left import find_allowed_seconds
+from evictd.rules.host.state import EvictorState, Step
+from evictd_schemas import Pod
+
+CUTOFF_UNSTALLED_PERCENT = 60
+"""A victim's grace period ends when less than this share of time is free of memory stalls.
+
+With PSI `full` above 40%, the victim's own shutdown stalls too.
+"""
+TOLERANCE_SECONDS = 1.0
+"""A disk victim's grace period is not shortened by less, since that repeats its stop signal."""
+
+
+def choose_grace_seconds(
+    rules: Rules, state: EvictorState, pod: Pod, signal: str, *, hard: bool
+) -> int | None:
+    """Return a victim's seconds between SIGTERM and SIGKILL; None leaves them to its runtime."""
+    if not (hard and stops_only_writer(rules, signal)):
+        return pressure_grace_seconds(rules, pod, hard=hard)
+
+    allowed_seconds = find_allowed_seconds(state, signal)
+    if pod.has_default_grace_period:
+        return _limit_unknown_timeout(rules, allowed_seconds)
+    if (own_seconds := pod.termination_grace_period_seconds) is None:
+        own_seconds = rules.profile.hard_grace_seconds
+    return int(min(own_seconds, allowed_seconds))
+
+
+def _limit_unknown_timeout(rules: Rules, seconds: float) -> int | None:
+    """A requested grace period replaces the runtime's, so it is set only if time is short."""
+    return int(seconds) if seconds <= rules.profile.hard_grace_seconds else None
+
+
+def shorten_grace_periods(
+    rules: Rules, state: EvictorState, update: PressureUpdate, now: Now
+) -> Step:
+    """Republish the running hard evictions for which less time is left than they were given.
+
+    The responder counts a shorter grace period from its arrival, and ignores a longer one.
+    """
+    if not rules.profile.grace_ends_when_worse:
+        return state, ()
+
+    effects: list[BusEffect] = []
+    for tracked in filter(_can_shorten, state.evictions.requests):
+        if stops_only_writer(rules, tracked.signal):
+            shortened = _follow_disk(rules, state, tracked, update, now)
+        elif _has_pressure_worsened(tracked, update):
+            shortened = _with_grace_seconds(tracked, 0)
+        else:
+            continue
+        state = state.with_request(shortened)
+        if shortened.request != tracked.request:
+            effects.append(publish_request(shortened))
+    return state, tuple(effects)
+
+
+def _can_shorten(tracked: TrackedRequest) -> bool:
+    running = not (tracked.withdrawn or tracked.gone or tracked.dry_run or tracked.finished)
+    return tracked.hard and running and tracked.request.spec.grace_period_seconds != 0
+
+
+def _with_grace_seconds(tracked: TrackedRequest, seconds: int | None) -> TrackedRequest:
+    spec = structs.replace(tracked.request.spec, grace_period_seconds=seconds)
+    return structs.replace(tracked, request=structs.replace(tracked.request, spec=spec))
+
+
+def _follow_disk(
+    rules: Rules, state: EvictorState, tracked: TrackedRequest, update: PressureUpdate, now: Now
+) -> TrackedRequest:
+    """Bring the end of a disk victim's grace period forward to what this sample allows."""
+    allowed_seconds = find_allowed_seconds(state, tracked.signal)
+    if _is_other_resource_running_out(update):
+        allowed_seconds = min(allowed_seconds, rules.profile.hard_grace_seconds)
+    remaining_seconds = max(0.0, tracked.grace_end_boot_seconds - now.boot_seconds)
+
+    if tracked.request.spec.grace_period_seconds is None:
+        allowed_seconds = min(allowed_seconds, remaining_seconds)
+        grace_seconds = _limit_unknown_timeout(rules, allowed_seconds)
+    elif allowed_seconds < remaining_seconds - TOLERANCE_SECONDS:
+        grace_seconds = int(allowed_seconds)
+    else:
+        return tracked
+
+    shortened = _with_grace_seconds(tracked, grace_seconds)
+    return structs.replace(shortened, cutoff_boot_seconds=now.boot_seconds + allowed_seconds)
+
+
+def _is_other_resource_running_out(update: PressureUpdate) -> bool:
+    """Whether memory or PIDs need a hard eviction, which may be waiting for this very victim."""
+    return any(
+        item.due
+        and is_hard_threshold(item)
+        and item.signal != PSI_STARVED
+        and resource_of(item.signal) not in (None, *DISK_RESOURCES)
+        for item in update.pressure.thresholds
+    )
+
+
+def _has_pressure_worsened(tracked: TrackedRequest, update: PressureUpdate) -> bool:
+    if tracked.resource is Resource.MEMORY and _is_memory_stalled(update):
+        return True
+    return any(
+        item.signal == tracked.signal != PSI_STARVED  # Starvation does not endanger the host.
+        and item.met
+        and is_hard_threshold(item)
+        and item.available is not None
+        and item.quantity is not None
+        and item.available < item.quantity * CUTOFF_THRESHOLD_FRACTION
+        for item in update.pressure.thresholds
+    )
+
+
+def _is_memory_stalled(update: PressureUpdate) -> bool:
+    reading = update.observation.signals.get(PSI_MEMORY_FULL)
+    return reading is not None and reading.available < CUTOFF_UNSTALLED_PERCENT

@@ -1,0 +1,64 @@
+"""Restart one replica of a service at a time, so that the others keep answering."""
+
+from collections.abc import Mapping, Sequence
+
+from evictd.core import structs
+from evictd.core.workloads.identity import service_key
+from evictd.rules.eviction_manager.inputs import PassContext
+from evictd.rules.host.restore.dependencies import READY_SECONDS, is_ready
+from evictd.rules.host.state import EvictorState
+from evictd.rules.host.state.victims import RestartTurn
+from evictd_schemas import Pod
+
+REPLACEMENT_SECONDS = 60.0
+"""How long to wait for a replacement to appear. It may back off, or start on another node."""
+URGENT_SECONDS = 5.0
+"""A replica this close to its limit does not wait. That is half of the time at which it is due, so
+that one replica can start again before the others must stop."""
+
+Services = Mapping[str, Sequence[Pod]]
+"""The running replicas by `service_key`."""
+
+
+def update_turns(context: PassContext, state: EvictorState, services: Services) -> EvictorState:
+    """Note the services in which a replica is being evicted, and forget the old restarts."""
+    now_seconds = context.now.boot_seconds
+    evicting = _list_evicting(state)
+    turns = {
+        key: turn
+        if turn.uids.isdisjoint(evicting)
+        else structs.replace(turn, boot_seconds=now_seconds)
+        for key, turn in state.restart_turns.items()
+        if now_seconds - turn.boot_seconds < READY_SECONDS
+    }
+    for key, replicas in services.items():
+        uids = frozenset(pod.uid for pod in replicas)
+        if not uids.isdisjoint(evicting):
+            turns[key] = RestartTurn(uids=uids, boot_seconds=now_seconds)
+    return structs.replace(state, restart_turns=turns)
+
+
+def must_wait(context: PassContext, state: EvictorState, services: Services, pod: Pod) -> bool:
+    """Whether another replica is being evicted, or its replacement is not ready yet."""
+    key = service_key(pod)
+    if (turn := state.restart_turns.get(key)) is None:
+        return False
+    replicas = {item.uid: item for item in services[key]}
+    others = turn.uids - {pod.uid}
+    if pod.uid not in turn.uids and len(replicas) == 1:
+        return False  # It has replaced the only one.
+    if not others.isdisjoint(_list_evicting(state)):
+        return True
+    ended = len(others - replicas.keys())
+    new = [item for uid, item in replicas.items() if uid not in turn.uids]
+    if len(new) < ended and context.now.boot_seconds - turn.boot_seconds < REPLACEMENT_SECONDS:
+        return True
+    time = context.update.observation.time
+    return bool(ended) and not all(is_ready(item, time) for item in new if item is not pod)
+
+
+def _list_evicting(state: EvictorState) -> set[str]:
+    """Return the UIDs of the instances that any requester is evicting."""
+    requests = state.evictions.requests
+    requested = {item.pod.uid for item in requests if not (item.withdrawn or item.dry_run)}
+    return requested | set(state.evictions.target_uids.values())

@@ -1,0 +1,63 @@
+"""Choose the next workload to start, so that containers get their former addresses back.
+
+Docker gives a starting container the lowest free address, and a proxy keeps using the one that it
+once resolved. Starting in any but ascending order would send its requests to the wrong service.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+
+from evictd.core.workloads.addresses import address_sort_key
+from evictd.rules.host.restore.conditions import explain_lack_of_room
+from evictd.rules.host.restore.context import RestoreContext
+from evictd.rules.host.restore.headroom import HEADROOM_SIGNALS
+from evictd.rules.host.state.restores import Blocker, BlockerKind
+
+ORDER_SECONDS = 5.0
+"""How long a workload that could start waits for one with a lower address."""
+
+
+def choose_starts(context: RestoreContext, blockers: Mapping[str, Sequence[Blocker]]) -> list[str]:
+    """Return the workload to start now, followed by those that it overtakes; empty to wait.
+
+    The most important workload is overtaken only by others that fit beside it.
+    """
+    if (first := next((name for name in blockers if not blockers[name]), None)) is None:
+        return []
+    restores = context.restores
+    incident = context.restores.incident_of(first)
+    until = restores.absent[first].due_boot_seconds + ORDER_SECONDS
+    may_wait = context.now.boot_seconds < until and not context.overrides.is_requested(first)
+    has_addresses = bool(restores.absent[first].stopped.addresses)
+    if may_wait and has_addresses and context.list_unrecorded(ORDER_SECONDS):
+        return []
+
+    def is_ending(name: str, blocker: Blocker) -> bool:
+        """A cause can take several samples to release the room for all that yielded to it."""
+        if blocker.kind in (BlockerKind.HEADROOM, BlockerKind.STOPPING):
+            return incident is not None and restores.incident_of(name) == incident
+        return blocker.until_boot_seconds < until
+
+    due = [
+        name for name in blockers if all(may_wait and is_ending(name, b) for b in blockers[name])
+    ]
+    starts = [first]
+    while lower := _list_lower(context, starts[0], (name for name in due if name not in starts)):
+        starts = [*lower, *starts]
+    is_unchecked = len(starts) == 1 or all(map(context.overrides.is_requested, starts))
+    lacks = (explain_lack_of_room(context, starts, resource) for resource in HEADROOM_SIGNALS)
+    if not blockers[starts[0]] and (is_unchecked or not any(lacks)):
+        return starts
+    return [] if may_wait else [first]
+
+
+def _list_lower(context: RestoreContext, name: str, others: Iterable[str]) -> list[str]:
+    """Return those with a lower address than a workload on one of its networks, lowest first."""
+    absent = context.restores.absent
+    lower = {
+        other: key
+        for other in others
+        for network, address in absent[other].stopped.addresses.items()
+        if (own := absent[name].stopped.addresses.get(network))
+        and (key := address_sort_key(address)) < address_sort_key(own)
+    }
+    return sorted(lower, key=lower.__getitem__)

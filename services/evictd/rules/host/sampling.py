@@ -1,0 +1,43 @@
+"""Ask the collector for the samples that restores and evictions of single processes need.
+
+A workload is restored only on a fresh sample, and a host without pressure is otherwise sampled
+every ten seconds.
+"""
+
+from evictd.core.time import Now
+from evictd.core.workloads.policy import is_restored_automatically
+from evictd.core.workloads.processes import ProcessOutcome
+from evictd.rules.host.state import EvictorState
+
+INTERVAL_SECONDS = 0.25
+URGENT_SECONDS = 15.0
+"""How long a due restore is checked that often. It covers a stop, or the start of a dependency."""
+
+
+def next_observation_seconds(state: EvictorState, now: Now) -> float | None:
+    """Return the longest acceptable delay before the next sample, or None if any will do."""
+    if any(item.outcome == ProcessOutcome.PENDING for item in state.victims.processes):
+        return INTERVAL_SECONDS
+    restores = state.restores
+    # A cause's exit must be seen before its wait ends.
+    intervals = {
+        plan.pod.uid: min(INTERVAL_SECONDS, plan.wait_seconds or INTERVAL_SECONDS)
+        for plan in restores.plans.values()
+        if plan.is_cause
+    }
+    times = [
+        (request.asked_boot_seconds, intervals[request.pod.uid])
+        for request in state.evictions.requests
+        if request.pod.uid in intervals
+    ]
+    times += (
+        (workload.due_boot_seconds, INTERVAL_SECONDS)
+        for workload in restores.absent.values()
+        if is_restored_automatically(workload.stopped)
+    )
+    delays = (
+        max(0, round(time - now.boot_seconds, 3)) or interval
+        for time, interval in times
+        if now.boot_seconds < time + URGENT_SECONDS
+    )
+    return min(delays, default=None)

@@ -1,0 +1,125 @@
+"""Stop the workloads that are filling a disk, whatever their rank, since a stop frees no space."""
+
+from evictd.core import structs
+from evictd.core.protocol.annotations import RequestAnnotations
+from evictd.core.protocol.cause_growth import CauseGrowth
+from evictd.core.signals.filesystems import signals_on_same_disk
+from evictd.core.text.formatting import format_period
+from evictd.core.workloads.names import qualified_name
+from evictd.rules.eviction_manager.candidates import mark_victim
+from evictd.rules.eviction_manager.eligibility import eligible_uids
+from evictd.rules.eviction_manager.selection import NoVictim, VictimChoice
+from evictd.rules.eviction_manager.selection import explain as explain_as_kubelet
+from evictd.rules.host.attribution.disk.cycles import find_remaining, list_cycles
+from evictd.rules.host.attribution.disk.forecast import DiskForecast
+from evictd.rules.host.disk import descriptions
+from evictd.rules.host.disk import selection as writers
+from evictd.rules.host.selection.inferred_dependencies import detach_inferred
+from evictd.rules.host.selection.policy_helpers import Subject, build_ranking, wait_for_list
+
+
+def select(subject: Subject) -> VictimChoice:
+    # No other workload can be stopped in a writer's place, so a restarted one is not skipped, and
+    # a failed stop is retried.
+    failures = subject.state.evictions.failures
+    lasting = {name: item for name, item in failures.items() if not item.told.every_life}
+    subject = structs.replace(subject, state=subject.state.with_evictions(failures=lasting))
+    context, state, threshold = subject.context, subject.state, subject.threshold
+    signal = threshold.rank_by or threshold.signal
+    # Every victim is a cause, so no inferred dependency shields it.
+    ranking = build_ranking(subject, context.active_pods, detach=detach_inferred, retry_failed=True)
+    loss = writers.find_loss(context.layout, state, signal)
+    rows = descriptions.annotate_write_rates(loss, signal, ranking.rows)
+    candidates = eligible_uids(rows)
+    unit = writers.select_disk_victims(context, state, signal, candidates, ranking.relations.unit)
+    if not unit:
+        return VictimChoice(ranking=rows)
+    growth = writers.victim_growth(context.rules, context.layout, state, threshold.signal, unit[0])
+    annotations = RequestAnnotations()
+    if growth:
+        writes = descriptions.format_writes(threshold.signal, growth)
+        name = qualified_name(unit[0])
+        figures = CauseGrowth(
+            workload=name, amount=max(0, int(growth.grown)), seconds=round(growth.seconds)
+        )
+        annotations = RequestAnnotations(growth_text=f"{name} {writes}", growth=figures)
+    return VictimChoice(
+        ranking=mark_victim(rows, unit[0].uid),
+        unit=unit,
+        message=f"{descriptions.describe_disk_victim(threshold.signal, unit[0], growth)} "
+        if growth
+        else "",
+        annotations=annotations,
+        is_writer=True,
+    )
+
+
+def explain(subject: Subject, selection: VictimChoice) -> NoVictim:
+    context = subject.context
+    state = subject.state
+    signal = subject.threshold.signal
+    if eligible_uids(selection.ranking) and writers.is_scan_pending(
+        context, state, subject.threshold
+    ):
+        return NoVictim(why="waiting for a disk usage scan", is_waiting=True)
+    if (waiting := wait_for_list(subject)) is not None:
+        return waiting
+    diagnosis = descriptions.diagnose(context, state, subject.threshold, selection.ranking)
+    is_filling = writers.is_disk_filling(context, state, signal)
+    if _is_known_dip(subject):
+        why = "this much was written and deleted again before, and its peak fits"
+        return NoVictim(
+            why=diagnosis.text if diagnosis.writer and not is_filling else why, is_waiting=True
+        )
+    if not is_filling and (why := _explain_wait(subject, diagnosis)):
+        return NoVictim(why=why, is_waiting=True)
+    writer = diagnosis.writer
+    result = explain_as_kubelet(subject, selection, diagnosis.text)
+    details = descriptions.add_disk_usage(result.details, context, state, signal)
+    if is_filling and writer:
+        details = structs.replace(details, writer=qualified_name(writer.pod))
+    return NoVictim(
+        why=result.why + ("" if is_filling else _describe_outlook(subject)),
+        details=details,
+        is_cause_known=is_filling,
+    )
+
+
+def _is_known_dip(subject: Subject) -> bool:
+    """Return whether the disk is below its threshold only for a cycle that fits."""
+    threshold = subject.threshold
+    available = subject.threshold.available or 0
+    key = signals_on_same_disk(subject.context.layout, threshold.signal)[0]
+    if (history := subject.state.usage.histories.get(key)) is None or not history.series:
+        return False
+    deficit = max(1, (threshold.quantity or 0) - available)
+    return find_remaining(list_cycles(history, available), amount=deficit) is not None
+
+
+def _explain_wait(subject: Subject, diagnosis: descriptions.Diagnosis) -> str:
+    """Explain why finding no victim is not a failure; empty if it is one."""
+    disk = subject.state.disk
+    signal = subject.threshold.signal
+    is_truncated = diagnosis.writer is not None and diagnosis.writer.truncated
+    if is_truncated or diagnosis.outlook is DiskForecast.UNCONFIRMED:
+        return diagnosis.text
+    stopped = disk.stopped_writers.get(signal)
+    running = subject.context.active_pods
+    if stopped is None and signal not in subject.state.reclaims.removal_boot_seconds:
+        return ""
+    if diagnosis.writer:
+        return diagnosis.text
+    if stopped is None:
+        return "reclaim has freed what it can so far"
+    if qualified_name(stopped) in map(qualified_name, running):
+        return f"{qualified_name(stopped)} is running again, and is stopped if it fills the disk"
+    return f"{qualified_name(stopped)} was stopped, but its files remain"
+
+
+def _describe_outlook(subject: Subject) -> str:
+    """Return a clause with the time until the disk is full, if that has been forecast."""
+    for item in subject.state.forecasts.published:
+        if item.signal == subject.threshold.signal and item.full_time is not None:
+            seconds = (item.full_time - subject.context.now.utc).total_seconds()
+            return f"; at the present rate, nothing will be left in about {format_period(seconds)}"
+    return ""

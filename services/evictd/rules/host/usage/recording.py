@@ -1,0 +1,122 @@
+"""Record each observation in the evictor's usage samples, history and growth."""
+
+from collections.abc import Iterable, Iterator
+
+from evictd.core import structs
+from evictd.core.compiled_config import Rules
+from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE, PSI_STARVED
+from evictd.core.time import elapsed_seconds
+from evictd.core.usage.history import HOST_PROCESSES, UsageHistory
+from evictd.core.usage.starvation import measure_starvation, starvation_limit
+from evictd.core.workloads.processes import ProcessOutcome
+from evictd.rules.eviction_manager.inputs import PressureUpdate, is_hard_threshold
+from evictd.rules.host.attribution.growth import Measurement
+from evictd.rules.host.attribution.samples import GAUGES, UsageSample, gauge_of, take_sample
+from evictd.rules.host.attribution.shortage import measure_shortage
+from evictd.rules.host.attribution.tracking import TRACKED_SIGNALS, forget_growth, record_samples
+from evictd.rules.host.state import EvictorState
+from evictd_schemas import Moment, ThresholdStatus
+
+HISTORY_KEYS = {ALLOCATABLE_MEMORY_AVAILABLE: MEMORY_AVAILABLE}
+
+
+def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> EvictorState:
+    """Record an observation. All later steps of the pass share the resulting measurements."""
+    moment = state.last_pass.observed
+    pressure = update.pressure
+    if not rules.profile.attributes_growth or moment is None:
+        return (
+            state.with_usage(samples={}, histories={}, growth={})
+            .with_victims(reliefs=())
+            .with_leaks(suspected=())
+        )
+    usage = {}
+    growth = {}
+    thresholds = {
+        gauge: [item for item in pressure.thresholds if gauge_of(item.signal) == gauge]
+        for gauge in GAUGES
+    }
+    for gauge in GAUGES:
+        if (sample := take_sample(rules, update.observation, gauge, moment)) is not None:
+            is_breached = is_exhausted(thresholds[gauge], gauge)
+            endangered = sample.usage if is_breached else _list_endangered(state, gauge, sample)
+            usage[gauge] = structs.replace(sample, endangered=frozenset(endangered))
+    histories = {**record_samples(state.usage.histories, usage, update.observation)}
+    for gauge in state.usage.histories.keys() & TRACKED_SIGNALS:
+        if uids := set(_list_cut_short(state, gauge)):
+            before = state.usage.growth.get(gauge) or Measurement(
+                history=state.usage.histories[gauge]
+            )
+            relieved = _list_relieved(state) if gauge == MEMORY_AVAILABLE else ()
+            capacity = usage[gauge].capacity if gauge in usage else 0
+            histories[gauge] = forget_growth(histories[gauge], before, uids, capacity, relieved)
+    for gauge in usage:
+        if (history := histories.get(HISTORY_KEYS.get(gauge, gauge))) is not None:
+            seconds = measure_shortage(thresholds[gauge], moment, _continue(state, gauge, moment))
+            growth[gauge] = Measurement(history=history, shortage_seconds=seconds)
+    if MEMORY_AVAILABLE in growth:
+        processes = histories.get(HOST_PROCESSES, UsageHistory())
+        growth[HOST_PROCESSES] = structs.replace(growth[MEMORY_AVAILABLE], history=processes)
+    starvation = _track_starvation(state, update, moment)
+    return state.with_usage(
+        samples=usage, histories=histories, growth=growth, starvation=starvation
+    )
+
+
+def is_exhausted(thresholds: Iterable[ThresholdStatus], signal: str) -> bool:
+    """Return whether the host meets a hard threshold of the resource that a signal measures."""
+    met = (item.signal for item in thresholds if item.met and is_hard_threshold(item))
+    return any(gauge_of(other) == gauge_of(signal) and other != PSI_STARVED for other in met)
+
+
+def _track_starvation(
+    state: EvictorState, update: PressureUpdate, now: Moment
+) -> dict[str, tuple[float, Moment]]:
+    """Follow each starved workload. A change is clear if it would meet the threshold by itself."""
+    limit = starvation_limit(update.pressure.thresholds)
+    starved = {}
+    for pod in update.observation.pods or ():
+        if (percent := measure_starvation(pod)) > limit:
+            level, since = state.usage.starvation.get(pod.uid, (0, now))
+            if abs(percent - level) > limit:
+                since = now if percent > level else since
+                level = percent
+            starved[pod.uid] = level, since
+    return starved
+
+
+def _continue(state: EvictorState, gauge: str, now: Moment) -> float:
+    """Return how long the previous sample's shortage has lasted by now; 0 if there was none."""
+    seconds = state.usage.growth.get(gauge, Measurement()).shortage_seconds
+    return (
+        0 if seconds is None else seconds + elapsed_seconds(state.usage.samples[gauge].moment, now)
+    )
+
+
+def _list_endangered(state: EvictorState, gauge: str, sample: UsageSample) -> Iterator[str]:
+    """Keep those that have not grown since, because an exit can span several samples."""
+    yield from sample.endangered
+    if (previous := state.usage.samples.get(gauge)) is not None:
+        for uid in previous.endangered & sample.usage.keys():
+            if (sample.usage[uid] or 0) <= (previous.usage[uid] or 0):
+                yield uid
+
+
+def _list_cut_short(state: EvictorState, gauge: str) -> Iterator[str]:
+    """Yield the instances whose growth, if it ends now, has not fitted."""
+    for record in state.restores.records.values():
+        for item in (record.beneficiary, record.plan and record.plan.yielded_to):
+            if item and item.cause and item.cause.pod:
+                yield item.cause.pod.uid
+    if gauge in state.usage.samples:
+        yield from state.usage.samples[gauge].endangered
+    yield from _list_relieved(state)
+    yield from (relief.pod.uid for relief in state.victims.reliefs)
+    yield from (victim.pod.uid for victim in state.victims.recent.values())
+    yield from (request.pod.uid for request in state.evictions.requests if not request.dry_run)
+
+
+def _list_relieved(state: EvictorState) -> list[str]:
+    """Return the workloads that have just lost a process to an eviction, or are about to."""
+    attempts = state.victims.processes
+    return [item.pod.uid for item in attempts if item.outcome == ProcessOutcome.PENDING]

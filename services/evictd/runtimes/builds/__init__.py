@@ -1,1 +1,0 @@
-"""List and stop the steps of image builds, which the engine does not list as containers."""

@@ -1,0 +1,1 @@
+"""Access to the operating system: clocks, threads, logs, files and kernel values."""

@@ -1,0 +1,1 @@
+"""The workers, which communicate only over MQTT. No worker imports another."""

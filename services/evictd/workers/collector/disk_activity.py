@@ -1,0 +1,70 @@
+"""Decide which data disks a scan may walk: those that are filling, and so are awake anyway."""
+
+import math
+from collections.abc import Container, Mapping
+
+from msgspec import Struct
+
+from evictd.core import structs
+from evictd.core.signals.data_disks import mount_point_of
+from evictd.workers.collector.sources.disk import FileSystem
+
+GROWTH_BYTES, GROWTH_INODES = 1 << 20, 100
+"""A disk is filling while its usage keeps exceeding its last peak by one of these."""
+CLEANUP_FRACTION = 0.01
+"""If free space rises by this fraction, a new peak starts, and earlier sizes are renewed."""
+AWAKE_SECONDS = 50.0
+"""Less than the pause between regular scans, but enough to continue an unfinished one."""
+
+
+class _Peak(Struct, frozen=True, kw_only=True):
+    available_bytes: int
+    inodes_free: int
+    changed_seconds: float = -math.inf
+
+    @property
+    def was_walked(self) -> bool:
+        return self.changed_seconds > -math.inf
+
+
+class DiskActivity:
+    """Follows the free space of data disks from scan to scan."""
+
+    def __init__(self) -> None:
+        self._peaks: dict[str, _Peak] = {}
+
+    def find_idle(
+        self, disks: Mapping[str, FileSystem], now_seconds: float, enforced: Container[str | None]
+    ) -> frozenset[str]:
+        """Record the readings, and return the names of the disks that must not be walked.
+
+        The `enforced` mount points have a threshold. They are walked once in any case, since an
+        operator has to find the files that keep a workload stopped.
+        """
+        self._peaks = {
+            name: _follow(self._peaks.get(name), system, now_seconds)
+            for name, system in disks.items()
+        }
+        for name, peak in self._peaks.items():
+            if not peak.was_walked and mount_point_of(name) in enforced:
+                self._peaks[name] = structs.replace(peak, changed_seconds=now_seconds)
+        return frozenset(
+            name
+            for name, peak in self._peaks.items()
+            if now_seconds - peak.changed_seconds > AWAKE_SECONDS
+        )
+
+
+def _follow(peak: _Peak | None, system: FileSystem, now_seconds: float) -> _Peak:
+    present = _Peak(available_bytes=system.available_bytes, inodes_free=system.inodes_free)
+    if peak is None:
+        return present
+    used_bytes = peak.available_bytes - system.available_bytes
+    used_inodes = peak.inodes_free - system.inodes_free
+    if used_bytes >= GROWTH_BYTES or used_inodes >= GROWTH_INODES:
+        return structs.replace(present, changed_seconds=now_seconds)
+    is_cleaned = -used_bytes >= max(GROWTH_BYTES, CLEANUP_FRACTION * peak.available_bytes)
+    is_cleaned |= -used_inodes >= max(GROWTH_INODES, CLEANUP_FRACTION * peak.inodes_free)
+    if not is_cleaned:
+        return peak
+    return structs.replace(present, changed_seconds=now_seconds) if peak.was_walked else present

@@ -1,0 +1,427 @@
+"""Gather the consumers of disk space from a scan, the engine's lists and the background walks.
+
+Sizes come from the disk where it can be read. The engine's figures fill in for the rest, and tell
+build cache from images, which share their directories.
+"""
+
+import os
+from collections.abc import Collection, Container, Iterator, Mapping, Sequence
+from contextlib import suppress
+from datetime import datetime
+from itertools import chain, islice
+from pathlib import Path
+
+from msgspec import Struct
+
+from evictd.core import structs
+from evictd.core.disk.items import ItemKind, ItemState
+from evictd.core.signals.data_disks import describe_file_system
+from evictd.core.signals.filesystems import CONTAINERFS, IMAGEFS
+from evictd.core.text.formatting import abbreviate
+from evictd.core.workloads.names import qualified_name
+from evictd.runtimes.storage import (
+    EngineStorage,
+    EngineUsage,
+    StoredContainer,
+    StoredMount,
+    UsagePart,
+)
+from evictd.workers.collector.disk_usage import Scan
+from evictd.workers.collector.inventory.accounting import (
+    LISTED_BYTES_MIN,
+    DiskConsumer,
+    Survey,
+    deduct,
+)
+from evictd.workers.collector.inventory.remedies import add_remedy
+from evictd.workers.collector.sources import disk
+from evictd.workers.collector.sources.disk import DiskUsage
+from evictd.workers.collector.sources.host_paths import Location
+from evictd.workers.collector.tree_sizes import PENDING, UNREADABLE, TreeSize, TreeSizes
+from evictd_schemas import DiskItem, FileSystemStatistics, Moment, Stopped, VolumeStatistics
+
+VOLUMES_MAX = 2_000
+WORKLOADS_PER_ITEM_MAX = 5
+PATH_LENGTH_MAX = 512
+NAMES_PER_PROBLEM_MAX = 3
+IDLE = "not itemized until it is filling, so that it can sleep"
+PARTIAL = "larger than listed, because a path is too long or cannot be read"
+LINKED = "hard links may count twice"
+
+Size = TreeSize | FileSystemStatistics | VolumeStatistics
+
+
+class _Owner(Struct, frozen=True, kw_only=True):
+    """A workload or container. `usage` is set if the scan covered it."""
+
+    container: StoredContainer
+    runtime: str
+    state: ItemState
+    uid: str = ""
+    usage: DiskUsage | None = None
+
+
+class Surveyor:
+    """Takes one survey. Blocking, but it walks no tree itself.
+
+    `stopped` has the records of workloads that evictd stopped, by `namespace/name`. Afterwards,
+    `wanted` says what to ask the engine for, and a change in `basis` outdates its answer.
+    """
+
+    def __init__(
+        self,
+        scan: Scan,
+        trees: TreeSizes,
+        storage: EngineStorage | None,
+        usage: EngineUsage | None,
+        stopped: Mapping[str, Stopped],
+    ) -> None:
+        self._scan, self._host = scan, scan.host
+        self._trees = trees
+        self._storage, self._usage = storage, usage
+        self._owners = list(_list_owners(scan, storage, stopped))
+        self._consumers: list[DiskConsumer] = []
+        self._unknown: dict[str, list[str]] = {}
+        self._linked: dict[str, list[str]] = {}
+        self._idle: set[str] = set()
+        self.wanted: set[UsagePart] = set()
+        self.basis: list[str] = []
+        self.store_bytes = 0
+
+    def take(self, moment: Moment, problems: Sequence[str]) -> Survey:
+        for owner in self._owners:
+            self._add_layer(owner)
+            self._add_logs(owner)
+            self._add_deleted_files(owner)
+        self._add_mounts()
+        notes = list(problems)
+        if (storage := self._storage) is not None:
+            if storage.data_root and self._host.is_unmonitored(storage.data_root):
+                notes.append(
+                    f"{storage.data_root} is on a file system that is not monitored; "
+                    "set sources.fileSystems.imagefs"
+                )
+            self._add_images(storage)
+        if self._scan.hidden:
+            notes.append("deleted files that are still open are not visible without CAP_SYS_PTRACE")
+        for name in sorted(self._idle):
+            self._note_unknown(IDLE, describe_file_system(name))
+        for label in chain(*(labels for labels in self._linked.values() if len(labels) > 1)):
+            self._note_unknown(LINKED, label)
+        for reason, names in self._unknown.items():
+            notes.append(f"{reason}: {abbreviate(names, NAMES_PER_PROBLEM_MAX)}")
+        points = {name: self._host.find_host_mount_point(name) for name in self._host.devices}
+        return Survey(
+            moment=moment,
+            file_systems=self._scan.file_systems,
+            consumers=self._consumers,
+            problems=notes,
+            mount_points={name: point for name, point in points.items() if point},
+            is_settled=_describe(PENDING) not in self._unknown,
+            unmeasured=frozenset(self._idle),
+        )
+
+    def _add_layer(self, owner: _Owner) -> None:
+        container, usage = owner.container, owner.usage
+        size: Size | str | None
+        if usage is not None:
+            size = usage.layer or usage.large_layer or usage.layer_error
+        elif owner.uid or (container.layer and self._host.is_unmonitored(container.layer)):
+            return
+        else:
+            size = UNREADABLE if container.layer is None else self._request(container.layer)
+            if isinstance(size, str) and size != PENDING:
+                self.basis.append(container.id)
+                size = self._ask(UsagePart.LAYERS, container.id, size)
+        self._add(ItemKind.LAYER, container.workload, container.layer, size, [owner])
+
+    def _add_logs(self, owner: _Owner) -> None:
+        path, size = owner.container.log_file, owner.usage and owner.usage.logs
+        if path is None or self._host.is_unmonitored(path):
+            return
+        file = disk.join_host_path(self._host.root, path)
+        size = size or disk.measure_logs(file, self._scan.time)
+        # A container that has never run has no log, and neither has one that was just removed.
+        is_missing = size is None and owner.state is ItemState.RUNNING
+        unknown = UNREADABLE if is_missing and not _was_removed(file.parent) else None
+        self._add(ItemKind.LOGS, owner.container.workload, path, size or unknown, [owner])
+
+    def _add_deleted_files(self, owner: _Owner) -> None:
+        files = [file for file in self._scan.deleted if file.uid == owner.uid]
+        for file_system in {file.file_system for file in files}:
+            sizes = [file.used_bytes for file in files if file.file_system == file_system]
+            size = TreeSize(time=self._scan.time, used_bytes=sum(sizes), inodes_used=len(sizes))
+            name = owner.container.workload
+            self._add(ItemKind.DELETED_FILES, name, None, size, [owner], file_system=file_system)
+
+    def _add_mounts(self) -> None:
+        """Add each volume and bind mount once, however many workloads or paths lead to it."""
+        pairs: list[tuple[StoredMount, _Owner | None]] = [
+            (mount, owner)
+            for owner in self._owners
+            for mount in owner.container.mounts
+            # A container that exited long ago may have mounted the whole host.
+            if mount.volume or owner.state is not ItemState.EXITED
+        ]
+        pairs += [
+            (StoredMount(source=mount.source.rstrip("/") + nested), owner)
+            for mount, owner in pairs
+            for nested in self._host.list_nested_disks(mount.source)
+        ]
+        used = {mount.volume for mount, _ in pairs}
+        pairs += [(mount, None) for mount in self._list_volumes() if mount.volume not in used]
+        groups: dict[object, list[tuple[StoredMount, _Owner | None]]] = {}
+        for mount, owner in pairs:
+            location = self._host.locate(mount.source)
+            if location is not None:
+                place = location.file_system, location.inner_path
+                groups.setdefault(place, []).append((mount, owner))
+            elif mount.volume and not self._host.is_unmonitored(mount.source):
+                groups.setdefault(mount.volume, []).append((mount, owner))
+        for group in groups.values():
+            mount = max((mount for mount, _ in group), key=lambda mount: bool(mount.volume))
+            owners = [owner for _, owner in group if owner is not None]
+            size: Size | str | None = self._find_scanned(group) or self._request(mount.source)
+            if mount.volume and isinstance(size, str) and size != PENDING:
+                size = self._ask(UsagePart.VOLUMES, mount.volume, size)
+            kind = ItemKind.VOLUME if mount.volume else ItemKind.BIND_MOUNT
+            self._add(kind, mount.volume or mount.source, mount.source, size, owners)
+
+    def _find_scanned(
+        self, group: Sequence[tuple[StoredMount, _Owner | None]]
+    ) -> TreeSize | str | None:
+        for mount, owner in group:
+            location = self._host.locate(mount.source)
+            size = self._trees.get(location.path) if location and owner and owner.usage else None
+            if size not in (None, PENDING):
+                return size
+        return None
+
+    def _list_volumes(self) -> Iterator[StoredMount]:
+        """Yield the engine's local volumes, if it is known which of them are unused."""
+        storage = self._storage
+        if storage is None or not storage.is_complete or not storage.data_root:
+            return
+        directory = f"{storage.data_root}/volumes"
+        if self._host.is_unmonitored(directory):
+            return
+        names: Collection[str] | None = None
+        if (location := self._host.locate(directory)) is not None:
+            with suppress(OSError, ValueError), os.scandir(location.path) as entries:
+                found = (entry for entry in entries if entry.is_dir(follow_symlinks=False))
+                names = [entry.name for entry in islice(found, VOLUMES_MAX + 1)]
+        if names is None:
+            self.wanted.add(UsagePart.VOLUMES)
+            names = () if self._usage is None else self._usage.sizes.get(UsagePart.VOLUMES, {})
+        if len(names) > VOLUMES_MAX:
+            what = f"unused volumes beyond the first {VOLUMES_MAX:,} in {directory}"
+            self._note_unknown("left out, whatever their size", what)
+        for name in islice(filter(str.isprintable, names), VOLUMES_MAX):
+            yield StoredMount(source=f"{directory}/{name}/_data", volume=name)
+
+    def _add_images(self, storage: EngineStorage) -> None:
+        """Add the image store, without the containers' layers in it, as images and build cache."""
+        directories = storage.image_directories
+        if self._host.is_unmonitored(directories[0] if directories else storage.data_root or "/"):
+            return
+        self.wanted.add(UsagePart.BUILD_CACHE)
+        cache = self._ask(UsagePart.BUILD_CACHE, "", UNREADABLE)
+        layers = map(self._host.locate, filter(None, (one.container.layer for one in self._owners)))
+        excluded = {*self._host.mounts, *(str(layer.path) for layer in layers if layer)}
+        sizes = {path: self._request(path, excluded) for path in directories}
+        if directories and sizes[directories[0]] is None:
+            return
+        if PENDING in sizes.values():
+            self._note_unknown(PENDING, "images")
+        elif directories and isinstance(sizes[directories[0]], TreeSize):
+            self._add_image_store(sizes, cache)
+        else:
+            images = self._ask(UsagePart.IMAGES, "", UNREADABLE)
+            self._add(ItemKind.IMAGES, "", None, images, [])
+            self._add(ItemKind.BUILD_CACHE, "", None, cache, [])
+
+    def _add_image_store(
+        self, sizes: Mapping[str, TreeSize | str | None], cache: FileSystemStatistics | str | None
+    ) -> None:
+        parts: dict[str, dict[str, TreeSize]] = {}
+        for path, size in sizes.items():
+            if isinstance(size, TreeSize) and (location := self._host.locate(path)) is not None:
+                parts.setdefault(location.file_system, {})[location.inner_path] = size
+                self.store_bytes += size.used_bytes
+        # The walk could not leave out the layers whose directory is unknown.
+        included = sum(
+            one.item.used_bytes
+            for one in self._consumers
+            if one.item.kind == ItemKind.LAYER and not one.item.path
+        )
+        for index, (file_system, part) in enumerate(parts.items()):
+            places = tuple((path, size.used_bytes, size.inodes_used) for path, size in part.items())
+            images = DiskItem(
+                kind=ItemKind.IMAGES,
+                used_bytes=sum(size.used_bytes for size in part.values()),
+                inodes_used=sum(size.inodes_used for size in part.values()),
+                time=max(size.time for size in part.values()),
+            )
+            if not index:
+                images = self._split_cache(deduct(images, included), cache, file_system)
+            item = add_remedy(images, self._get_engine(), storage=self._storage)
+            self._consumers.append(DiskConsumer(file_system=file_system, item=item, places=places))
+
+    def _split_cache(
+        self, store: DiskItem, cache: FileSystemStatistics | str | None, file_system: str
+    ) -> DiskItem:
+        """Add the build cache, and return what remains of the image store."""
+        if isinstance(cache, FileSystemStatistics):
+            cache = structs.replace(cache, used_bytes=min(cache.used_bytes or 0, store.used_bytes))
+            time = max(filter(None, (store.time, cache.time)))
+            store = structs.replace(deduct(store, cache.used_bytes or 0), time=time)
+        elif cache == PENDING:  # Its first size must not look like shrinking images.
+            store = structs.replace(store, time=None)
+        else:
+            return store
+        self._add(ItemKind.BUILD_CACHE, "", None, cache, [], file_system=file_system)
+        return store
+
+    def _request(
+        self, source: str, excluded: Container[str] | None = None
+    ) -> TreeSize | str | None:
+        """Return a tree's size from the background walks, or None if its disk is left asleep."""
+        location = self._host.locate(source)
+        if location is None:
+            return UNREADABLE
+        size = self._trees.request(
+            location.path, excluded or self._host.mounts, stays_on_device=excluded is not None
+        )
+        if size == PENDING and location.file_system in self._host.idle:
+            self._idle.add(location.file_system)
+            return None
+        return size
+
+    def _ask(self, part: UsagePart, name: str, reason: str) -> FileSystemStatistics | str | None:
+        """Return the engine's size, or `reason` if the engine has none."""
+        self.wanted.add(part)
+        if self._usage is None or part not in self._usage.sizes:
+            return PENDING
+        used_bytes = self._usage.sizes[part].get(name)
+        if used_bytes is None:
+            return reason
+        return FileSystemStatistics(time=self._usage.time, used_bytes=used_bytes)
+
+    def _add(
+        self,
+        kind: ItemKind,
+        name: str,
+        path: str | None,
+        size: Size | str | None,
+        owners: Sequence[_Owner],
+        *,
+        file_system: str | None = None,
+    ) -> None:
+        name = name[:PATH_LENGTH_MAX]
+        if size is None or (path is not None and self._host.is_unmonitored(path)):
+            return
+        if isinstance(size, str):
+            self._note_unknown(size, f"{_LABELS[kind]} {name}".rstrip())
+            return
+        states = {owner.state for owner in owners} or ({ItemState.UNUSED} if name else set())
+        item = DiskItem(
+            kind=kind,
+            used_bytes=size.used_bytes or 0,
+            inodes_used=size.inodes_used,
+            name=name,
+            workloads=tuple(sorted({one.container.workload for one in owners}))[
+                :WORKLOADS_PER_ITEM_MAX
+            ],
+            state=next((state for state in ItemState if state in states), ""),
+            path=path if path is not None and len(path) <= PATH_LENGTH_MAX else "",
+            time=size.time,
+        )
+        runtime, container = self._get_engine(), ""
+        if owners:
+            runtime, container = owners[0].runtime, owners[0].container.name
+        location = None if path is None else self._host.locate(path)
+        if location is not None:
+            self._note_inaccuracy(f"{_LABELS[kind]} {name}", location, size)
+        role = CONTAINERFS if kind in (ItemKind.LAYER, ItemKind.LOGS) else IMAGEFS
+        default = self._host.file_systems.get(self._host.devices.get(role, ""), role)
+        place = (location.inner_path, item.used_bytes, size.inodes_used or 0) if location else None
+        self._consumers.append(
+            DiskConsumer(
+                file_system=file_system or (location.file_system if location else default),
+                item=add_remedy(item, runtime, container, self._storage),
+                places=() if place is None else (place,),
+                is_scanned=_is_scanned(size, self._scan.time),
+            )
+        )
+
+    def _note_inaccuracy(self, label: str, location: Location, size: Size) -> None:
+        tree = size if isinstance(size, TreeSize) else self._trees.get(location.path)
+        if isinstance(tree, TreeSize) and tree.is_partial:
+            self._note_unknown(PARTIAL, label)
+        if isinstance(tree, TreeSize) and tree.linked_bytes >= LISTED_BYTES_MIN:
+            self._linked.setdefault(location.file_system, []).append(label)
+
+    def _note_unknown(self, reason: str, what: str) -> None:
+        self._unknown.setdefault(_describe(reason), []).append(what)
+
+    def _get_engine(self) -> str:
+        return "" if self._storage is None else self._storage.product
+
+
+_LABELS = {
+    ItemKind.LAYER: "the layer of",
+    ItemKind.LOGS: "the logs of",
+    ItemKind.VOLUME: "the volume",
+    ItemKind.BIND_MOUNT: "the bind mount",
+    ItemKind.IMAGES: "images",
+    ItemKind.BUILD_CACHE: "build cache",
+}
+
+
+def _describe(reason: str) -> str:
+    return "not measured yet" if reason == PENDING else reason
+
+
+def _is_scanned(size: Size, scan_time: datetime) -> bool:
+    is_background = not isinstance(size, FileSystemStatistics) and size.infrequent
+    return size.time is not None and size.time >= scan_time and not is_background
+
+
+def _was_removed(directory: Path) -> bool:
+    """Whether a container's directory is missing from a parent that can be read."""
+    return os.access(directory.parent, os.X_OK) and not os.path.lexists(directory)
+
+
+def _list_owners(
+    scan: Scan, storage: EngineStorage | None, stopped: Mapping[str, Stopped]
+) -> Iterator[_Owner]:
+    """Yield the scanned workloads, then the engine's other containers."""
+    others = {} if storage is None else {one.workload: one for one in storage.containers}
+    names = {one.id: name for name, one in others.items()}
+    for workload in scan.workloads:
+        pod, paths, name = workload.pod, workload.whereabouts, qualified_name(workload.pod)
+        listed = others.pop(names.get(pod.runtime_id, name), None)
+        mounts = tuple(StoredMount(source=mount.source) for mount in paths.mounts)
+        has_stopped = name in stopped and stopped[name].uid == pod.uid
+        yield _Owner(
+            container=StoredContainer(
+                id=pod.runtime_id,
+                workload=name,
+                name=pod.runtime_name,
+                layer=paths.writable_layer,
+                log_file=paths.log_file or (listed.log_file if listed else None),
+                mounts=mounts if listed is None else listed.mounts,
+            ),
+            runtime=pod.runtime,
+            state=ItemState.STOPPED if has_stopped else ItemState.RUNNING,
+            uid=pod.uid,
+            usage=scan.usage.get(pod.uid),
+        )
+    stopped_ids = {record.runtime_id for record in stopped.values()}
+    for name, container in others.items():
+        state = ItemState.RUNNING if container.is_running else ItemState.EXITED
+        yield _Owner(
+            container=container,
+            runtime="" if storage is None else storage.product,
+            state=ItemState.STOPPED if name in stopped or container.id in stopped_ids else state,
+        )

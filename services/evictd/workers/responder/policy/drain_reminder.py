@@ -1,0 +1,40 @@
+"""Remind the operator, once after each reboot, of the workloads that a drain has left stopped."""
+
+from collections.abc import Iterator, Mapping
+
+from evictd.core import structs
+from evictd.core.effects import Emit, Publish
+from evictd.core.protocol.drains import describe_drain, format_restore_command
+from evictd.messages.events.envelope import emit
+from evictd.messages.events.restores import StillDrained
+from evictd_schemas import Observation, Stopped, topics
+
+REMINDER_DELAY_SECONDS = 30.0
+"""Time after evictd's start for the gateway to connect, and for restart policies to take effect."""
+
+
+def remind_of_drain(
+    node: str, records: Mapping[str, Stopped], observation: Observation
+) -> Iterator[Emit | Publish]:
+    """Yield `StillDrained` if it is due, and the records that keep it from being repeated."""
+    if not (boot_id := observation.boot_id):
+        return
+    due = {
+        name: structs.replace(record, drain=structs.replace(record.drain, boot_id=boot_id))
+        for name, record in records.items()
+        if record.drain and record.drain.boot_id not in ("", boot_id)
+    }
+    if not due:
+        return
+    message = f"After the reboot, {describe_drain(due)}; run `{format_restore_command(node)}`"
+    yield emit(
+        StillDrained(message=message, workloads=tuple(sorted(due))),
+        node=node,
+        worker=topics.Role.RESPONDER,
+        time=observation.time,
+        about=node,
+        transition=boot_id,
+    )
+    for qualified, record in due.items():
+        namespace, _, name = qualified.partition("/")
+        yield Publish(topic=topics.STOPPED.at(node, namespace=namespace, name=name), message=record)
