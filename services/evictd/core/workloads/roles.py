@@ -6,7 +6,7 @@ Any other workload is judged by what its pod shows.
 """
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from enum import StrEnum
 from functools import lru_cache
 
@@ -23,6 +23,7 @@ from evictd.core.workloads.known_servers import (
     identify_program,
     is_named_after,
 )
+from evictd.core.workloads.programs import find_program
 from evictd_schemas import Pod
 
 
@@ -136,6 +137,13 @@ def guess_role(pod: Pod) -> Guess | None:
     if is_host_process(pod):
         return _guess_by_server_program(pod.name.rpartition("-")[0])
     return _weigh_evidence(pod, Traits())
+
+
+def choose_program(command: Sequence[str], entry_point_arguments: Sequence[str]) -> str:
+    """Return a container's program. An unknown entry point is assumed to run a server it gets."""
+    program, passed = find_program(command), find_program(entry_point_arguments)
+    is_known = identify_program(program) is not None or JOB_PROGRAM.fullmatch(program) is not None
+    return passed if identify_program(passed) is not None and not is_known else program
 
 
 def assign_role(pod: Pod, traits: Traits) -> Pod:

@@ -10,8 +10,7 @@ from typing import Any
 
 from msgspec import Struct, field
 
-from evictd.core.workloads.programs import find_program
-from evictd.core.workloads.roles import Traits
+from evictd.core.workloads.roles import Traits, choose_program
 from evictd.runtimes.cgroup.mounts import normalize_limit
 from evictd_schemas import MemoryStatistics
 
@@ -103,6 +102,7 @@ class ContainerConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
     stop_signal: str | int | None = None
     healthcheck: HealthCheck | None = None
     attach_stdout: bool | None = None
+    cmd: tuple[str, ...] | None = None
     exposed_ports: dict[str, object] | None = None
 
 
@@ -285,7 +285,7 @@ class ContainerDetails(Struct, frozen=True, kw_only=True, rename="pascal"):
         ports = {*bindings, *(self.config.exposed_ports or ())}
         numbers = {port: port.removesuffix("/tcp") for port in ports}
         return Traits(
-            program=find_program((self.path, *(self.args or ()))),
+            program=choose_program((self.path, *(self.args or ())), self.config.cmd or ()),
             exposed_ports=frozenset(numbers.values()),
             published_ports=frozenset(numbers[port] for port in bindings if bindings[port]),
         )

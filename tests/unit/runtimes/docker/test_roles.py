@@ -26,6 +26,7 @@ def add(double, name, command="app", *, image="shop-own", exposed=(), published=
     bindings = {f"{port}/tcp": [{"HostPort": f"2{port}"}] for port in published}
     inspection |= {"Path": path, "Args": arguments, "NetworkSettings": {"Ports": bindings}}
     inspection["Config"] |= {"Image": image, "ExposedPorts": {f"{n}/tcp": {} for n in exposed}}
+    inspection["Config"]["Cmd"] = arguments
     inspection["Config"]["Labels"]["com.docker.compose.depends_on"] = after
 
 
@@ -35,6 +36,9 @@ def add(double, name, command="app", *, image="shop-own", exposed=(), published=
         ("one", {"image": "haproxy", "command": "postgres"}, "Proxy Image haproxy"),
         ("one", {"command": "docker-entrypoint.sh postgres"}, "DataStore Program postgres"),
         ("one", {"command": "redis-server"}, "DataStore Program redis"),
+        ("one", {"command": "/run.sh redis-server"}, "DataStore Program redis"),
+        ("one", {"command": "/init nginx -g daemon"}, "Proxy Program nginx"),
+        ("one", {"command": "pg_dump postgres"}, "Job Program"),
         ("one", {"command": "mysqld"}, "DataStore Program mysql"),
         ("one", {"command": "/opt/mssql/bin/sqlservr"}, "DataStore Program mssql/server"),
         ("one", {"command": "/entrypoint.sh influxdb3 serve"}, "DataStore Program influxdb"),

@@ -231,7 +231,7 @@ class _RankingTrial:
     def _suggest_opt_in(self) -> Iterator[Change]:
         """Suggest how to make a protected or unlabelled pod an eviction candidate."""
         pod = self._entry.pod
-        if pod.protected and pod.protected_reason:
+        if pod.protected and pod.protected_reason and not pod.implicit_protection:
             return  # If a setting lifts the runtime's protection, the reason names it.
         if not pod.protected and needs_protection(pod):
             yield Change(setting="`evictd init --update`", outcome="it is listed as protected")

@@ -120,3 +120,14 @@ def test_failed_pod_reports_remaining_skip_time() -> None:
     result = harness.observe("900Mi", after=100)
     assert result.decision is not None
     assert result.decision.ranking[0].why.startswith("its eviction failed, skipped for 500 s")
+
+
+def test_protection_that_nobody_asked_for_can_be_lifted():
+    job = pod_of(
+        "job", uses="1Gi", protected=True, protected_reason="--rm", implicit_protection="AutoRemove"
+    )
+    snapshot = snapshot_of(job)
+
+    (change,) = suggest_changes(snapshot, explain_ranking(snapshot), job.uid)
+
+    assert change.setting == "protect: false"
