@@ -80,6 +80,7 @@ class Monitor:
         self.models = {uid: SequentialModel(responders) for uid, responders in chains.items()}
         """By pod UID, for as long as nothing has happened that the model does not cover."""
         self.has_lost_data = False
+        self.was_controller_killed = False
 
         self._pressured = set()
         self._targets = {}
@@ -190,8 +191,8 @@ class Monitor:
                 request.may_be_lost |= notice["cause"] in ("WithdrawnRequest", "OutdatedRequest")
 
     def _record_rejection(self, rejected_topic):
-        """Only a broker's loss of data is a reason to reject one of these valid requests."""
-        if not self.has_lost_data:
+        """A valid request may be rejected only if the broker or the journal lacks recent writes."""
+        if not (self.has_lost_data or self.was_controller_killed):
             self._fail(f"{rejected_topic} was rejected")
         for (topic, _), request in self.requests.items():
             request.is_rejected |= topic == rejected_topic and not request.is_applied

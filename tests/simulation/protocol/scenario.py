@@ -290,6 +290,7 @@ class Scenario:
             await self.node.stop(roles)
         else:
             self.node.kill(roles)
+            self.monitor.was_controller_killed |= Role.CONTROLLER in roles
         if Role.CONTROLLER in roles:
             self._connected_seconds = inf
 

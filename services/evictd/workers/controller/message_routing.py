@@ -500,6 +500,11 @@ class MessageRouter:
                 update = RequestUnconfirmed(requester=requester, namespace=namespace, name=name)
                 yield InboxEntry(key=key, update=update)
 
+    def has_uid(self, topic: str, uid: str) -> bool:
+        """Return whether the target of a topic's request has a request with this UID."""
+        key = self.index.key_of_request(topic) or ""
+        return any(item.status.uid == uid for item in self._state(key).requests)
+
     def is_behind(self, topic: str, status: RequestStatus) -> bool:
         """Return whether the broker's status of a request predates the controller's version."""
         key = self.index.key_of_request(topic) or ""

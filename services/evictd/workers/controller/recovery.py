@@ -159,7 +159,8 @@ class Recovery:
         # 3. Apply the broker's requests, and give it those that it has lost.
         for delivery in present.values():
             entries += self._route(delivery, is_authoritative=snapshot.authoritative)
-        for topic in journaled.difference(present, live):
+        lost = journaled.difference(present) | snapshot.unconfirmed
+        for topic in lost.difference(live):
             self._retention.republish(topic)
 
         # 4. A withdrawal may be missing from both the journal and the broker.
@@ -287,7 +288,11 @@ class Recovery:
         """Return whether the requester has deleted a request that the broker lacks."""
         if is_pressure_request(tracked.request):  # The evictor repeats one that it still needs.
             return snapshot.authoritative or not self._context.journal.was_complete
-        return topic in self.previous.statuses and not tracked.unconfirmed
+
+        status = self.previous.statuses.get(topic)
+        if status is None or tracked.unconfirmed:
+            return False
+        return snapshot.authoritative or status.uid == tracked.status.uid
 
     def _delete(self, key: str, topic: str, tracked: ReceivedRequest) -> InboxEntry:
         if self._router.index.key_of_request(topic) == key:

@@ -6,6 +6,7 @@ from typing import Any
 from msgspec import json
 
 from evictd.bus import Delivery
+from evictd.bus.retained_loss_detection import is_outside_request
 from evictd.framework.decoder import MessageDecoder, RevisionTracker
 from evictd.messages.validation.authorship import is_hand_written
 from evictd.messages.validation.problem import Problem
@@ -21,7 +22,7 @@ from evictd_schemas.topics import ParsedTopic
 
 UNKNOWN_ORDER = Problem(
     field="spec.target",
-    reason="the broker has lost data, so this request may be older than the one that evictd had"
+    reason="a crash has lost data, so this request may be older than the one that evictd had"
     " accepted on its topic; both have ended, so publish the right one again",
 )
 
@@ -77,13 +78,22 @@ class RequestIntake:
         had_status = status is not None and not is_rejection(status)
         is_rolled_back = status is not None and had_status and self._router.is_behind(topic, status)
 
+        # The evictor corrects its own requests, which must never wait.
+        is_doubtful = not is_authoritative and is_outside_request(topic)
+
+        # The status that an earlier request has left behind does not prove this one's deletion.
+        may_be_lost = is_doubtful and accepted is not None and not delivery.payload
+        if may_be_lost and status is not None and not self._router.has_uid(topic, status.uid):
+            self._retention.republish(topic)
+            return
+
         if accepted is not None and request is not None and request.spec != accepted.spec:
             if is_rolled_back and has_eviction_intent(request):
                 self._retention.restore_accepted(topic)
                 return
             if is_other_request(request, accepted):  # Its requester deleted the first one.
                 yield from self._router.route_deletion(topic)
-                may_be_older = not (is_authoritative or had_status)
+                may_be_older = is_doubtful and not had_status
                 if may_be_older and has_eviction_intent(request):
                     self._reject_retained(delivery)
                     return
