@@ -265,7 +265,7 @@ def test_hold_file_is_visible_from_a_host_that_cannot_change_it(
     assert operator.run("hold", "1h").returncode == 0
     until("the file is reported", lambda: operator.deployment.subscriber.latest(topic)["fileHolds"])
     ended = run_at_center("hold", "--end")
-    assert ended.returncode == 0
+    assert ended.returncode == 1
     assert "still in force through the hold file" in ended.stdout
     assert "by the node's hold file" in run_at_center("status").stdout
     again = run_at_center("hold", "--end")

@@ -69,12 +69,12 @@ def test_repeated_shorthand_evicts_a_new_instance_each_time(deployment: Deployme
 
 
 def test_rejection_lists_type_value_and_safety_errors(deployment: Deployment) -> None:
-    pods = [{**WEB, "uid": "web-1", "protect": True}, {"name": "db", "priority": "high"}]
+    pods = [{**WEB, "uid": "web-1", "protectd": True}, {"name": "db", "priority": "high"}]
     document = {**SHORTHAND, "time": "2020-01-01T00:00:00Z", "pods": pods}
     deployment.publish("evictd/v1/demo-errors/observation", document)
     problems = await_event(deployment, "demo-errors", "MessageRejected")["problems"]
     assert [problem["field"] for problem in problems] == [
-        "$.pods[0].protect",
+        "$.pods[0].protectd",
         "$.pods[1]",
         "$.pods[1].priority",
         "time",
@@ -149,13 +149,16 @@ def test_near_misses_are_reported_by_the_worker_that_reads_the_message(
             (report_path, report | {"completion_time": "x"}, "did you mean completionTime?"),
             (report_path, report | {"completedTime": "x"}, "field completedTime is ignored"),
             ("wishes/acme.io/ann/hold", {"verb": "Hold", "untill": "x"}, "did you mean until?"),
-            ("observation", healthy | {"pods": [WEB | {"priorty": 1}]}, "pods[0].priorty"),
             ("observation", healthy | {"pods": [WEB | {"restartAbove": "x"}]}, "restartAbove of"),
         ),
         start=1,
     ):
         deployment.publish(user.topic(path), message)
         assert hint in await_event(deployment, user.node, "MessageIgnored", number)["message"]
+
+    deployment.publish(user.topic("observation"), healthy | {"pods": [WEB | {"priorty": 1}]})
+    rejection = await_event(deployment, user.node, "MessageRejected")
+    assert "did you mean priority?" in rejection["message"]
 
 
 def start_eviction(deployment: Deployment) -> tuple[NodeClient, Any]:
@@ -327,6 +330,10 @@ def test_layout_is_missed_only_if_no_earlier_observation_had_one(deployment: Dep
     }
     deployment.publish("evictd/v1/demo-disks-1/observation", {"signals": disks})
     assert await_event(deployment, "demo-disks-1", "MessageIgnored")["cause"] == "MissingLayout"
-    for fields in ({"layout": {"dedicatedImageFs": True}}, {}, {"colour": 1}):
+    for fields in (
+        {"layout": {"dedicatedImageFs": True}},
+        {},
+        {"pods": [WEB | {"restartAbove": "x"}]},
+    ):
         deployment.publish("evictd/v1/demo-disks-2/observation", {"signals": disks} | fields)
-    assert await_event(deployment, "demo-disks-2", "MessageIgnored")["cause"] == "UnknownField"
+    assert await_event(deployment, "demo-disks-2", "MessageIgnored")["cause"] == "InvalidValue"

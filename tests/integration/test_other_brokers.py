@@ -8,6 +8,7 @@ import pytest
 from tests.integration.link_endpoints import STATUS, StubEvictor, command_topic, running
 
 from evictd.bus import Delivery, mqtt
+from evictd_schemas import topics
 from lab.mqtt_packets import encode_publish, with_length
 
 RECEIVE_MAXIMUM = 3
@@ -33,7 +34,8 @@ class FakeBroker:
                 if kind == CONNECT:
                     writer.write(b"\x20\x06\x00\x00\x03\x21" + RECEIVE_MAXIMUM.to_bytes(2))
                 elif kind in (SUBSCRIBE, UNSUBSCRIBE):
-                    writer.write(bytes([kind + 1 << 4]) + with_length(body[:2] + b"\0\0"))
+                    codes = bytes(body.count(topics.ROOT.encode()))  # One for each filter.
+                    writer.write(bytes([kind + 1 << 4]) + with_length(body[:2] + b"\0" + codes))
                 elif kind == PUBLISH:
                     self.receive(body, writer)
 

@@ -89,12 +89,17 @@ def test_only_complete_pod_list_proves_deletion(
     assert client.status("move-web")["TargetEvicted"] == ("True", "PodDeleted")
 
 
-def test_unknown_signals_and_fields_are_carried_and_never_acted_on(client: NodeClient) -> None:
-    memory = {"available": 2**31, "capacity": 2**32, "unknown": 1}
+def test_unknown_signal_is_never_acted_on(client: NodeClient) -> None:
+    memory = {"available": 2**31, "capacity": 2**32}
     signals = {"moon.available": {"available": 0, "capacity": 9}, "memory.available": memory}
-    client.observe(WEB, signals=signals, unknown={"of": []})
+    client.observe(WEB, signals=signals)
     assert client.await_decision()["action"] == "None"
     assert client.rejections() == []
+
+
+def test_unknown_field_of_a_hand_written_observation_is_rejected(client: NodeClient) -> None:
+    client.observe(WEB, unknown={"of": []})
+    until("the observation is rejected", client.rejections)
 
 
 def test_layout_error_skips_evaluation(client: NodeClient) -> None:

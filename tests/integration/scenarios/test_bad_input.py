@@ -8,11 +8,13 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 from tests.integration.deployment import LOCAL_NODE, PROBE, ROLES, Deployment, until
 from tests.integration.fake_cgroups import PARENT, FakeCgroups
 from tests.integration.scenarios.conftest import IDLE_INTERVAL_SECONDS, uid
 
+from evictd_schemas import EvictionRequest
 from lab.worker_processes import MosquittoSubscriber
 
 pytestmark = pytest.mark.timeout(180)
@@ -163,6 +165,8 @@ def normalize(topic: str, payload: bytes) -> Any:
 
 def stable_fields(topic: str, message: Any) -> Any:
     """Return the fields of a message that do not change from one sample to the next."""
+    if topic == REQUEST:  # The controller's copy spells out the defaults.
+        return msgspec.convert(message, EvictionRequest).spec
     if "/workers/" in topic:
         return message["status"], message["epoch"], message["connection"], message["message"]
     if topic.endswith("/observation"):
