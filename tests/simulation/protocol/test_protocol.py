@@ -11,7 +11,7 @@ from tests.simulation.protocol.faults import FAULTS
 from tests.simulation.protocol.scenario import run_seed
 
 SEEDS = range(*map(int, os.environ.get("PROTOCOL_SEEDS", "0:60").split(":")))
-REGRESSIONS = (470, 5081, 5197, 5426, 5838)
+REGRESSIONS = (470, 5081, 5197, 5426, 5838, 6097)
 """Later seeds that have found a fault."""
 
 

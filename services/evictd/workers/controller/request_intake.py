@@ -95,7 +95,7 @@ class RequestIntake:
                 yield from self._router.route_deletion(topic)
                 may_be_older = is_doubtful and not had_status
                 if may_be_older and has_eviction_intent(request):
-                    self._reject_retained(delivery)
+                    self._reject_retained(delivery, request)
                     return
 
         message = self.open(
@@ -113,7 +113,8 @@ class RequestIntake:
         if accepted is not None and request is not None and is_other_request(request, accepted):
             yield from self._router.route_deletion(delivery.topic)
 
-    def _reject_retained(self, delivery: Delivery) -> None:
+    def _reject_retained(self, delivery: Delivery, request: EvictionRequest) -> None:
+        self._retention.record_end(delivery.topic, request)
         if (parsed := topics.parse(delivery.topic)) is not None:
             self._decoder.reject(parsed, delivery, (UNKNOWN_ORDER,))
 

@@ -92,7 +92,11 @@ class RequestRetention:
         """Record a withdrawn request whose record is missing from the journal."""
         is_unrecorded = is_outside_request(topic) and topic not in self.withdrawals
         if is_unrecorded and not has_eviction_intent(request):
-            self.withdrawals.add(topic, request.spec.target, self._context.clock.now().utc)
+            self.record_end(topic, request)
+
+    def record_end(self, topic: str, request: EvictionRequest) -> None:
+        """Keep a broker's old copy of a request from bringing it back."""
+        self.withdrawals.add(topic, request.spec.target, self._context.clock.now().utc)
 
     def admit(
         self, delivery: Delivery, decoded: DecodedMessage, *, is_broker_current: bool = True
@@ -199,7 +203,7 @@ class RequestRetention:
     def _record_withdrawal(self, topic: str) -> None:
         previous = self._find_request(topic)
         if previous is not None and has_eviction_intent(previous):
-            self.withdrawals.add(topic, previous.spec.target, self._context.clock.now().utc)
+            self.record_end(topic, previous)
 
     def _is_outdated_copy(
         self, delivery: Delivery, request: EvictionRequest, *, is_broker_current: bool
