@@ -141,6 +141,10 @@ class RevisionLedger:
         """
         return is_outside_request(topic) and f"{topic}/status" in self._received
 
+    def is_request_unanswered(self, topic: str) -> bool:
+        """Return whether a topic is that of a request whose status has not reached the broker."""
+        return is_outside_request(topic) and f"{topic}/status" not in self._confirmed
+
     def _is_request_lost(self, topic: str) -> bool:
         """Return whether `topic` is a request's status, and the broker has neither of the two.
 

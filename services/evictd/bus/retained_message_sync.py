@@ -280,6 +280,7 @@ class Intake:
             RetainedSnapshot(
                 authoritative=self._authoritative,
                 unconfirmed=unconfirmed,
+                unanswered=frozenset(filter(self._ledger.is_request_unanswered, unconfirmed)),
                 superseded=superseded,
                 superseded_statuses=statuses,
                 ended_connections=(

@@ -40,7 +40,8 @@ class RetainedSnapshot(Struct, frozen=True, kw_only=True):
     each.
 
     `unconfirmed` lists other writers' topics that went missing when the broker lost data. Their
-    last messages stay valid until they are published again.
+    last messages stay valid until they are published again. `unanswered` lists the requests among
+    them whose status had not reached the broker.
 
     `superseded` has, by topic, the Decisions that the broker still held although this process had
     already published its own. They are not delivered, and are about to be overwritten.
@@ -52,6 +53,7 @@ class RetainedSnapshot(Struct, frozen=True, kw_only=True):
 
     authoritative: bool
     unconfirmed: frozenset[str] = frozenset()
+    unanswered: frozenset[str] = frozenset()
     superseded: dict[str, bytes] = {}
     superseded_statuses: dict[str, bytes] = {}
     ended_connections: frozenset[str] = frozenset()

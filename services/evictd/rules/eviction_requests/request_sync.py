@@ -93,8 +93,8 @@ SCHEDULING_GROUP_UNSUPPORTED = (
 )
 REAL_EVICTION_RUNNING = "a real Eviction is running"
 UNCONFIRMED = (
-    "evictd could not write its journal, and the broker has lost data, so the request may have been"
-    " withdrawn. Publish it again to renew it."
+    "After a failure of the broker, evictd cannot tell whether the request was withdrawn."
+    " Publish it again to renew it."
 )
 
 

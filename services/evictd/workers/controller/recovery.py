@@ -188,6 +188,9 @@ class Recovery:
 
         for topic in snapshot.unconfirmed.difference(live):
             self._retention.republish(topic)
+
+        # Without a status on the broker, a deletion looks the same as a loss.
+        entries += self._router.route_unconfirmed(snapshot.unanswered.difference(live))
         self._resume_all((), entries)
 
     def record_step(self, key: str) -> None:

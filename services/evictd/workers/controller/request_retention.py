@@ -210,13 +210,13 @@ class RequestRetention:
     ) -> bool:
         """Return whether a request is from before its withdrawal, as opposed to a renewal."""
         topic = delivery.topic
+        if delivery.listed and not is_broker_current:
+            return topic in self.withdrawals  # It may be for any earlier target on the topic.
         if not self.withdrawals.covers(topic, request.spec.target):
             return False
         if not delivery.listed:
             return self._may_be_central_copy(topic)
-        return not (
-            is_broker_current and self.withdrawals.get_retention(topic) == Retention.CONFIRMED
-        )
+        return self.withdrawals.get_retention(topic) != Retention.CONFIRMED
 
     def _restore_withdrawal(self, topic: str) -> None:
         self.withdrawals.set_retention(topic, Retention.MISSING)
