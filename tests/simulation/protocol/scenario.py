@@ -39,11 +39,11 @@ CLEAN_UP_SECONDS_MAX = 400
 MEMORY_MIB = 4096
 
 
-def run_seed(seed):
+def run_seed(seed, scenario_type=None):
     """Return a run's violations and its actions. Its files are in memory, since it syncs them."""
     create_loop = partial(looptime.new_event_loop, noop_cycles=0, _enabled=True)
     with TemporaryDirectory(dir="/dev/shm") as directory:
-        scenario = Scenario(seed, Path(directory))
+        scenario = (scenario_type or Scenario)(seed, Path(directory))
         return asyncio.run(scenario.run(), loop_factory=create_loop), scenario.log
 
 
@@ -352,3 +352,28 @@ class Scenario:
 
     def _note(self, *words):
         self.log.append(f"{now():.3f} s: {' '.join(map(str, words))}")
+
+
+class HeldStopScenario(Scenario):
+    """Withdraw every request while the responder is down, and while it has stops to retry.
+
+    The actions of a random run are too close together for this.
+    """
+
+    async def _act_with_failures(self):
+        hold_file = self.node.directory / "hold"
+        hold_file.touch()
+        await self._act({self._reuse_topic: 1}, 4)
+        for _ in RESPONDERS:
+            await asyncio.sleep(1)
+            for topic, eviction in self._list_running():
+                self._send_report(topic, eviction, completionTime=self.clock.now().utc)
+        await asyncio.sleep(2)
+
+        roles = self.layout[-1]
+        self.node.kill(roles)
+        for topic in REQUEST_TOPICS:
+            self._delete(topic)
+        hold_file.unlink()
+        await asyncio.sleep(30)
+        self.node.start(roles)

@@ -5,14 +5,16 @@
 
 import logging
 import os
+from itertools import chain, product
 
 import pytest
 from tests.simulation.protocol.faults import FAULTS
-from tests.simulation.protocol.scenario import run_seed
+from tests.simulation.protocol.scenario import HeldStopScenario, Scenario, run_seed
 
 SEEDS = range(*map(int, os.environ.get("PROTOCOL_SEEDS", "0:60").split(":")))
-REGRESSIONS = (470, 5081, 5197, 5426, 5838, 6097)
+REGRESSIONS = (470, 1492, 1801, 1803, 5081, 5197, 5426, 5838, 6097)
 """Later seeds that have found a fault."""
+HELD_STOP_SEEDS = range(4)
 
 
 @pytest.fixture(autouse=True)
@@ -33,8 +35,15 @@ def test_run_keeps_the_protocol(seed):
     assert not violations, "\n".join((*actions, "", *violations))
 
 
+@pytest.mark.parametrize("seed", HELD_STOP_SEEDS)
+def test_held_stop_is_not_retried_after_its_withdrawal(seed):
+    violations, actions = run_seed(seed, HeldStopScenario)
+    assert not violations, "\n".join((*actions, "", *violations))
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("inject", FAULTS)
 def test_simulation_finds_a_fault(inject, monkeypatch):
     inject(monkeypatch)
-    assert any(run_seed(seed)[0] for seed in range(500))
+    runs = chain(product(HELD_STOP_SEEDS, [HeldStopScenario]), product(range(500), [Scenario]))
+    assert any(run_seed(seed, scenario_type)[0] for seed, scenario_type in runs)
