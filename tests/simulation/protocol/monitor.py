@@ -80,7 +80,9 @@ class Monitor:
         self.models = {uid: SequentialModel(responders) for uid, responders in chains.items()}
         """By pod UID, for as long as nothing has happened that the model does not cover."""
         self.has_lost_data = False
-        self.was_controller_killed = False
+        self.has_crashed = False
+        self.statuses = {}
+        """By topic, the last request status that the broker has received."""
 
         self._pressured = set()
         self._targets = {}
@@ -122,6 +124,7 @@ class Monitor:
         elif topic.endswith("/MessageIgnored"):
             self._record_notice(json.decode(payload)["data"])
         elif parsed.kind is topics.REQUEST_STATUS and payload:
+            self.statuses[topic] = payload
             if is_rejection(decode(payload, RequestStatus)):
                 self._record_rejection(topic.removesuffix("/status"))
         elif parsed.kind is topics.HOLDS and payload:
@@ -187,12 +190,12 @@ class Monitor:
     def _record_notice(self, notice):
         """Excuse a request that was taken for an old copy, since its requester has been told."""
         for (topic, _), request in self.requests.items():
-            if topic == notice["topic"] and request.end_seconds == inf and not request.is_applied:
+            if topic == notice["topic"] and request.end_seconds == inf and not request.is_journaled:
                 request.may_be_lost |= notice["cause"] in ("WithdrawnRequest", "OutdatedRequest")
 
     def _record_rejection(self, rejected_topic):
-        """A valid request may be rejected only if the broker or the journal lacks recent writes."""
-        if not (self.has_lost_data or self.was_controller_killed):
+        """A valid request may be rejected only after a crash of the broker or the controller."""
+        if not self.has_crashed:
             self._fail(f"{rejected_topic} was rejected")
         for (topic, _), request in self.requests.items():
             request.is_rejected |= topic == rejected_topic and not request.is_applied

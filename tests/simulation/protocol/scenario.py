@@ -209,11 +209,15 @@ class Scenario:
             self._end_requests(topic)
 
     def _end_requests(self, topic, except_uid=None):
-        """A deletion leaves no trace while the broker lacks the status, after it has lost data."""
-        is_traceless = self.monitor.has_lost_data and f"{topic}/status" not in self.broker.retained
-        may_be_lost = is_traceless and not self.node.is_connected(Role.CONTROLLER)
-        for own_topic, uid in tuple(self.monitor.requests):
+        """A deletion leaves no trace if the broker has lost the request or its current status."""
+        status = self.broker.retained.get(f"{topic}/status")
+        is_current = status is not None and status == self.monitor.statuses[f"{topic}/status"]
+        lacks_status = self.monitor.has_lost_data and not is_current
+        is_cut_off = not self.node.is_connected(Role.CONTROLLER)
+
+        for (own_topic, uid), request in tuple(self.monitor.requests.items()):
             if own_topic == topic and uid != except_uid:
+                may_be_lost = is_cut_off and (lacks_status or request.may_be_lost)
                 self.monitor.record_request(topic, uid, is_standing=False, may_be_lost=may_be_lost)
 
     def _report(self):
@@ -290,7 +294,7 @@ class Scenario:
             await self.node.stop(roles)
         else:
             self.node.kill(roles)
-            self.monitor.was_controller_killed |= Role.CONTROLLER in roles
+            self.monitor.has_crashed |= Role.CONTROLLER in roles
         if Role.CONTROLLER in roles:
             self._connected_seconds = inf
 
@@ -311,6 +315,7 @@ class Scenario:
         self._note("the broker crashes, and", result, "its data")
         if result != "keeps":
             self.monitor.record_broker_loss()
+        self.monitor.has_crashed = True
         self.broker.crash(databases[result])
         self._connected_seconds = inf
         self._outages.append(asyncio.create_task(self._start_broker()))

@@ -167,7 +167,7 @@ class Recovery:
         if not journal.was_complete and not is_broker_trusted:
             entries += self._router.route_unconfirmed({*journaled, *previous.statuses})
 
-        self.has_snapshot = True
+        self.has_snapshot = self._retention.knows_all_withdrawals = True
         self._unsaved_keys = self._resume_all(keys, entries)
         self.record_step("")
         self._leftovers += (

@@ -85,6 +85,7 @@ class RequestRetention:
         self._bridge_connected_seconds = -inf
         self.bridge_topic = bridge_topics.build(context.node, bridge_topics.STATE)
         self.withdrawals = Withdrawals(context.journal.hold)
+        self.knows_all_withdrawals = context.journal.was_complete
         self.writing_topic: str | None = None
         """Set while the bus delivers the controller's own copy back to it."""
 
@@ -146,7 +147,7 @@ class RequestRetention:
             "the broker had returned to an older version of this request, which is ignored;"
             " to change the request, publish it again"
         )
-        self._notices.publish(topic, "OutdatedRequest", explanation)
+        self._notify_dropped(topic, "OutdatedRequest", explanation)
 
     def observe(self, topic: str, payload: bytes, *, is_retained: bool) -> None:
         """Record a message on a request topic, in the order in which the broker received it."""
@@ -210,13 +211,14 @@ class RequestRetention:
     ) -> bool:
         """Return whether a request is from before its withdrawal, as opposed to a renewal."""
         topic = delivery.topic
-        if delivery.listed and not is_broker_current:
+        may_be_old = delivery.listed and not is_broker_current
+        if may_be_old and self.knows_all_withdrawals:
             return topic in self.withdrawals  # It may be for any earlier target on the topic.
         if not self.withdrawals.covers(topic, request.spec.target):
             return False
         if not delivery.listed:
             return self._may_be_central_copy(topic)
-        return self.withdrawals.get_retention(topic) != Retention.CONFIRMED
+        return may_be_old or self.withdrawals.get_retention(topic) != Retention.CONFIRMED
 
     def _restore_withdrawal(self, topic: str) -> None:
         self.withdrawals.set_retention(topic, Retention.MISSING)
@@ -228,7 +230,12 @@ class RequestRetention:
             "the broker still had this request, but it was withdrawn and stays so;"
             " to renew it, publish it again"
         )
-        self._notices.publish(topic, "WithdrawnRequest", explanation)
+        self._notify_dropped(topic, "WithdrawnRequest", explanation)
+
+    def _notify_dropped(self, topic: str, cause: str, explanation: str) -> None:
+        """Publish a notice even if it repeats one, since the request gets no other answer."""
+        occasion = str(self._context.clock.now().boot_seconds)
+        self._notices.publish(topic, cause, explanation, variant=occasion)
 
     def _write_accepted(self, topic: str, *, reports_refusal: bool) -> None:
         """Retain the controller's version of a request, or a deletion if it has none."""
