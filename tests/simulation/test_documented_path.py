@@ -14,7 +14,7 @@ from lab.incidents.notifications import deliver_events
 
 PAGE = (Path(__file__).parents[2] / "docs/development/from-sample-to-restore.md").read_text()
 NAMES = re.findall(r"^\| `([\w.]+)` \|", PAGE, re.MULTILINE)
-REPLACED_BY_SIMULATION = ("collector.", "runtimes.")
+REPLACED_BY_SIMULATION = ("workers.collector.", "runtimes.")
 
 
 def test_every_name_is_a_function():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from evictd.core.protocol.constants import InterruptionReason
+from evictd.core.protocol.constants import InterruptionReason, MessageKind
 from evictd.core.text.formatting import describe_breach
 from evictd.core.text.plain_words import (
     INTERRUPTIONS,
@@ -48,14 +48,22 @@ def test_reason_has_the_cause_first_and_rounded_amounts(
     signal: str, available: float, quantity: int, text: str
 ) -> None:
     figures = threshold_annotations(threshold(signal, available, quantity)).encode()
-    reason = Reason(signal=signal, message=KUBELET, annotations={"cause_growth": GROWTH, **figures})
+    reason = Reason(
+        signal=signal,
+        message=KUBELET,
+        message_kind=MessageKind.PRESSURE,
+        annotations={"cause_growth": GROWTH, **figures},
+    )
     assert describe_reason(reason).startswith(f"{GROWTH}, and ")
     assert text in describe_reason(reason)
 
 
-def test_reason_from_an_earlier_release_starts_with_its_cause() -> None:
+def test_reason_without_amounts_starts_with_its_cause() -> None:
     reason = Reason(
-        signal="memory.available", message=KUBELET, annotations={"cause_growth": GROWTH}
+        signal="memory.available",
+        message=KUBELET,
+        message_kind=MessageKind.PRESSURE,
+        annotations={"cause_growth": GROWTH},
     )
     assert describe_reason(reason) == f"{GROWTH}, and memory ran low."
     assert growth_seconds(reason) is None

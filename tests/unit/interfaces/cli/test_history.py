@@ -12,7 +12,6 @@ from tests.unit.interfaces.views.bus import DRAIN, EVICTED, NODE
 
 from evictd.core.errors import HostError, NotFoundError
 from evictd.interfaces.views.reports import history
-from evictd.workers.controller import demo as demo_responder
 from evictd_schemas import Eviction
 
 Run = Callable[..., Result]
@@ -52,7 +51,7 @@ def test_fleet_center_refers_to_the_node(
 def test_simulated_stop_is_marked() -> None:
     (eviction,) = evictions(*EVICTED)
     replace = msgspec.structs.replace
-    responder = replace(eviction.status.responders[0], message=demo_responder.STOPPED)
+    responder = replace(eviction.status.responders[0], simulated=True)
     simulated = replace(eviction, status=replace(eviction.status, responders=(responder,)))
     assert "Evicted (simulated)" in history.build_history_item(simulated).cells
 
