@@ -58,6 +58,10 @@ class RetainedSnapshot(Struct, frozen=True, kw_only=True):
     superseded_statuses: dict[str, bytes] = {}
     ended_connections: frozenset[str] = frozenset()
 
+    def has_end_of(self, epoch: int) -> bool:
+        """Return whether the broker has seen a connection of the process with this epoch end."""
+        return any(name.startswith(f"{epoch}-") for name in self.ended_connections)
+
 
 class Listener(Protocol):
     """A bus subscriber that receives the messages matching its topic filters."""

@@ -89,6 +89,7 @@ class Monitor:
         self._evictions = {}
         self._published = {}
         self._committed = set()
+        self._once_committed = set()
         self._signalled = set()
 
     def record_request(self, topic, uid, *, is_standing, may_be_lost=False):
@@ -235,6 +236,9 @@ class Monitor:
         if not is_committed or failure_reason(status.conditions) is not None:
             self._committed.discard(uid)
         elif self._is_requested(eviction.spec.target.pod.uid):
+            self._committed.add(uid)
+            self._once_committed.add(uid)
+        elif self.has_lost_data and uid in self._once_committed:  # Its cancellation was lost.
             self._committed.add(uid)
 
     def _check_progress(self, eviction):

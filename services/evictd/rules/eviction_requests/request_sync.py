@@ -93,7 +93,7 @@ SCHEDULING_GROUP_UNSUPPORTED = (
 )
 REAL_EVICTION_RUNNING = "a real Eviction is running"
 UNCONFIRMED = (
-    "After a failure of the broker, evictd cannot tell whether the request was withdrawn."
+    "After a crash, evictd cannot tell whether the request was withdrawn."
     " Publish it again to renew it."
 )
 

@@ -166,6 +166,9 @@ class Recovery:
         # 4. A withdrawal may be missing from both the journal and the broker.
         if not journal.was_complete and not is_broker_trusted:
             entries += self._router.route_unconfirmed({*journaled, *previous.statuses})
+        else:
+            unanswered = lost.difference(live).intersection(self._list_unanswered(snapshot))
+            entries += self._router.route_unconfirmed(unanswered)
 
         self.has_snapshot = self._retention.knows_all_withdrawals = True
         self._unsaved_keys = self._resume_all(keys, entries)
@@ -212,6 +215,16 @@ class Recovery:
                 is_deleted = is_broker_newer or self._was_deleted(snapshot, topic, tracked)
                 if (is_deleted and topic not in present) or self._has_ended(key, topic, tracked):
                     yield self._delete(key, topic, tracked)
+
+    def _list_unanswered(self, snapshot: RetainedSnapshot) -> Iterator[str]:
+        """Yield the journal's requests whose status the previous run had not published yet.
+
+        The broker has outlived that run, so it lacks such a request because it was deleted.
+        """
+        for key, state in self.previous.states.items():
+            if state.revision is not None and snapshot.has_end_of(state.revision[0]):
+                requests = (topic for topic, _ in self._list_requests(key))
+                yield from (topic for topic in requests if topic not in self.previous.statuses)
 
     def _resume_all(self, keys: Iterable[str], entries: Iterable[InboxEntry]) -> set[str]:
         """Resume these targets and those of the entries, and return them all."""
