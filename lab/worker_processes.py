@@ -49,7 +49,7 @@ class ReceivedMessage:
 
     topic: str
     payload: bytes
-    listed: bool
+    is_retained: bool
     boot_seconds: float
 
     @property
@@ -94,7 +94,7 @@ class MosquittoSubscriber:
                 ReceivedMessage(
                     topic=topic,
                     payload=bytes.fromhex(payload),
-                    listed=retained == "1",
+                    is_retained=retained == "1",
                     boot_seconds=time.clock_gettime(time.CLOCK_BOOTTIME),
                 )
             )

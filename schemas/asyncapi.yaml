@@ -156,8 +156,8 @@ channels:
   wishes:
     address: evictd/v1/{node}/wishes/{domain}/{key}/{name}
     messages:
-      Wish:
-        $ref: '#/components/messages/Wish'
+      OperatorCommand:
+        $ref: '#/components/messages/OperatorCommand'
     parameters:
       node:
         description: The name of the node in evictd.
@@ -579,11 +579,11 @@ components:
       payload:
         $ref: '#/components/schemas/Stopped'
       description: One UTF-8 JSON object of at most 1048576 bytes.
-    Wish:
-      name: Wish
+    OperatorCommand:
+      name: OperatorCommand
       contentType: application/json
       payload:
-        $ref: '#/components/schemas/Wish'
+        $ref: '#/components/schemas/OperatorCommand'
       description: One UTF-8 JSON object of at most 1048576 bytes.
     AcceptedHolds:
       name: AcceptedHolds
@@ -1897,14 +1897,14 @@ components:
           anyOf:
           - type: array
             items:
-              $ref: '#/components/schemas/Term'
+              $ref: '#/components/schemas/ThresholdTerm'
           - type: 'null'
           default: null
         anyOf:
           anyOf:
           - type: array
             items:
-              $ref: '#/components/schemas/Term'
+              $ref: '#/components/schemas/ThresholdTerm'
           - type: 'null'
           default: null
         rankBy:
@@ -1925,8 +1925,8 @@ components:
       - operator
       - value
       - gracePeriodSeconds
-    Term:
-      title: Term
+    ThresholdTerm:
+      title: ThresholdTerm
       description: One part of a composite threshold, so that "1 of 2 conditions met"
         can be shown.
       type: object
@@ -2038,12 +2038,12 @@ components:
         absent:
           type: array
           items:
-            $ref: '#/components/schemas/AbsentPod'
+            $ref: '#/components/schemas/PendingRestore'
           default: []
         falls:
           type: array
           items:
-            $ref: '#/components/schemas/Fall'
+            $ref: '#/components/schemas/StopHistory'
           default: []
         evictions:
           type: array
@@ -2053,17 +2053,17 @@ components:
         passedOver:
           type: array
           items:
-            $ref: '#/components/schemas/PassedOver'
+            $ref: '#/components/schemas/SkippedWorkload'
           default: []
         wishes:
           type: array
           items:
-            $ref: '#/components/schemas/WishAnswer'
+            $ref: '#/components/schemas/OperatorCommandStatus'
           default: []
         losses:
           type: array
           items:
-            $ref: '#/components/schemas/Loss'
+            $ref: '#/components/schemas/DiskDecline'
           default: []
         reclaims:
           type: array
@@ -2234,8 +2234,8 @@ components:
       - pod
       - verdict
       - why
-    AbsentPod:
-      title: AbsentPod
+    PendingRestore:
+      title: PendingRestore
       description: 'A workload that evictd stopped and has not restored yet.
 
 
@@ -2283,8 +2283,8 @@ components:
           default: ''
       required:
       - pod
-    Fall:
-      title: Fall
+    StopHistory:
+      title: StopHistory
       description: 'How often evictd recently stopped a workload, published so its
         backoff survives a restart.
 
@@ -2362,8 +2362,8 @@ components:
       required:
       - pod
       - times
-    PassedOver:
-      title: PassedOver
+    SkippedWorkload:
+      title: SkippedWorkload
       description: 'A workload that the evictor temporarily skips, published so that
         this survives a restart.
 
@@ -2399,9 +2399,9 @@ components:
       - why
       - until
       - lastResortTime
-    WishAnswer:
-      title: WishAnswer
-      description: 'The status of one operator command (a Wish message).
+    OperatorCommandStatus:
+      title: OperatorCommandStatus
+      description: 'The status of one operator command.
 
 
         `wish` is the end of the command''s topic, `{domain}/{key}/{name}`. `state`
@@ -2440,8 +2440,8 @@ components:
       - wish
       - verb
       - state
-    Loss:
-      title: Loss
+    DiskDecline:
+      title: DiskDecline
       description: 'The decline in a file system''s free space or inodes between two
         disk usage scans.
 
@@ -2468,15 +2468,15 @@ components:
         growing:
           type: array
           items:
-            $ref: '#/components/schemas/Growth'
+            $ref: '#/components/schemas/DiskGrowth'
           default: []
       required:
       - signal
       - lost
       - seconds
       - unattributed
-    Growth:
-      title: Growth
+    DiskGrowth:
+      title: DiskGrowth
       description: 'How much a pod''s writable layer, logs and volumes grew between
         two disk usage scans.
 
@@ -3749,7 +3749,7 @@ components:
           default: false
         setback:
           anyOf:
-          - $ref: '#/components/schemas/Setback'
+          - $ref: '#/components/schemas/RetryableFailure'
           - type: 'null'
           default: null
         failed:
@@ -3771,8 +3771,8 @@ components:
           type: boolean
           default: false
       required: []
-    Setback:
-      title: Setback
+    RetryableFailure:
+      title: RetryableFailure
       description: A failure that a responder will retry. `cause` is a machine-readable
         code.
       type: object
@@ -3845,7 +3845,7 @@ components:
           default: false
         setback:
           anyOf:
-          - $ref: '#/components/schemas/Setback'
+          - $ref: '#/components/schemas/RetryableFailure'
           - type: 'null'
           default: null
         epoch:
@@ -4277,8 +4277,8 @@ components:
           default: ''
       required:
       - code
-    Wish:
-      title: Wish
+    OperatorCommand:
+      title: OperatorCommand
       description: 'An operator command: pause evictions (`Hold`), or restore or forget
         a stopped workload.
 
@@ -4326,7 +4326,7 @@ components:
         holds:
           type: object
           additionalProperties:
-            $ref: '#/components/schemas/Wish'
+            $ref: '#/components/schemas/OperatorCommand'
           default: {}
       required: []
     Event:
@@ -4434,7 +4434,7 @@ components:
           anyOf:
           - type: array
             items:
-              $ref: '#/components/schemas/Wish'
+              $ref: '#/components/schemas/OperatorCommand'
           - type: 'null'
           default: null
         configuration:

@@ -20,7 +20,7 @@ class BusRecorder:
     def deliver(self, delivery: Delivery) -> None:
         self.received.append(delivery)
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         self.lists.append(listing)
 
     @property

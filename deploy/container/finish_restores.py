@@ -75,8 +75,8 @@ async def read_stopped(url: str, node: str) -> tuple[dict[str, Stopped], dict[st
     async with connect(url, node) as cache:
         entries = cache.objects(topics.STOPPED, node)
         decision = cache.get(topics.DECISION, node)
-    records = {entry.place.namespaced_name: entry.message for entry in entries}
-    rows = decision.absent if decision else ()
+    records = {entry.parsed_topic.namespaced_name: entry.message for entry in entries}
+    rows = decision.pending_restores if decision else ()
     return records, {f"{row.pod.namespace}/{row.pod.name}": row for row in rows}
 
 

@@ -52,7 +52,7 @@ class ProblemList(NamedTuple):
 def record_problems(lists: list[ProblemList], pipeline: DecisionPipeline, time: datetime) -> None:
     """Append a simulated node's open problems, if they have changed."""
     evictor = pipeline.evictor_state
-    stopped = {name: item.stopped for name, item in evictor.restores.absent.items()}
+    stopped = {name: item.stopped for name, item in evictor.restores.stopped.items()}
     state = NodeState(
         node=NODE, time=time, pressure=pipeline.pressure, decision=evictor.decision, stopped=stopped
     )

@@ -19,15 +19,15 @@ from evictd_schemas.common import (
     Uid,
 )
 from evictd_schemas.decision import (
-    AbsentPod,
     Decision,
-    Fall,
-    PassedOver,
+    OperatorCommandStatus,
     PastEvictions,
+    PendingRestore,
     RankedPod,
-    WishAnswer,
+    SkippedWorkload,
+    StopHistory,
 )
-from evictd_schemas.disk import Growth, Loss, ReclaimOutcome
+from evictd_schemas.disk import DiskDecline, DiskGrowth, ReclaimOutcome
 from evictd_schemas.events import Event, GatewayStatus, WorkerStatus
 from evictd_schemas.eviction import (
     API_VERSION,
@@ -44,7 +44,7 @@ from evictd_schemas.eviction import (
     RequesterStatus,
     RequestStatus,
     ResponderStatus,
-    Setback,
+    RetryableFailure,
     TargetResponder,
 )
 from evictd_schemas.forecast import GrowthForecast
@@ -74,58 +74,46 @@ from evictd_schemas.orders import (
     AcceptedHolds,
     AddressChange,
     Kept,
+    OperatorCommand,
     Order,
     OrderStatus,
     StepOutcome,
     Stopped,
-    Wish,
 )
-from evictd_schemas.pressure import NodeCondition, Pressure, Term, ThresholdStatus
+from evictd_schemas.pressure import NodeCondition, Pressure, ThresholdStatus, ThresholdTerm
 from evictd_schemas.relief import Cause, Relief, Shortfall, SuspectedLeak
 from evictd_schemas.reload import ConfigurationStatus, ReloadRequest
 
-# Descriptive aliases. The original names remain supported and appear in the JSON Schemas.
-DiskDecline = Loss
-DiskGrowth = Growth
-OperatorCommand = Wish
-OperatorCommandStatus = WishAnswer
-PendingRestore = AbsentPod
-RetryableFailure = Setback
-SkippedWorkload = PassedOver
-StopHistory = Fall
-ThresholdTerm = Term
-
 __all__ = [
-    "topics",
     "API_VERSION",
-    "AbsentPod",
     "AcceptedHolds",
     "AddressChange",
+    "Cause",
     "Condition",
     "ConfigurationStatus",
     "Container",
     "ContainerStatistics",
     "Decision",
     "DeclaredResponder",
+    "DiskDecline",
+    "DiskGrowth",
     "DiskInventory",
     "DiskItem",
-    "FileSystemInventory",
-    "UsageChange",
     "Event",
     "Eviction",
     "EvictionRequest",
     "EvictionRequestSpec",
     "EvictionSpec",
     "EvictionStatus",
-    "Fall",
+    "FileSystemInventory",
     "FileSystemStatistics",
     "Forced",
-    "Growth",
+    "GatewayStatus",
+    "GrowthForecast",
     "HostProcess",
     "Kept",
     "LabelSelector",
     "Layout",
-    "Loss",
     "MemoryStatistics",
     "Metadata",
     "Moment",
@@ -134,11 +122,13 @@ __all__ = [
     "ObjectReference",
     "Observation",
     "OomKill",
+    "OperatorCommand",
+    "OperatorCommandStatus",
     "Order",
     "OrderStatus",
     "OwnerReference",
-    "PassedOver",
     "PastEvictions",
+    "PendingRestore",
     "Pod",
     "PodReference",
     "PodResources",
@@ -150,43 +140,33 @@ __all__ = [
     "Reason",
     "ReclaimOutcome",
     "Registration",
-    "Cause",
     "Relief",
-    "SuspectedLeak",
-    "GrowthForecast",
     "ReloadRequest",
     "Report",
     "RequestStatus",
     "RequesterStatus",
     "Resources",
     "ResponderStatus",
+    "RetryableFailure",
     "Segment",
-    "Setback",
     "Shortfall",
     "SignalReading",
+    "SkippedWorkload",
     "StepOutcome",
+    "StopHistory",
     "Stopped",
+    "SuspectedLeak",
     "Target",
     "TargetResponder",
-    "Term",
     "ThresholdStatus",
+    "ThresholdTerm",
     "Timestamp",
     "Toleration",
     "TrackedProcess",
     "Uid",
+    "UsageChange",
     "Volume",
     "VolumeStatistics",
-    "Wish",
-    "WishAnswer",
     "WorkerStatus",
-    "GatewayStatus",
-    "DiskDecline",
-    "DiskGrowth",
-    "OperatorCommand",
-    "OperatorCommandStatus",
-    "PendingRestore",
-    "RetryableFailure",
-    "SkippedWorkload",
-    "StopHistory",
-    "ThresholdTerm",
+    "topics",
 ]

@@ -1,10 +1,10 @@
 """The Decision message: the evictor's response to resource pressure, with its workload ranking."""
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from evictd_schemas.common import Moment, Number, PodReference, Timestamp
 from evictd_schemas.concerns import Concern
-from evictd_schemas.disk import Loss, ReclaimOutcome
+from evictd_schemas.disk import DiskDecline, ReclaimOutcome
 from evictd_schemas.forecast import GrowthForecast
 from evictd_schemas.relief import (
     Beneficiary,
@@ -41,7 +41,7 @@ class RankedPod(Struct, frozen=True, kw_only=True, rename="camel"):
     obstacle: str = ""
 
 
-class AbsentPod(Struct, frozen=True, kw_only=True, rename="camel"):
+class PendingRestore(Struct, frozen=True, kw_only=True, rename="camel"):
     """A workload that evictd stopped and has not restored yet.
 
     `why` explains what blocks the restore, and is empty if the workload is next. `next_try_time` is
@@ -56,7 +56,7 @@ class AbsentPod(Struct, frozen=True, kw_only=True, rename="camel"):
     pod: PodReference
     why: str = ""
     next_try_time: Timestamp | None = None
-    falls: int = 1
+    stop_count: int = field(name="falls", default=1)
     code: str = ""
     obstacle: str = ""
     shortage: str = ""
@@ -123,7 +123,7 @@ class RestorePlan(Struct, frozen=True, kw_only=True, rename="camel"):
     cause_rate: CauseRate | None = None
 
 
-class Fall(Struct, frozen=True, kw_only=True, rename="camel"):
+class StopHistory(Struct, frozen=True, kw_only=True, rename="camel"):
     """How often evictd recently stopped a workload, published so its backoff survives a restart.
 
     `pod` is the instance stopped last. `returned` means that evictd has since restored it.
@@ -137,7 +137,7 @@ class Fall(Struct, frozen=True, kw_only=True, rename="camel"):
     count: int
     first_time: Timestamp
     time: Timestamp
-    returned: bool = False
+    is_restored: bool = field(name="returned", default=False)
     forgotten: bool = False
     normal_usage: Number | None = None
     reported: bool = False
@@ -156,7 +156,7 @@ class PastEvictions(Struct, frozen=True, kw_only=True, rename="camel", omit_defa
     owner: str = ""
 
 
-class PassedOver(Struct, frozen=True, kw_only=True, rename="camel"):
+class SkippedWorkload(Struct, frozen=True, kw_only=True, rename="camel"):
     """A workload that the evictor temporarily skips, published so that this survives a restart.
 
     `pod` is the instance whose eviction failed. With `every_life`, it was evicted but replaced, and
@@ -168,18 +168,18 @@ class PassedOver(Struct, frozen=True, kw_only=True, rename="camel"):
     why: str
     until: Timestamp
     last_resort_time: Timestamp
-    every_life: bool = False
+    all_instances: bool = field(name="everyLife", default=False)
     soft: bool = False
 
 
-class WishAnswer(Struct, frozen=True, kw_only=True, rename="camel"):
-    """The status of one operator command (a Wish message).
+class OperatorCommandStatus(Struct, frozen=True, kw_only=True, rename="camel"):
+    """The status of one operator command.
 
     `wish` is the end of the command's topic, `{domain}/{key}/{name}`. `state` is `InForce`,
     `Waiting`, `Done`, `Refused` or `Expired`. `warning` is set while a hold covers no workload.
     """
 
-    wish: str
+    command: str = field(name="wish")
     verb: str
     state: str
     message: str = ""
@@ -220,19 +220,19 @@ class Decision(Struct, frozen=True, kw_only=True, rename="camel"):
     mode: str
     action: str
     reason: str
-    judged: dict[str, Timestamp] = {}
+    evaluated: dict[str, Timestamp] = field(name="judged", default_factory=dict)
     signal: str | None = None
     hard: bool | None = None
     ranking: tuple[RankedPod, ...] = ()
     ranking_total: int = 0
     eviction_requests: tuple[str, ...] = ()
     order: str | None = None
-    absent: tuple[AbsentPod, ...] = ()
-    falls: tuple[Fall, ...] = ()
+    pending_restores: tuple[PendingRestore, ...] = field(name="absent", default=())
+    stop_histories: tuple[StopHistory, ...] = field(name="falls", default=())
     evictions: tuple[PastEvictions, ...] = ()
-    passed_over: tuple[PassedOver, ...] = ()
-    wishes: tuple[WishAnswer, ...] = ()
-    losses: tuple[Loss, ...] = ()
+    skipped_workloads: tuple[SkippedWorkload, ...] = field(name="passedOver", default=())
+    commands: tuple[OperatorCommandStatus, ...] = field(name="wishes", default=())
+    losses: tuple[DiskDecline, ...] = ()
     reclaims: tuple[ReclaimOutcome, ...] = ()
     relieved: dict[str, PodReference] = {}
     shortfall: Shortfall | None = None

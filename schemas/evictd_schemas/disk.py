@@ -6,7 +6,7 @@ from evictd_schemas.common import Number, PodReference, Timestamp
 from evictd_schemas.orders import StepOutcome
 
 
-class Growth(Struct, frozen=True, kw_only=True, rename="camel"):
+class DiskGrowth(Struct, frozen=True, kw_only=True, rename="camel"):
     """How much a pod's writable layer, logs and volumes grew between two disk usage scans.
 
     Amounts are in the signal's unit, bytes or inodes. `logs` is the part of `grown` that is in
@@ -41,7 +41,7 @@ class Growth(Struct, frozen=True, kw_only=True, rename="camel"):
     """`until_peak` is what the pod can write before a reclaim truncates its log."""
 
 
-class Loss(Struct, frozen=True, kw_only=True, rename="camel"):
+class DiskDecline(Struct, frozen=True, kw_only=True, rename="camel"):
     """The decline in a file system's free space or inodes between two disk usage scans.
 
     `signal` is the first signal that measures it. `growing` lists up to 100 workloads,
@@ -52,7 +52,7 @@ class Loss(Struct, frozen=True, kw_only=True, rename="camel"):
     lost: Number
     seconds: Number
     unattributed: Number
-    growing: tuple[Growth, ...] = ()
+    growing: tuple[DiskGrowth, ...] = ()
 
 
 class ReclaimOutcome(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -5,7 +5,7 @@ from typing import Any
 from msgspec import Struct
 
 from evictd_schemas.common import PodReference, Presence, Timestamp
-from evictd_schemas.orders import Wish
+from evictd_schemas.orders import OperatorCommand
 from evictd_schemas.outages import Outage, StaleProxy
 from evictd_schemas.reload import ConfigurationStatus
 
@@ -86,7 +86,7 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     serves: tuple[str, ...] = ()
     message: str = ""
     lag: dict[str, float] = {}
-    file_holds: tuple[Wish, ...] | None = None
+    file_holds: tuple[OperatorCommand, ...] | None = None
     configuration: ConfigurationStatus | None = None
     gateway: GatewayStatus | None = None
     features: tuple[str, ...] = ()

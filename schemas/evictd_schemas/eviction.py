@@ -100,7 +100,7 @@ class TargetResponder(Struct, frozen=True, kw_only=True, rename="camel", omit_de
     state: str = ""
 
 
-class Setback(Struct, frozen=True, kw_only=True, rename="camel"):
+class RetryableFailure(Struct, frozen=True, kw_only=True, rename="camel"):
     """A failure that a responder will retry. `cause` is a machine-readable code."""
 
     cause: str
@@ -122,7 +122,7 @@ class ResponderStatus(Struct, frozen=True, kw_only=True, rename="camel", omit_de
     deadline_time: Timestamp | None = None
     interrupted_reason: str | None = None
     point_of_no_return: bool = False
-    setback: Setback | None = None
+    retryable_failure: RetryableFailure | None = field(name="setback", default=None)
     failed: bool = False
     """The responder finished with an error, described in `message`. Its state is Completed."""
     restarting: bool = False
@@ -195,7 +195,7 @@ class Report(Struct, frozen=True, kw_only=True, rename="camel"):
     message: str = ""
     point_of_no_return: bool = False
     target_gone: bool = False
-    setback: Setback | None = None
+    retryable_failure: RetryableFailure | None = field(name="setback", default=None)
     epoch: int = 0
     rev: int = 0
     failed: bool = False

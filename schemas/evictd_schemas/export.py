@@ -118,7 +118,7 @@ def _channel(topic: Topic[Any]) -> dict[str, Any]:
         },
         "description": (
             f"Published by: {_describe_role(topic.writer)}. Invalid messages are reported by: "
-            f"{_describe_role(topic.judge)}."
+            f"{_describe_role(topic.validator)}."
         ),
     }
 

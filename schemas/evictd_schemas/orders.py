@@ -151,7 +151,7 @@ class Stopped(Struct, frozen=True, kw_only=True, rename="camel"):
     rev: int = 0
 
 
-class Wish(Struct, frozen=True, kw_only=True, rename="camel"):
+class OperatorCommand(Struct, frozen=True, kw_only=True, rename="camel"):
     """An operator command: pause evictions (`Hold`), or restore or forget a stopped workload.
 
     With `force`, a `Restore` proceeds even while a hard threshold is met.
@@ -171,4 +171,4 @@ class AcceptedHolds(Struct, frozen=True, kw_only=True, rename="camel"):
     """
 
     revision: int = 0
-    holds: dict[str, Wish] = {}
+    holds: dict[str, OperatorCommand] = {}

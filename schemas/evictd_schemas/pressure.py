@@ -19,7 +19,7 @@ class NodeCondition(Struct, frozen=True, kw_only=True, rename="camel"):
     last_observed: Moment | None = None
 
 
-class Term(Struct, frozen=True, kw_only=True, rename="camel"):
+class ThresholdTerm(Struct, frozen=True, kw_only=True, rename="camel"):
     """One part of a composite threshold, so that "1 of 2 conditions met" can be shown."""
 
     signal: str
@@ -57,8 +57,8 @@ class ThresholdStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     fresh: bool = False
     first_observed: Moment | None = None
     name: str | None = None
-    all_of: tuple[Term, ...] | None = None
-    any_of: tuple[Term, ...] | None = None
+    all_of: tuple[ThresholdTerm, ...] | None = None
+    any_of: tuple[ThresholdTerm, ...] | None = None
     rank_by: str | None = None
     lead_seconds: float | None = None
     """Set while a default forecast threshold is due: the time left to stop a victim before the

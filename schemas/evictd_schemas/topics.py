@@ -15,7 +15,7 @@ from evictd_schemas.events import Event, WorkerStatus
 from evictd_schemas.eviction import Eviction, EvictionRequest, Registration, Report, RequestStatus
 from evictd_schemas.inventory import DiskInventory
 from evictd_schemas.observation import Observation
-from evictd_schemas.orders import AcceptedHolds, Order, OrderStatus, Stopped, Wish
+from evictd_schemas.orders import AcceptedHolds, OperatorCommand, Order, OrderStatus, Stopped
 from evictd_schemas.pressure import Pressure
 from evictd_schemas.reload import ReloadRequest
 
@@ -64,13 +64,13 @@ ALL = "all"
 class Topic[M]:
     """The topic pattern of one message type.
 
-    `writer` publishes the messages. `judge` is the worker that reports invalid ones, if any.
+    `writer` publishes the messages. `validator` is the worker that reports invalid ones, if any.
     """
 
     path: str  # relative to evictd/v1/{node}/; placeholders in braces identify the object
     message: type[M]
     writer: Role
-    judge: Role | None
+    validator: Role | None
     retained: bool = True
 
     @cached_property
@@ -116,64 +116,71 @@ class ParsedTopic[M]:
 
 
 OBSERVATION = Topic(
-    path="observation", message=Observation, writer=Role.COLLECTOR, judge=Role.EVALUATOR
+    path="observation", message=Observation, writer=Role.COLLECTOR, validator=Role.EVALUATOR
 )
-DISK = Topic(path="disk", message=DiskInventory, writer=Role.COLLECTOR, judge=None)
-PRESSURE = Topic(path="pressure", message=Pressure, writer=Role.EVALUATOR, judge=Role.EVICTOR)
-DECISION = Topic(path="decision", message=Decision, writer=Role.EVICTOR, judge=None)
+DISK = Topic(path="disk", message=DiskInventory, writer=Role.COLLECTOR, validator=None)
+PRESSURE = Topic(path="pressure", message=Pressure, writer=Role.EVALUATOR, validator=Role.EVICTOR)
+DECISION = Topic(path="decision", message=Decision, writer=Role.EVICTOR, validator=None)
 REQUEST = Topic(
     path="evictionrequests/{domain}/{key}/{namespace}/{name}",
     message=EvictionRequest,
     writer=Role.REQUESTER,
-    judge=Role.CONTROLLER,
+    validator=Role.CONTROLLER,
 )
 REQUEST_STATUS = Topic(
     path="evictionrequests/{domain}/{key}/{namespace}/{name}/status",
     message=RequestStatus,
     writer=Role.CONTROLLER,
-    judge=None,
+    validator=None,
 )
 EVICTION = Topic(
     path="evictions/{namespace}/{name}",
     message=Eviction,
     writer=Role.CONTROLLER,
-    judge=Role.RESPONDER,
+    validator=Role.RESPONDER,
 )
 REPORT = Topic(
     path="evictions/{namespace}/{name}/responders/{domain}/{key}",
     message=Report,
     writer=Role.ANY_RESPONDER,
-    judge=Role.CONTROLLER,
+    validator=Role.CONTROLLER,
 )
 REGISTRATION = Topic(
     path="responders/{domain}/{key}",
     message=Registration,
     writer=Role.ANY_RESPONDER,
-    judge=Role.CONTROLLER,
+    validator=Role.CONTROLLER,
 )
-ORDER = Topic(path="orders/{name}", message=Order, writer=Role.EVICTOR, judge=Role.RESPONDER)
+ORDER = Topic(path="orders/{name}", message=Order, writer=Role.EVICTOR, validator=Role.RESPONDER)
 ORDER_STATUS = Topic(
-    path="orders/{name}/status", message=OrderStatus, writer=Role.RESPONDER, judge=Role.EVICTOR
+    path="orders/{name}/status", message=OrderStatus, writer=Role.RESPONDER, validator=Role.EVICTOR
 )
 STOPPED = Topic(
     path="stopped/{namespace}/{name}",
     message=Stopped,
     writer=Role.RESPONDER,
-    judge=Role.EVICTOR,
+    validator=Role.EVICTOR,
 )
 OPERATOR_COMMAND = Topic(
-    path="wishes/{domain}/{key}/{name}", message=Wish, writer=Role.PERSON, judge=Role.EVICTOR
+    path="wishes/{domain}/{key}/{name}",
+    message=OperatorCommand,
+    writer=Role.PERSON,
+    validator=Role.EVICTOR,
 )
-HOLDS = Topic(path="holds", message=AcceptedHolds, writer=Role.EVICTOR, judge=None)
-RELOAD = Topic(path="reload", message=ReloadRequest, writer=Role.PERSON, judge=None, retained=False)
+HOLDS = Topic(path="holds", message=AcceptedHolds, writer=Role.EVICTOR, validator=None)
+RELOAD = Topic(
+    path="reload", message=ReloadRequest, writer=Role.PERSON, validator=None, retained=False
+)
 EVENT = Topic(
     path="events/{worker}/{reason}",
     message=Event,
     writer=Role.ANY_WORKER,
-    judge=None,
+    validator=None,
     retained=False,
 )
-WORKER = Topic(path="workers/{worker}", message=WorkerStatus, writer=Role.ANY_WORKER, judge=None)
+WORKER = Topic(
+    path="workers/{worker}", message=WorkerStatus, writer=Role.ANY_WORKER, validator=None
+)
 
 TOPICS: tuple[Topic[Any], ...] = (
     OBSERVATION,

@@ -58,7 +58,9 @@ def test_retained_messages_open_without_loss(release):
 def test_stopped_workloads_keep_their_counts_and_are_restored_in_order(release, incident):
     restored, decision = play_restores(read_incidents(release)[incident])
     assert [name for name, _ in restored] == list(STOP_COUNTS[incident])
-    assert {stops.pod.name: stops.count for stops in decision.falls} == STOP_COUNTS[incident]
+    assert {stops.pod.name: stops.count for stops in decision.stop_histories} == STOP_COUNTS[
+        incident
+    ]
 
 
 def test_back_off_continues_from_the_stop():

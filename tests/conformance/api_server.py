@@ -159,7 +159,7 @@ def without_extensions(entry: ResponderStatus) -> ResponderStatus:
         deadline_time=None,
         interrupted_reason=None,
         point_of_no_return=False,
-        setback=None,
+        retryable_failure=None,
     )
 
 

@@ -140,7 +140,7 @@ class FakeCluster:
             namespace=NAMESPACE,
             name=request.metadata.name,
             request=request,
-            sighted=None if pod is None else self.observe_pod(pod.name),
+            observed=None if pod is None else self.observe_pod(pod.name),
         )
         self.requests[request.metadata.name] = request
         self.deliver("" if pod is None else pod.uid, given)
@@ -213,10 +213,10 @@ class FakeCluster:
         )
         eviction = msgspec.structs.replace(eviction, metadata=metadata)
         pod = eviction.spec.target.pod
-        sighted = None if pod is None else self.observe_pod(pod.name)
+        observed = None if pod is None else self.observe_pod(pod.name)
         self.deliver(
             "" if pod is None else pod.uid,
-            EvictionsRecovered(evictions=(eviction,), sighted=sighted),
+            EvictionsRecovered(evictions=(eviction,), observed=observed),
         )
 
     def deleteEviction(self, action: Action) -> None:
@@ -271,7 +271,7 @@ class FakeCluster:
             name=action["eviction"],
             responder=action["responder"],
             report=report,
-            listed=True,
+            is_retained=True,
         )
 
     def validate_response(self, eviction: Eviction, action: Action) -> list[Problem]:

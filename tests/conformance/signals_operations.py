@@ -196,9 +196,9 @@ def parse_flag(setting: str, given: Given) -> dict[str, Any]:
         return {"error": True}
     location = SourceLocation(source="flag")
     values = tuple(
-        parser.Scalar(place=location, text=text, plain=False) for text in given["values"]
+        parser.Scalar(location=location, text=text, plain=False) for text in given["values"]
     )
-    parsed: Any = signal_map(setting, parser.Items(place=location, items=values))
+    parsed: Any = signal_map(setting, parser.Items(location=location, items=values))
     return {"map": {key.text: value.text for key, value in parsed.entries}}
 
 

@@ -121,7 +121,7 @@ async def test_usage_and_limits_come_from_the_container_cgroup(bench: PodmanBenc
     limits = {name: item.pod.limits for name, item in workloads.items()}
     assert limits == {"capped": {"memory": LIMIT_MIB * MIB}, "free": {}}
     for item in workloads.values():
-        where = item.whereabouts
+        where = item.paths
         assert where.memory_cgroup == where.pids_cgroup == where.unified_cgroup
         assert f"libpod-{item.pod.runtime_id}.scope" in str(where.memory_cgroup)
         memory = await off_loop(read_memory_statistics, where, PROC)

@@ -122,10 +122,8 @@ async def test_quadlet_is_listed_by_podman_and_skipped_by_systemd_runtime(
     assert (pod.managed_by, pod.protected) == (f"systemd unit {graceful}", False)
     assert pod.runtime_id == graceful
     group = await off_loop(unit_property, graceful, "ControlGroup")
-    assert str(workload.whereabouts.memory_cgroup).startswith(
-        f"/sys/fs/cgroup{group}/libpod-payload-"
-    )
-    memory = await off_loop(read_memory_statistics, workload.whereabouts, Path("/proc"))
+    assert str(workload.paths.memory_cgroup).startswith(f"/sys/fs/cgroup{group}/libpod-payload-")
+    memory = await off_loop(read_memory_statistics, workload.paths, Path("/proc"))
     assert memory is not None
     assert memory.working_set_bytes
     assert not memory.estimated

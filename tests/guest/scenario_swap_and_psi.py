@@ -81,7 +81,7 @@ def test_workload_beyond_its_memory_limit_has_its_remaining_swap_as_headroom(
         limits = {"memory": LIMIT_MIB * MIB}
         pod = Pod(namespace="shop", name="web", uid="1", restart_above="80%", limits=limits)
         paths = WorkloadPaths(memory_cgroup=str(cgroup))
-        (measured,) = measure([Workload(pod=pod, whereabouts=paths)], PROC)
+        (measured,) = measure([Workload(pod=pod, paths=paths)], PROC)
         use = measure_memory_use(measured.pod)
         assert measured.kill_count == 0
         assert use.usage + use.kill_headroom == pytest.approx(4 * LIMIT_MIB * MIB, abs=MIB)

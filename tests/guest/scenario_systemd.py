@@ -207,11 +207,9 @@ async def test_unit_is_listed_with_resources_and_cgroup_paths() -> None:
     )
     assert workload.pod.termination_grace_period_seconds == 77
     assert workload.pod.start_time is not None
-    assert workload.whereabouts.memory_cgroup == workload.whereabouts.unified_cgroup
-    processes = await off_loop(
-        (Path(str(workload.whereabouts.memory_cgroup)) / "cgroup.procs").read_text
-    )
-    assert processes.split() == [str(workload.whereabouts.main_process_id)]
+    assert workload.paths.memory_cgroup == workload.paths.unified_cgroup
+    processes = await off_loop((Path(str(workload.paths.memory_cgroup)) / "cgroup.procs").read_text)
+    assert processes.split() == [str(workload.paths.main_process_id)]
 
 
 async def test_escaped_template_instance_is_stopped_and_started() -> None:

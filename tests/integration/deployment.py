@@ -18,10 +18,10 @@ from lab.worker_processes import (
 
 __all__ = [
     "LOCAL_NODE",
-    "TIMEOUT_SECONDS",
     "PROBE",
     "ROLES",
     "STOP_SECONDS",
+    "TIMEOUT_SECONDS",
     "Deployment",
     "Subscriber",
     "until",

@@ -121,7 +121,7 @@ def test_a_node_on_the_bus_is_ranked_explained_and_recorded(
     assert recorded.returncode == 0, recorded.stderr
     lines = read_recording(tmp_path / "r.jsonl").lines
     assert {topics.OBSERVATION.at(NODE), topics.DECISION.at(NODE)} <= {line.topic for line in lines}
-    assert all(line.listed for line in lines)
+    assert all(line.is_retained for line in lines)
     assert replay(read_recording(tmp_path / "r.jsonl")).differences == ()
 
 

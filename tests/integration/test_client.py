@@ -123,7 +123,7 @@ async def test_watch_receives_live_changes(broker: Any) -> None:
         change = await asyncio.wait_for(next_change, 10)
         await changes.aclose()
     assert change.found is not None
-    assert (change.found.message, change.listed) == (OperatorCommand(verb="Hold"), False)
+    assert (change.found.message, change.is_retained) == (OperatorCommand(verb="Hold"), False)
 
 
 async def test_connection_error_names_the_broker(unreachable_url: str) -> None:

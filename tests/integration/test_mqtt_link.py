@@ -88,7 +88,7 @@ async def test_authoritative_snapshot_removes_missing_topics(
         await until(process.link.connected.is_set)
         await until(lambda: len(process.recorder.lists) == 2)
         assert process.recorder.lists[-1] == RetainedSnapshot(authoritative=True)
-        deletion = Delivery(topic=command_topic("hold"), payload=b"", listed=True)
+        deletion = Delivery(topic=command_topic("hold"), payload=b"", is_retained=True)
         assert deletion in process.recorder.received
         assert set(process.router.retained) & {command_topic("hold"), command_topic("kept")} == {
             command_topic("kept")

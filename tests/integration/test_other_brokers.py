@@ -12,7 +12,7 @@ from evictd_schemas import topics
 from lab.mqtt_packets import encode_publish, with_length
 
 RECEIVE_MAXIMUM = 3
-RETAINED = Delivery(topic=command_topic("hold"), payload=b"x" * 200_000, listed=True)
+RETAINED = Delivery(topic=command_topic("hold"), payload=b"x" * 200_000, is_retained=True)
 CONNECT, PUBLISH, SUBSCRIBE, UNSUBSCRIBE = 1, 3, 8, 10
 
 

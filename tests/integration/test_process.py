@@ -141,7 +141,7 @@ def request(cache: Cache, name: str) -> None:
 
 
 def evictions(cache: Cache) -> list[str]:
-    return [entry.place.names["name"] for entry in cache.objects(topics.EVICTION)]
+    return [entry.parsed_topic.names["name"] for entry in cache.objects(topics.EVICTION)]
 
 
 async def test_sigterm_exits_cleanly(broker: Any, tmp_path: Path) -> None:

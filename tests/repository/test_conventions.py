@@ -112,18 +112,6 @@ def test_import_loads_no_runtime_or_test_framework(package):
     assert heavy.isdisjoint(loaded)
 
 
-def test_source_imports_only_the_preferred_names(nodes):
-    """These message classes also have a standard name."""
-    original = {"Wish", "WishAnswer", "AbsentPod", "Setback", "PassedOver", "Fall", "Term", "Loss"}
-    assert not [
-        f"{path}: {alias.name}"
-        for path, node in nodes
-        if isinstance(node, ast.ImportFrom) and path.startswith("services/")
-        for alias in node.names
-        if alias.name in original
-    ]
-
-
 def test_no_module_is_named_after_two_subjects(nodes):
     assert not {path for path, _ in nodes if "_and_" in path}
 

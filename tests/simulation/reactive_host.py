@@ -137,7 +137,7 @@ class ReactiveHost(SimulatedMachine):
     async def run_until(self, condition, within=600, step=STEP_SECONDS):
         deadline = self.seconds + within
         while not condition():
-            assert self.seconds < deadline, (self.stops, self.decision.absent)
+            assert self.seconds < deadline, (self.stops, self.decision.pending_restores)
             await self.run(step, step)
 
     async def _run_worker(self, role):

@@ -80,7 +80,9 @@ async def test_leaking_workload_is_restored_with_growing_backoff() -> None:
 def test_scenario_restores_without_operator_command(name: str) -> None:
     entries = run_scenario(load_scenario(Path(__file__).parent / "scenarios" / f"{name}.yaml"))
     decisions = [entry.decision for entry in entries if entry.decision is not None]
-    assert any(stop.returned for item in decisions if not item.wishes for stop in item.falls)
+    assert any(
+        stop.is_restored for item in decisions if not item.commands for stop in item.stop_histories
+    )
 
 
 @pytest.mark.parametrize("role", [Role.EVICTOR, Role.RESPONDER])
@@ -151,14 +153,14 @@ async def test_restore_command_overrides_restore_never() -> None:
     async with harness.running():
         await anyio.sleep(200)
         assert stopped_record(router) is not None
-        (absent,) = decision(router).absent
+        (absent,) = decision(router).pending_restores
         assert absent.why == "manual restore required (restore: never)"
         send_command(router, "Restore")
         await anyio.sleep(10)
         assert stopped_record(router) is None
         assert machine.workloads[1].instance == 2
-        (answer,) = decision(router).wishes
-        assert (answer.state, answer.wish) == ("Done", "acme.io/ann/mine")
+        (answer,) = decision(router).commands
+        assert (answer.state, answer.command) == ("Done", "acme.io/ann/mine")
         assert event_log.reasons(Role.EVICTOR).count("WishAnswered") == 2
 
 
@@ -171,7 +173,7 @@ async def test_node_hold_delays_restore_until_released() -> None:
         send_command(router, "Hold", None)
         await anyio.sleep(600)
         assert stopped_record(router) is not None
-        assert decision(router).absent[0].why == "held until released"
+        assert decision(router).pending_restores[0].why == "held until released"
         send_command(router, None)
         await anyio.sleep(10)
         assert stopped_record(router) is None

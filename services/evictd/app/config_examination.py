@@ -116,4 +116,4 @@ def _refuse_loss(text: ConfigText) -> None:
 
 
 def _locate(file: Path, text: str) -> ConfigProblem:
-    return ConfigProblem(place=SourceLocation(source=str(file)), path=(), text=text)
+    return ConfigProblem(location=SourceLocation(source=str(file)), path=(), text=text)

@@ -84,7 +84,11 @@ class DemoCollector:
             previous.expiry.cancel()
             previous.cancel_sample()
         if observation and is_hand_published(observation) and len(self._nodes) < NODES_MAX:
-            age = (datetime.now(UTC) - observation.time).total_seconds() if delivery.listed else 0
+            age = (
+                (datetime.now(UTC) - observation.time).total_seconds()
+                if delivery.is_retained
+                else 0
+            )
             seconds = max(STARTUP_SECONDS, IDLE_SECONDS - max(0, age))
             layout = observation.layout or (previous.last.layout if previous else None)
             self._nodes[name] = _Node(

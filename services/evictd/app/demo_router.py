@@ -112,7 +112,7 @@ class DemoRouter(Router):
         parsed_topic = topics.parse(delivery.topic)
         if parsed_topic is None or self._demo_rules(parsed_topic.node) is None:
             return
-        queue = None if delivery.listed else self._queues.get(parsed_topic.node)
+        queue = None if delivery.is_retained else self._queues.get(parsed_topic.node)
         if parsed_topic.kind in (
             topics.OBSERVATION,
             topics.PRESSURE,
@@ -146,13 +146,17 @@ class DemoRouter(Router):
             queue.timer.cancel()
             queue.timer = asyncio.get_running_loop().call_soon(self._advance, parsed_topic.node)
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Ignore the notification that the broker has sent all its retained messages."""
 
     def _demo_node(self, delivery: Delivery) -> str | None:
         """Return the node's name if this is a live observation of a demo node."""
         parsed_topic = topics.parse(delivery.topic)
-        if delivery.listed or parsed_topic is None or parsed_topic.kind is not topics.OBSERVATION:
+        if (
+            delivery.is_retained
+            or parsed_topic is None
+            or parsed_topic.kind is not topics.OBSERVATION
+        ):
             return None
         return parsed_topic.node if self._demo_rules(parsed_topic.node) else None
 
@@ -211,7 +215,7 @@ def _renew(node: str, payload: bytes, decision: Decision | None) -> bytes:
     # Without a previous decision or a valid time there is nothing to adjust.
     with suppress(KeyError, ValueError, OverflowError, *DECODE_ERRORS):
         time = msgspec.convert(document["time"], Timestamp)
-        previous = max(decision.judged.values() if decision else ())
+        previous = max(decision.evaluated.values() if decision else ())
         if previous - REPEAT_WINDOW < time <= previous:
             document["time"] = previous + timedelta(milliseconds=1)
     return msgspec.json.encode(document)

@@ -128,7 +128,7 @@ class EventLog(RotatingLog):
             event = msgspec.json.decode(delivery.payload, type=Event)
             self.append(LoggedEvent(delivery.topic, event))
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Ignore the retained message snapshot, which contains no events."""
 
 

@@ -27,7 +27,7 @@ TIMEOUT_SECONDS = 3.0
 def find_keep_errors(loaded: Loaded) -> tuple[ConfigProblem, ...]:
     """Locate the entries that can never match."""
     notes = validate_keep_lists(loaded.configuration.reclaim)
-    return tuple(locate_problem(note, loaded.places) for note in notes)
+    return tuple(locate_problem(note, loaded.locations) for note in notes)
 
 
 def find_keep_warnings(loaded: Loaded) -> tuple[ConfigProblem, ...]:
@@ -50,7 +50,7 @@ def find_keep_warnings(loaded: Loaded) -> tuple[ConfigProblem, ...]:
             for index, entry in enumerate(section.keep)
             if entry in problems and can_match(step, entry)
         ]
-    return tuple(locate_problem(note, loaded.places) for note in notes)
+    return tuple(locate_problem(note, loaded.locations) for note in notes)
 
 
 async def _compare(address: str | None, step: str, entries: tuple[str, ...]) -> dict[str, str]:

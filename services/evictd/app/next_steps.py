@@ -44,11 +44,11 @@ class NextSteps:
 
     def deliver(self, delivery: Delivery) -> None:
         """Note a Decision, unless it is a retained one from an earlier run."""
-        if delivery.payload and not delivery.listed:
+        if delivery.payload and not delivery.is_retained:
             self._is_evaluated = True
             self._log_if_ready()
 
-    def listed(self, listing: RetainedSnapshot) -> None:  # noqa: ARG002 - required by Listener
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:  # noqa: ARG002 - required by Listener
         self._is_connected = True
         self._log_if_ready()
 

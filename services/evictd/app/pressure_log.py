@@ -159,7 +159,7 @@ class PressureLog:
             else:
                 self._record_event(parsed_topic.node, msgspec.json.decode(payload, type=Event))
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Do nothing: each retained message is already logged."""
 
     async def run(self) -> None:

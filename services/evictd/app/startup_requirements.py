@@ -30,7 +30,9 @@ def find_startup_problems(loaded: Loaded) -> tuple[ConfigProblem, ...]:
     return tuple(
         # The texts start with their key.
         ConfigProblem(
-            place=nearest_location(loaded.places, path) or DEFAULTS_LOCATION, path=(), text=text
+            location=nearest_location(loaded.locations, path) or DEFAULTS_LOCATION,
+            path=(),
+            text=text,
         )
         for path, text in notes
     )

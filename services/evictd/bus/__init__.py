@@ -15,4 +15,4 @@ from evictd.bus.router import (
     attached,
 )
 
-__all__ = ["Bus", "Delivery", "Listener", "RetainedSnapshot", "BrokerLink", "Router", "attached"]
+__all__ = ["BrokerLink", "Bus", "Delivery", "Listener", "RetainedSnapshot", "Router", "attached"]

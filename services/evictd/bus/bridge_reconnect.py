@@ -78,7 +78,7 @@ class BridgeReconnect:
 
     def take(self, message: Delivery) -> None:
         """Handle one message from the broker."""
-        if message.listed and message.topic in self._deleted:
+        if message.is_retained and message.topic in self._deleted:
             return
         self._deleted.pop(message.topic, None)
         node, path = bridge_topics.parse(message.topic) or ("", "")
@@ -140,7 +140,7 @@ class BridgeReconnect:
 
     def _record_state(self, message: Delivery) -> None:
         is_connected = message.payload == bridge_topics.CONNECTED
-        if is_connected and not message.listed:
+        if is_connected and not message.is_retained:
             self._settling.set()
         if Role.EVALUATOR in self._identity.roles and message.payload != self._state:
             marker = bridge_topics.build(self._identity.node, bridge_topics.LOCAL)
@@ -173,7 +173,7 @@ class BridgeReconnect:
             parsed is not None
             and parsed.kind in (topics.REQUEST, topics.OPERATOR_COMMAND)
             and parsed.participant not in PRESSURE_REQUESTERS
-            and not message.listed
+            and not message.is_retained
             and 0 < len(message.payload) <= DELAYED_BYTES_MAX
             and len(self._delayed) < PENDING_MAX
         )

@@ -62,11 +62,11 @@ class CentralInputs:
 
     def take(self, path: str, message: Delivery) -> None:
         """Handle a message on one of the node's bridge topics."""
-        if message.listed and self._is_running:
+        if message.is_retained and self._is_running:
             return  # A repeated snapshot has no news, and may predate the queued receipts.
         if path == bridge_topics.LISTING:
             self._is_checked = message.payload == CHECKED
-            if message.payload == bridge_topics.CONNECTED and not message.listed:
+            if message.payload == bridge_topics.CONNECTED and not message.is_retained:
                 self._copies.clear()
                 self._has_marker = False
         elif path == bridge_topics.LISTING_END:

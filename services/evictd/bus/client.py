@@ -237,7 +237,7 @@ async def subscribe(
 ) -> None:
     """Subscribe to MQTT topic filters, also requesting retained messages if `listing` is true.
 
-    With `keeps_flag`, a live message arrives as `listed` if it was published with the retain flag.
+    With `keeps_flag`, a live message `is_retained` if it was published with the retain flag.
     Raises `SubscriptionRefusedError` if the broker refuses any filter.
     """
     options = SubscribeOptions(

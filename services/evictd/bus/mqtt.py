@@ -326,7 +326,7 @@ class MqttLink:
     async def _receive(self, client: Client) -> None:
         def handle(message: Delivery) -> None:
             self._received_at = asyncio.get_running_loop().time()
-            self.intake.take(message.topic, message.payload, listed=message.listed)
+            self.intake.take(message.topic, message.payload, is_retained=message.is_retained)
 
         if self._presence is None:
             await receive(client, ReceiveQueue(), handle)

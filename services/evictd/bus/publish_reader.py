@@ -93,7 +93,7 @@ class PublishReader:
                     offset += 2
                 _, properties_end = _find_section(data, offset)
                 payload, is_retained = bytes(data[properties_end:end]), bool(data[0] & _RETAIN)
-                self._queue.put(Delivery(topic=topic, payload=payload, listed=is_retained))
+                self._queue.put(Delivery(topic=topic, payload=payload, is_retained=is_retained))
             elif data.startswith(_PUBACK_HEADER):  # Without a reason code, it means success.
                 self._confirm(data[start] << 8 | data[start + 1])
             else:

@@ -103,7 +103,7 @@ class ReceiveQueue:
     def _count(self, delivery: Delivery, sign: int) -> None:
         self._length += sign
         self._bytes += sign * (ENTRY_BYTES + len(delivery.topic) + len(delivery.payload))
-        self._retained_count += sign * delivery.listed
+        self._retained_count += sign * delivery.is_retained
 
     def _classify(self, topic: str) -> str:
         if self._prefix is None or not topic.startswith(self._prefix):

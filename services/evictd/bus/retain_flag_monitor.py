@@ -38,6 +38,8 @@ async def monitor_retain_flags(address: Address, listener: RetainFlagListener) -
         await subscribe(client, filters, no_local=False, listing=False, keeps_flag=True, qos=0)
 
     def handle(message: Delivery) -> None:
-        listener.observe_retain_flag(message.topic, message.payload, is_retained=message.listed)
+        listener.observe_retain_flag(
+            message.topic, message.payload, is_retained=message.is_retained
+        )
 
     await run_side_connection(address, "retention", start, handle, RETRY_SECONDS)

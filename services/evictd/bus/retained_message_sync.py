@@ -218,39 +218,41 @@ class Intake:
         for event in (self.complete, self.own_status_seen, self.status_outdated):
             event.clear()
 
-    def take(self, topic: str, payload: bytes, *, listed: bool) -> None:
+    def take(self, topic: str, payload: bytes, *, is_retained: bool) -> None:
         """Handle one message from the broker."""
-        if listed:
+        if is_retained:
             self.listed_at = asyncio.get_running_loop().time()
         parsed = topics.parse(topic)
         if parsed is None:
-            self._handle_external(topic, payload, listed=listed)
+            self._handle_external(topic, payload, is_retained=is_retained)
             return
         if self._presence is not None and topic in self._presence.identity.peer_topics:
-            self._handle_status(self._presence, topic, payload, listed=listed)
+            self._handle_status(self._presence, topic, payload, is_retained=is_retained)
             return
         self._ledger.record_received(topic, payload)
         if parsed.kind is topics.REPORT and not payload:
             self._router.disown(topic)  # The controller may clear a responder's report.
             self._ledger.confirm(topic, payload)
-        elif parsed.kind is topics.REPORT and not listed and topic not in self._router.retained:
+        elif (
+            parsed.kind is topics.REPORT and not is_retained and topic not in self._router.retained
+        ):
             # Eviction names are reused, so clearing a responder's report does not claim its topic.
             self._router.disown(topic)
         elif (
             _is_cli_request(parsed)
-            and not listed
+            and not is_retained
             and payload != self._router.retained.get(topic, b"")
         ):
             self._router.disown(topic)  # Repairing it would undo another command's withdrawal.
-        if payload and not listed and self._is_edit(parsed, topic, payload):
+        if payload and not is_retained and self._is_edit(parsed, topic, payload):
             self._report_edit(topic)
         if topic in self._router.own:
-            self._handle_owned(parsed, topic, payload, listed=listed)
-        elif payload and not listed and self._is_sole_writer(parsed):
+            self._handle_owned(parsed, topic, payload, is_retained=is_retained)
+        elif payload and not is_retained and self._is_sole_writer(parsed):
             self._validate(Delivery(topic=topic, payload=payload))
             self._router.publish(topic, b"", retain=True)
         else:
-            self._forward(parsed, topic, payload, listed=listed)
+            self._forward(parsed, topic, payload, is_retained=is_retained)
 
     def finish_snapshot(self, filters: Sequence[str]) -> None:
         """Reconcile with the broker once it has sent all its retained messages.
@@ -271,7 +273,7 @@ class Intake:
         unconfirmed = frozenset(self._unconfirmed.intersection(missing))
         for topic in missing:
             if topic not in unconfirmed:
-                delivery = Delivery(topic=topic, payload=b"", listed=True)
+                delivery = Delivery(topic=topic, payload=b"", is_retained=True)
                 self._router.incoming(delivery, retain=True)
 
         superseded, self._superseded = self._superseded, {}
@@ -298,10 +300,10 @@ class Intake:
     def _awaits_copy(self, topic: str) -> bool:
         return is_outside_request(topic) and topic not in self._outbox
 
-    def _handle_external(self, topic: str, payload: bytes, *, listed: bool) -> None:
+    def _handle_external(self, topic: str, payload: bytes, *, is_retained: bool) -> None:
         """Forward a workload's message or a bridge's state to listeners, without retaining it."""
         if topics.is_external(topic) or bridge_topics.is_state(topic):
-            delivery = Delivery(topic=topic, payload=payload, listed=listed)
+            delivery = Delivery(topic=topic, payload=payload, is_retained=is_retained)
             self._router.incoming(delivery, retain=False)
 
     def _unowned_topics(self, filters: Sequence[str]) -> list[str]:
@@ -340,26 +342,26 @@ class Intake:
         return parsed.node == identity.node and parsed.kind.writer in identity.roles
 
     def _forward(
-        self, parsed: ParsedTopic[Any], topic: str, payload: bytes, *, listed: bool
+        self, parsed: ParsedTopic[Any], topic: str, payload: bytes, *, is_retained: bool
     ) -> None:
         self._unconfirmed.discard(topic)
-        delivery = Delivery(topic=topic, payload=payload, listed=listed)
-        self._router.incoming(delivery, retain=listed or _should_retain(parsed, payload))
+        delivery = Delivery(topic=topic, payload=payload, is_retained=is_retained)
+        self._router.incoming(delivery, retain=is_retained or _should_retain(parsed, payload))
         if topic not in self._router.retained and topic not in self._router.uncached.sizes:
             self._ledger.discard_received(topic)
 
     def _handle_status(
-        self, presence: Presence, topic: str, payload: bytes, *, listed: bool
+        self, presence: Presence, topic: str, payload: bytes, *, is_retained: bool
     ) -> None:
-        if listed or topic != presence.identity.topic:  # Echoes cannot reveal data loss.
+        if is_retained or topic != presence.identity.topic:  # Echoes cannot reveal data loss.
             self._ledger.record_received(topic, payload)
         verdict = presence.classify(topic, payload)
         if verdict is StatusVerdict.REPLACED:
             self.replaced.set()
-        elif verdict is StatusVerdict.OVERWRITE and not listed:
+        elif verdict is StatusVerdict.OVERWRITE and not is_retained:
             self._schedule_republish(topic)
         elif verdict is not StatusVerdict.OVERWRITE:
-            delivery = Delivery(topic=topic, payload=payload, listed=listed)
+            delivery = Delivery(topic=topic, payload=payload, is_retained=is_retained)
             self._router.incoming(delivery, retain=True)
         if topic == presence.identity.topic and presence.is_own_status(payload):
             self.own_status_seen.set()
@@ -367,7 +369,7 @@ class Intake:
             self.complete.set()
 
     def _handle_owned(
-        self, parsed: ParsedTopic[Any], topic: str, payload: bytes, *, listed: bool
+        self, parsed: ParsedTopic[Any], topic: str, payload: bytes, *, is_retained: bool
     ) -> None:
         current = self._router.retained.get(topic, b"")
         if payload == current:
@@ -379,10 +381,10 @@ class Intake:
         if revision is not None and own_revision is not None and revision > own_revision:
             if parsed.kind is topics.OBSERVATION:  # A user's observation; the collector follows it.
                 self._router.disown(topic)
-                self._forward(parsed, topic, payload, listed=listed)
+                self._forward(parsed, topic, payload, is_retained=is_retained)
                 return
             keeps_topic = self._on_conflict(parsed, revision)
-        if listed:
+        if is_retained:
             if parsed.kind is topics.DECISION and payload:
                 self._superseded[topic] = payload
             elif parsed.kind is topics.REQUEST_STATUS and payload:

@@ -24,12 +24,12 @@ A listener that attaches later still receives all of them, from the broker.
 class Delivery(Struct, frozen=True, kw_only=True):
     """A message delivered to a listener. An empty payload means that the topic was cleared.
 
-    `listed` is true for a retained message sent on subscribing, and false for a live message.
+    `is_retained` is true for a retained message sent on subscribing, and false for a live message.
     """
 
     topic: str
     payload: bytes
-    listed: bool = False
+    is_retained: bool = False
 
 
 class RetainedSnapshot(Struct, frozen=True, kw_only=True):
@@ -75,7 +75,7 @@ class Listener(Protocol):
         """Handle a message. Must not block, and must not raise for an invalid payload."""
         ...
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Handle the notification that all retained messages have been delivered.
 
         Called after subscribing and after each reconnect to the broker.
@@ -116,7 +116,7 @@ class Bus(Protocol):
         ...
 
     def attach(self, listener: Listener) -> None:
-        """Subscribe a listener: deliver retained messages, call `listed`, then live ones."""
+        """Subscribe a listener: deliver retained messages, call `on_snapshot`, then live ones."""
         ...
 
     def detach(self, listener: Listener) -> None:
@@ -176,7 +176,7 @@ class Router:
 
     def incoming(self, delivery: Delivery, *, retain: bool) -> None:
         """Deliver a message from another process, and store it if `retain` is true."""
-        if delivery.listed and delivery.topic in self.own:
+        if delivery.is_retained and delivery.topic in self.own:
             return  # The local value takes precedence over the broker's snapshot.
         if retain:
             self._cache(delivery.topic, delivery.payload)
@@ -193,16 +193,16 @@ class Router:
     def listing(self, listing: RetainedSnapshot) -> None:
         """Notify all listeners that the broker has sent all its retained messages."""
         for listener, _ in tuple(self._listeners):
-            listener.listed(listing)
+            listener.on_snapshot(listing)
 
     def attach(self, listener: Listener) -> None:
         pattern = _compile_filters(listener.filters)
         for topic, payload in tuple(self.retained.items()):
             if pattern.fullmatch(topic):
-                listener.deliver(Delivery(topic=topic, payload=payload, listed=True))
+                listener.deliver(Delivery(topic=topic, payload=payload, is_retained=True))
         self._listeners.append((listener, pattern))
         if self._link is None:
-            listener.listed(RetainedSnapshot(authoritative=True))
+            listener.on_snapshot(RetainedSnapshot(authoritative=True))
         else:
             self._link.interested(listener.filters)
 

@@ -112,12 +112,12 @@ class ExternalTopics:
 
     def deliver(self, delivery: Delivery) -> None:
         """Pass a message to its subscribers, ignoring retained ones, which are stale."""
-        if delivery.listed or not delivery.payload:
+        if delivery.is_retained or not delivery.payload:
             return
         for subscription in self._subscriptions.get(delivery.topic, ()):
             subscription.put(delivery.payload)
 
-    def listed(self, listing: RetainedSnapshot) -> None:  # noqa: ARG002 - required by Listener
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:  # noqa: ARG002 - required by Listener
         """Notify all subscriptions that messages may have been lost before this reconnect."""
         for subscriptions in self._subscriptions.values():
             for subscription in subscriptions:

@@ -2,7 +2,7 @@
 
     async with connect("mqtt://127.0.0.1:1883") as cache:
         for entry in cache.objects(topics.EVICTION):
-            print(entry.place.node, entry.place.names["name"], entry.message.status)
+            print(entry.topic, entry.message.status)
         async for change in cache.watch():
             ...
 

@@ -40,17 +40,17 @@ CONNECT_SECONDS = 10.0
 
 @dataclass(frozen=True, kw_only=True)
 class CacheEntry[M]:
-    """A decoded message with its topic, parsed topic (`place`) and raw payload.
+    """A decoded message with its topic, parsed topic and raw payload.
 
-    `listed` is true if it came from the broker's retained messages instead of a live publish.
+    `is_retained` is true if it came from the broker's retained messages instead of a live publish.
     `received_seconds` is the `time.monotonic()` of its arrival.
     """
 
     topic: str
-    place: ParsedTopic[M]
+    parsed_topic: ParsedTopic[M]
     message: M
     payload: bytes
-    listed: bool = field(default=False, compare=False)
+    is_retained: bool = field(default=False, compare=False)
     received_seconds: float = field(default_factory=time.monotonic, compare=False)
 
 
@@ -58,14 +58,14 @@ class CacheEntry[M]:
 class Change:
     """A published or deleted MQTT message, as yielded by the client cache's `watch` method.
 
-    `found` is the new message, or None if it was deleted. `listed` is true if it came from the
+    `found` is the new message, or None if it was deleted. `is_retained` is true if it came from the
     broker's retained messages instead of a live publish.
     """
 
     topic: str
-    place: ParsedTopic[Any]
+    parsed_topic: ParsedTopic[Any]
     found: CacheEntry[Any] | None
-    listed: bool
+    is_retained: bool
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -121,7 +121,10 @@ class Cache:
         """
         nodes = self._nodes.values() if node is None else (self._nodes.get(node, {}),)
         entries = [
-            entry for cached in nodes for entry in cached.values() if entry.place.kind is kind
+            entry
+            for cached in nodes
+            for entry in cached.values()
+            if entry.parsed_topic.kind is kind
         ]
         return sorted(entries, key=lambda entry: entry.topic)
 
@@ -157,7 +160,7 @@ class Cache:
         try:
             while True:
                 change = await queue.get()
-                if not kinds or change.place.kind in kinds:
+                if not kinds or change.parsed_topic.kind in kinds:
                     yield change
         finally:
             self._watchers.remove(queue)
@@ -188,7 +191,7 @@ class Cache:
         else:
             self._store(parsed_topic, delivery)
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Record that the snapshot of retained messages is complete."""
         self.authoritative = listing.authoritative
         self._complete.set()
@@ -254,10 +257,10 @@ class Cache:
 
         entry = CacheEntry(
             topic=delivery.topic,
-            place=parsed_topic,
+            parsed_topic=parsed_topic,
             message=message,
             payload=delivery.payload,
-            listed=delivery.listed,
+            is_retained=delivery.is_retained,
         )
         if isinstance(message, WorkerStatus):
             self._workers[delivery.topic] = (parsed_topic.node, message)
@@ -269,7 +272,12 @@ class Cache:
         self, delivery: Delivery, parsed_topic: ParsedTopic[Any], entry: CacheEntry[Any] | None
     ) -> None:
         self._dispatch(
-            Change(topic=delivery.topic, place=parsed_topic, found=entry, listed=delivery.listed)
+            Change(
+                topic=delivery.topic,
+                parsed_topic=parsed_topic,
+                found=entry,
+                is_retained=delivery.is_retained,
+            )
         )
 
     def _dispatch(self, change: Change) -> None:

@@ -14,12 +14,13 @@ from evictd.config.profiles import (
 __all__ = [
     "OWNED",
     "SYSTEM_STATE",
-    "ConfigurationError",
-    "Loaded",
-    "KeyPath",
-    "SourceLocation",
     "ConfigProblem",
+    "ConfigurationError",
+    "KeyPath",
+    "Loaded",
+    "SourceLocation",
     "bytes_of",
+    "default_state_directory",
     "is_owned",
     "load",
     "load_text",
@@ -30,5 +31,4 @@ __all__ = [
     "seconds_of",
     "served_patterns",
     "serves",
-    "default_state_directory",
 ]

@@ -24,7 +24,7 @@ def patch(lower: Sequence[Entry], upper: Sequence[Entry]) -> list[Entry]:
     for key, value in upper:
         if isinstance(value, Mapping) and isinstance(old := find_value(lower, key.text), Mapping):
             merged = tuple(patch(old.entries, value.entries))
-            entries.append((key, Mapping(place=value.place, entries=merged)))
+            entries.append((key, Mapping(location=value.location, entries=merged)))
         elif not (isinstance(value, Scalar) and value.is_null):
             entries.append((key, value))
     return entries

@@ -39,9 +39,9 @@ class SourceLocation:
 
 @dataclass(frozen=True, kw_only=True)
 class ConfigProblem:
-    """A configuration error or warning: its source location (`place`), key path and message."""
+    """A configuration error or warning: its source location, key path and message."""
 
-    place: SourceLocation
+    location: SourceLocation
     path: KeyPath
     text: str
 
@@ -50,7 +50,7 @@ class ConfigProblem:
         message = f"{where}: {self.text}" if where else self.text
         if self.path[:1] == ("notifications",):
             message = redact_quoted_urls(message)  # Any part of a misplaced URL can be a token.
-        return f"{self.place}: {redact(message)}"
+        return f"{self.location}: {redact(message)}"
 
 
 class ConfigurationError(InputError):
@@ -92,9 +92,9 @@ def sort_problems(problems: Iterable[ConfigProblem]) -> list[ConfigProblem]:
     return sorted(
         unique.values(),
         key=lambda problem: (
-            problem.place.line is None,
-            problem.place.line or 0,
-            problem.place.column or 0,
+            problem.location.line is None,
+            problem.location.line or 0,
+            problem.location.column or 0,
         ),
     )
 

@@ -35,10 +35,10 @@ NO_OVERRIDES: abc.Mapping[str, str] = {}
 
 @dataclass(frozen=True, kw_only=True)
 class Loaded:
-    """A validated configuration, the source location of each value (`places`), and any warnings."""
+    """A validated configuration, the source location of each value, and any warnings."""
 
     configuration: Configuration
-    places: abc.Mapping[KeyPath, SourceLocation]
+    locations: abc.Mapping[KeyPath, SourceLocation]
     warnings: tuple[ConfigProblem, ...] = ()
 
 
@@ -95,14 +95,16 @@ def load_valid_sections(
         raise error
     invalid = {problem.path[0] for problem in error.problems if problem.path}
     entries = tuple(entry for entry in root.entries if entry[0].text not in invalid)
-    return load_tree(Mapping(place=root.place, entries=entries), variables, flags)
+    return load_tree(Mapping(location=root.location, entries=entries), variables, flags)
 
 
 def load_one_key(key: str, text: str, variables: abc.Mapping[str, str]) -> Configuration:
     """Load one top-level key despite errors in others. Text that is not YAML counts as empty."""
-    root = Mapping(place=SourceLocation(source="the configuration file"), entries=())
+    root = Mapping(location=SourceLocation(source="the configuration file"), entries=())
     with suppress(ConfigurationError):
-        if key in text and isinstance(parsed := parse_document(text, root.place.source), Mapping):
+        if key in text and isinstance(
+            parsed := parse_document(text, root.location.source), Mapping
+        ):
             root = replace(
                 root, entries=tuple(item for item in parsed.entries if item[0].text == key)
             )
@@ -157,7 +159,7 @@ def _load_normalized(
     configuration = with_kubernetes_defaults(msgspec.convert(values, Configuration))
     findings = settings.validate_configuration(
         configuration,
-        reader.places,
+        reader.locations,
         kubelet=normalized.is_kubelet,
         hard_defaults=normalized.hard_defaults,
     )
@@ -170,13 +172,13 @@ def _load_normalized(
             *normalized.warnings,
             *variable_warnings,
             *override_warnings(base, from_environment),
-            *(note for note in notes if note not in errors and note.place.source != k3s.SOURCE),
+            *(note for note in notes if note not in errors and note.location.source != k3s.SOURCE),
         ]
     )
     if errors:
         raise ConfigurationError(errors, warnings)
     configuration = with_stack_defaults(configuration, variables)
-    return Loaded(configuration=configuration, places=reader.places, warnings=tuple(warnings))
+    return Loaded(configuration=configuration, locations=reader.locations, warnings=tuple(warnings))
 
 
 def _build_file_layer(normalized: NormalizedTree) -> Node:
@@ -191,10 +193,10 @@ def _build_file_layer(normalized: NormalizedTree) -> Node:
     if normalized.is_kubelet:
         location = SourceLocation(source="kubelet file format")
         key, value = (
-            Scalar(place=location, text=text, plain=True) for text in ("profile", "kubelet")
+            Scalar(location=location, text=text, plain=True) for text in ("profile", "kubelet")
         )
         entries.append((key, value))
-    return Mapping(place=root.place, entries=tuple(entries))
+    return Mapping(location=root.location, entries=tuple(entries))
 
 
 def merge_layers(lower: Node, upper: Node) -> Node:
@@ -217,7 +219,7 @@ def merge_layers(lower: Node, upper: Node) -> Node:
         is_section = isinstance(value, Mapping) and isinstance(entry[1], Mapping)
         is_merged = is_section and key.text not in SEPARATORS
         merged.append((key, merge_layers(value, entry[1])) if is_merged else entry)
-    return Mapping(place=lower.place, entries=(*added, *merged))
+    return Mapping(location=lower.location, entries=(*added, *merged))
 
 
 def override_warnings(lower: Node, upper: Node, path: KeyPath = ()) -> Iterator[ConfigProblem]:
@@ -231,11 +233,11 @@ def override_warnings(lower: Node, upper: Node, path: KeyPath = ()) -> Iterator[
                 if (other := section.get(key.text)) is not None:
                     yield from override_warnings(value, other, (*path, key.text))
                 elif len(path) == 1 and path[0] in SEPARATORS:
-                    text = f"is ignored because {upper.place} replaces all of {path[0]}"
-                    yield ConfigProblem(place=key.place, path=(*path, key.text), text=text)
+                    text = f"is ignored because {upper.location} replaces all of {path[0]}"
+                    yield ConfigProblem(location=key.location, path=(*path, key.text), text=text)
         case Items(items=items), Items() if items and path == ("notifications", "urls"):
-            text = f"is ignored because {upper.place} also sets it; keep all URLs in one place"
-            yield ConfigProblem(place=lower.place, path=path, text=text)
+            text = f"is ignored because {upper.location} also sets it; keep all URLs in one place"
+            yield ConfigProblem(location=lower.location, path=path, text=text)
         case Scalar(text=old), Scalar(text=new) if path[:1] == ("sources",) and old != new:
-            text = f"is ignored because {upper.place} sets it to {new}"
-            yield ConfigProblem(place=lower.place, path=path, text=text)
+            text = f"is ignored because {upper.location} sets it to {new}"
+            yield ConfigProblem(location=lower.location, path=path, text=text)

@@ -75,7 +75,7 @@ def split_user_data(text: str, source: str) -> Iterator[tuple[str, str]]:
     if not parts or any(part.defects for part in parts):
         message = "invalid MIME document; check the boundaries and the empty line after each header"
         location = SourceLocation(source=source, line=1, column=1)
-        raise ConfigurationError([ConfigProblem(place=location, path=(), text=message)])
+        raise ConfigurationError([ConfigProblem(location=location, path=(), text=message)])
     position = 0
     for part in parts:
         if isinstance(payload := part.get_payload(decode=True), bytes):
@@ -96,10 +96,10 @@ def merge_node_configs(documents: Sequence[Node]) -> list[Node]:
     entries: Sequence[Entry] = defaults.entries if isinstance(defaults, Mapping) else ()
     for config in configs:
         entries = patch(entries, config.entries)
-    merged: Node = Mapping(place=configs[0].place, entries=tuple(entries))
+    merged: Node = Mapping(location=configs[0].location, entries=tuple(entries))
     lists = (_find_at(config, FLAGS_PATH) for config in configs)
     flags = tuple(flag for node in lists if node is not None for flag in as_sequence(node))
-    merged = _replace_at(merged, FLAGS_PATH, Items(place=merged.place, items=flags))
+    merged = _replace_at(merged, FLAGS_PATH, Items(location=merged.location, items=flags))
     return [merged, *(root for root in documents if root not in configs)]
 
 
@@ -123,7 +123,7 @@ def _replace_at(node: Node, path: Sequence[str], value: Node) -> Node:
         return value
     if not isinstance(node, Mapping):
         return node
-    child = node.get(path[0]) or Mapping(place=node.place, entries=())
-    key = Scalar(place=child.place, text=path[0], plain=True)
+    child = node.get(path[0]) or Mapping(location=node.location, entries=())
+    key = Scalar(location=child.location, text=path[0], plain=True)
     entries = override(node.entries, [(key, _replace_at(child, path[1:], value))])
     return replace(node, entries=tuple(entries))

@@ -73,17 +73,21 @@ def parse_environment(
         if name is None:
             warnings.append(
                 ConfigProblem(
-                    place=location, path=(), text=f"unknown variable{did_you_mean(variable, keys)}"
+                    location=location,
+                    path=(),
+                    text=f"unknown variable{did_you_mean(variable, keys)}",
                 )
             )
         elif name in entries:
-            ignored = f"is ignored because {entries[name][0].place} also sets {name}; unset one"
-            warnings.append(ConfigProblem(place=location, path=(), text=ignored))
+            ignored = f"is ignored because {entries[name][0].location} also sets {name}; unset one"
+            warnings.append(ConfigProblem(location=location, path=(), text=ignored))
         elif name not in files.omitted:
             read = partial(_read_value_file, key=name, location=location)
             value = files.read(Path(text), read) if is_file else text
             entries[name] = _parse_entry(name, value, location)
-    settings = Mapping(place=SourceLocation(source="environment"), entries=tuple(entries.values()))
+    settings = Mapping(
+        location=SourceLocation(source="environment"), entries=tuple(entries.values())
+    )
     return settings, tuple(warnings)
 
 
@@ -121,13 +125,13 @@ def parse_flags(flags: abc.Mapping[str, str | None]) -> Mapping:
         for name, text in flags.items()
         if text is not None
     )
-    return Mapping(place=SourceLocation(source="command line"), entries=entries)
+    return Mapping(location=SourceLocation(source="command line"), entries=entries)
 
 
 def _parse_entry(name: str, text: str, location: SourceLocation) -> tuple[Scalar, Node]:
-    key = Scalar(place=location, text=name, plain=True)
+    key = Scalar(location=location, text=name, plain=True)
     return key, _parse_value(
-        name, Scalar(place=location, text=text, plain=not (text and name in VERBATIM))
+        name, Scalar(location=location, text=text, plain=not (text and name in VERBATIM))
     )
 
 
@@ -137,10 +141,10 @@ def _parse_value(name: str, scalar: Scalar) -> Node:
         return signal_map(name, scalar)
     if kind == "list" and not FLOW_LIST.fullmatch(scalar.text):
         texts = [part.strip() for part in scalar.text.split(",") if part.strip()]
-        items = tuple(Scalar(place=scalar.place, text=text, plain=True) for text in texts)
-        return Items(place=scalar.place, items=items)
+        items = tuple(Scalar(location=scalar.location, text=text, plain=True) for text in texts)
+        return Items(location=scalar.location, items=items)
     if kind != "value":
-        return _relocate(parse_document(scalar.text, scalar.place.source), scalar.place)
+        return _relocate(parse_document(scalar.text, scalar.location.source), scalar.location)
     return scalar
 
 
@@ -151,15 +155,20 @@ def _relocate(node: Node, location: SourceLocation) -> Node:
     """
     match node:
         case Scalar():
-            return replace(node, place=location)
+            return replace(node, location=location)
         case Items(items=items):
-            return Items(place=location, items=tuple(_relocate(item, location) for item in items))
+            return Items(
+                location=location, items=tuple(_relocate(item, location) for item in items)
+            )
         case Mapping(entries=entries):
             relocated = tuple(
-                (Scalar(place=location, text=key.text, plain=key.plain), _relocate(value, location))
+                (
+                    Scalar(location=location, text=key.text, plain=key.plain),
+                    _relocate(value, location),
+                )
                 for key, value in entries
             )
-            return Mapping(place=location, entries=relocated)
+            return Mapping(location=location, entries=relocated)
 
 
 def _read_value_file(path: Path, key: str, location: SourceLocation) -> str:
@@ -172,7 +181,7 @@ def _read_value_file(path: Path, key: str, location: SourceLocation) -> str:
     if "\0" in text or (is_empty and key in CONNECTION_KEYS):
         fault = "is empty" if is_empty else "contains NUL bytes"
         problem = f"{path} {fault}; restore it, or unset the variable"
-        raise ConfigurationError([ConfigProblem(place=location, path=(), text=problem)])
+        raise ConfigurationError([ConfigProblem(location=location, path=(), text=problem)])
     return text
 
 

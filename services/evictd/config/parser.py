@@ -110,7 +110,7 @@ class Scalar:
     `plain` means unquoted, so it may also be a number, boolean or null.
     """
 
-    place: SourceLocation
+    location: SourceLocation
     text: str
     plain: bool
     error: str | None = None
@@ -126,7 +126,7 @@ class Scalar:
 class Mapping:
     """A YAML mapping, with entries in file order and duplicate keys preserved."""
 
-    place: SourceLocation
+    location: SourceLocation
     entries: tuple[tuple[Scalar, Node], ...]
 
     def get(self, name: str) -> Node | None:
@@ -138,7 +138,7 @@ class Mapping:
 class Items:
     """A YAML sequence."""
 
-    place: SourceLocation
+    location: SourceLocation
     items: tuple[Node, ...]
 
 
@@ -192,7 +192,9 @@ def parse_documents(text: str, source: str, *, single: bool = False) -> list[Nod
         raise _make_error(source, None, TOO_DEEP) from None
     builder = _TreeBuilder(source)
     documents = [builder.node(root, 0) for root in roots if root is not None]
-    return documents or [Mapping(place=SourceLocation(source=source, line=1, column=1), entries=())]
+    return documents or [
+        Mapping(location=SourceLocation(source=source, line=1, column=1), entries=())
+    ]
 
 
 def is_blank(text: str) -> bool:
@@ -232,7 +234,9 @@ def _paste_hint(text: str) -> str:
 
 
 def _make_error(source: str, mark: yaml.Mark | None, text: str) -> ConfigurationError:
-    return ConfigurationError([ConfigProblem(place=_locate_mark(source, mark), path=(), text=text)])
+    return ConfigurationError(
+        [ConfigProblem(location=_locate_mark(source, mark), path=(), text=text)]
+    )
 
 
 def _locate_mark(source: str, mark: yaml.Mark | None) -> SourceLocation:
@@ -255,19 +259,19 @@ class _TreeBuilder:
         location = _locate_mark(self._source, node.start_mark)
         if (error := _property_error(node)) is not None:
             text = node.value if isinstance(node, yaml.ScalarNode) else ""
-            return Scalar(place=location, text=text, plain=False, error=error)
+            return Scalar(location=location, text=text, plain=False, error=error)
         match node:
             case yaml.MappingNode():
                 return Mapping(
-                    place=location, entries=_expand_merge_keys(tuple(self._entries(node, depth)))
+                    location=location, entries=_expand_merge_keys(tuple(self._entries(node, depth)))
                 )
             case yaml.SequenceNode():
                 items = tuple(self.node(item, depth + 1) for item in node.value)
-                return Items(place=location, items=items)
+                return Items(location=location, items=items)
             case yaml.ScalarNode() if INVALID_CHARACTERS.search(node.value):
                 raise _make_error(self._source, node.start_mark, INVALID_CHARACTERS_MESSAGE)
             case yaml.ScalarNode():
-                return Scalar(place=location, text=node.value, plain=node.style is None)
+                return Scalar(location=location, text=node.value, plain=node.style is None)
             case _:
                 raise Bug(f"PyYAML composed a {type(node).__name__}")
 
@@ -305,7 +309,7 @@ def _expand_merge_keys(entries: tuple[tuple[Scalar, Node], ...]) -> tuple[tuple[
         for source in value.items if isinstance(value, Items) else (value,):
             if not isinstance(source, Mapping):
                 text = "<< takes a mapping or a list of mappings, such as *base or [*a, *b]"
-                raise ConfigurationError([ConfigProblem(place=key.place, path=(), text=text)])
+                raise ConfigurationError([ConfigProblem(location=key.location, path=(), text=text)])
             merged += [entry for entry in source.entries if entry[0].text not in taken]
             taken.update(name.text for name, _ in source.entries)
     return tuple(merged)
@@ -317,17 +321,17 @@ class TreeReader:
 
     problems: list[ConfigProblem] = field(default_factory=list)
     warnings: list[ConfigProblem] = field(default_factory=list)
-    places: dict[KeyPath, SourceLocation] = field(default_factory=dict)
+    locations: dict[KeyPath, SourceLocation] = field(default_factory=dict)
 
     def read(self, node: Node, kind: inspect.Type, path: KeyPath) -> Any:
         """Convert a node to builtin Python values of type `kind`.
 
         Return `UNSET` if it is invalid.
         """
-        self.places[path] = node.place
+        self.locations[path] = node.location
         expected = _unwrap_optional(kind)
         if isinstance(node, Scalar) and node.error is not None:
-            return self.reject(node.place, path, node.error)
+            return self.reject(node.location, path, node.error)
         if isinstance(node, Scalar) and node.is_null and expected is not kind:
             return self._read_null(node, expected, path)
         match expected:
@@ -342,7 +346,7 @@ class TreeReader:
 
     def reject(self, location: SourceLocation, path: KeyPath, text: str) -> Any:
         """Record an error and return `UNSET`, so that the value is treated as absent."""
-        self.problems.append(ConfigProblem(place=location, path=path, text=text))
+        self.problems.append(ConfigProblem(location=location, path=path, text=text))
         return UNSET
 
     def _read_null(self, node: Scalar, kind: inspect.Type, path: KeyPath) -> Any:
@@ -353,7 +357,7 @@ class TreeReader:
         if path[-1] in SAFETY_KEYS:
             text = "has no value; write true or false"
             if not node.text:
-                return self.reject(node.place, path, text)
+                return self.reject(node.location, path, text)
         elif path[-1] == "matchLabels":
             text = EMPTY_SELECTOR
         elif not node.text:
@@ -363,7 +367,7 @@ class TreeReader:
             )
         else:
             return None
-        self.warnings.append(ConfigProblem(place=node.place, path=path, text=text))
+        self.warnings.append(ConfigProblem(location=node.location, path=path, text=text))
         return None
 
     def _read_struct(self, node: Node, kind: inspect.StructType, path: KeyPath) -> Any:
@@ -383,7 +387,7 @@ class TreeReader:
         missing = [name for name, item in fields.items() if item.required and name not in values]
         for name in missing:
             if node.get(name) is None:
-                self.reject(node.place, (*path, name), "is missing")
+                self.reject(node.location, (*path, name), "is missing")
         if not all(isinstance(fields[name].type, inspect.StrType) for name in missing):
             return UNSET
         # Fill in missing required strings so that this entry and its siblings are still validated.
@@ -396,9 +400,9 @@ class TreeReader:
         """
         read = self.read(value, kind, (*path, key.text))
         if read is None and key.text in signal_names():
-            return self.reject(value.place, (*path, key.text), "has no value")
+            return self.reject(value.location, (*path, key.text), "has no value")
         if not isinstance(value, Scalar):
-            self.places[*path, key.text] = key.place
+            self.locations[*path, key.text] = key.location
         return read
 
     def _read_dict(self, node: Node, value_type: inspect.Type, path: KeyPath) -> Any:
@@ -408,11 +412,13 @@ class TreeReader:
         for key, value in self._unique_entries(node, path):
             if _is_null(value) and isinstance(value_type, inspect.StructType):
                 # Listing a workload opts it in, which commenting out `protect` must not do.
-                problem = ConfigProblem(place=key.place, path=(*path, key.text), text=EMPTY_ENTRY)
+                problem = ConfigProblem(
+                    location=key.location, path=(*path, key.text), text=EMPTY_ENTRY
+                )
                 self.warnings.append(problem)
             elif path == ("workloads",) and _is_workload_setting(key.text, value):
                 self.reject(
-                    key.place, (*path, key.text), _describe_entry_key((*path, "*", key.text))
+                    key.location, (*path, key.text), _describe_entry_key((*path, "*", key.text))
                 )
             else:
                 read[key.text] = self._read_entry(key, value, value_type, path)
@@ -429,37 +435,37 @@ class TreeReader:
         if not isinstance(node, Scalar):
             return self._reject_shape(node, path, "a single value")
         if node.is_null:
-            return self.reject(node.place, path, "has no value")
+            return self.reject(node.location, path, "has no value")
         value = _convert_scalar(node, kind)
         if value is not UNSET:
             return value
         return self.reject(
-            node.place, path, f"{node.text!r} is {_describe_mismatch(kind, node.text)}"
+            node.location, path, f"{node.text!r} is {_describe_mismatch(kind, node.text)}"
         )
 
     def _reject_shape(self, node: Node, path: KeyPath, expected: str, hint: str = "") -> Any:
         if _is_null(node):
-            return self.reject(node.place, path, f"has no value; write {expected} or remove it")
+            return self.reject(node.location, path, f"has no value; write {expected} or remove it")
         actual = {Scalar: "a single value", Mapping: "a mapping", Items: "a list"}[type(node)]
         is_threshold = len(path) > 1 and path[-2] in THRESHOLD_SECTIONS
         hint = "; use 0% to disable the threshold" if is_threshold else hint
-        return self.reject(node.place, path, f"expected {expected}, got {actual}{hint}")
+        return self.reject(node.location, path, f"expected {expected}, got {actual}{hint}")
 
     def _unique_entries(self, node: Mapping, path: KeyPath) -> Iterator[tuple[Scalar, Node]]:
         first: dict[str, SourceLocation] = {}
         for key, value in node.entries:
             if key.text not in first:
-                first[key.text] = key.place
+                first[key.text] = key.location
                 yield key, value
                 continue
             earlier = first[key.text]
             text = f"duplicate key, first set on line {earlier.line}"
-            self.reject(key.place, (*path, key.text), text)
+            self.reject(key.location, (*path, key.text), text)
 
     def _reject_unknown_key(
         self, key: Scalar, path: KeyPath, fields: Sequence[str] | dict[str, Any]
     ) -> None:
-        self.reject(key.place, (*path, key.text), _describe_unknown_key(key.text, path, fields))
+        self.reject(key.location, (*path, key.text), _describe_unknown_key(key.text, path, fields))
 
 
 def _is_workload_setting(name: str, value: Node) -> bool:

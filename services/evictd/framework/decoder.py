@@ -1,7 +1,7 @@
 """Decode and validate the messages that a worker receives.
 
 `MessageDecoder` checks size, JSON syntax, types and values, and drops invalid or outdated messages.
-Every worker counts rejections, but only the topic's designated validator (`Topic.judge`) publishes
+Every worker counts rejections, but only the topic's designated validator publishes
 a `MessageRejected` event.
 """
 
@@ -118,13 +118,13 @@ class RevisionTracker:
 class DecodedMessage:
     """A validated message and its parsed topic.
 
-    `message` is None if the topic was cleared. `listed` marks a retained message sent on
+    `message` is None if the topic was cleared. `is_retained` marks a retained message sent on
     subscribing.
     """
 
     parsed_topic: ParsedTopic[Any]
     message: Any
-    listed: bool
+    is_retained: bool
     is_shorthand: bool = False
     has_ignored_fields: bool = False
 
@@ -174,7 +174,9 @@ class MessageDecoder:
             return None
         if not delivery.payload:
             self._revisions.retire(delivery.topic)
-            return DecodedMessage(parsed_topic=parsed_topic, message=None, listed=delivery.listed)
+            return DecodedMessage(
+                parsed_topic=parsed_topic, message=None, is_retained=delivery.is_retained
+            )
         decoded = self._decode(parsed_topic, delivery)
         if decoded.problems:
             hints = (*(item.notice for item in decoded.unknown_fields), *decoded.notes)
@@ -191,8 +193,8 @@ class MessageDecoder:
             return None
         if parsed_topic.kind in OUTPUT_TOPICS and self._revisions.is_older(delivery.topic, message):
             return None
-        is_judge = parsed_topic.kind.judge is self._role and not delivery.listed
-        if self.notices and is_judge and parsed_topic.kind in INPUT_TOPICS:
+        is_validator = parsed_topic.kind.validator is self._role and not delivery.is_retained
+        if self.notices and is_validator and parsed_topic.kind in INPUT_TOPICS:
             ignored = [
                 item.notice for item in decoded.unknown_fields if is_by_hand or item.is_near_miss
             ]
@@ -200,7 +202,7 @@ class MessageDecoder:
         return DecodedMessage(
             parsed_topic=parsed_topic,
             message=message,
-            listed=delivery.listed,
+            is_retained=delivery.is_retained,
             is_shorthand=decoded.is_shorthand,
             has_ignored_fields=bool(decoded.unknown_fields),
         )
@@ -220,12 +222,12 @@ class MessageDecoder:
         self.rejected += 1
         if self.on_rejection is not None:
             self.on_rejection(parsed_topic, delivery, problems)
-        if parsed_topic.kind.judge is not self._role:
+        if parsed_topic.kind.validator is not self._role:
             return
         now, digest = self._clock.now(), _digest(delivery)
         # Readers drop known event IDs, so a repeated rejection needs a new one.
         period_seconds = LIVE_REPEAT_SECONDS if digest in self._rejected_at else REPEAT_SECONDS
-        if self._is_rate_limited(digest, now, listed=delivery.listed):
+        if self._is_rate_limited(digest, now, is_retained=delivery.is_retained):
             return
         shown = tuple(
             FieldProblem(
@@ -270,7 +272,7 @@ class MessageDecoder:
         if (message := decoded.message) is None:
             return decoded
         problems: list[Problem] = []
-        if parsed_topic.kind is topics.OBSERVATION and not delivery.listed:
+        if parsed_topic.kind is topics.OBSERVATION and not delivery.is_retained:
             problems += check_time(message, now)
         # The default sequence is the time, so an invalid time would be reported twice.
         derived = "sequence" if problems else None
@@ -287,9 +289,9 @@ class MessageDecoder:
         ]
         return replace(decoded, problems=(*decoded.problems, *problems))
 
-    def _is_rate_limited(self, digest: bytes, now: Now, *, listed: bool) -> bool:
+    def _is_rate_limited(self, digest: bytes, now: Now, *, is_retained: bool) -> bool:
         last_seconds = self._rejected_at.get(digest)
-        pause_seconds = REPEAT_SECONDS if listed else LIVE_REPEAT_SECONDS
+        pause_seconds = REPEAT_SECONDS if is_retained else LIVE_REPEAT_SECONDS
         if last_seconds is not None and now.boot_seconds - last_seconds < pause_seconds:
             return True
         if not self._rate_limit.take(now.boot_seconds):

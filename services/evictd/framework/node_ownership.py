@@ -96,7 +96,7 @@ class NodeOwnership:
             self._update_worker(parsed_topic.node, worker, status)
             self._record_machine(parsed_topic.node, worker, status.machine)
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Do nothing: each retained message is already handled."""
 
     def leave(self, node: str) -> None:

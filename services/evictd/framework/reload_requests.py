@@ -47,10 +47,10 @@ class ReloadRequests:
 
     def deliver(self, delivery: Delivery) -> None:
         # A retained request is from before this connection.
-        if not delivery.listed and (request := decode_request(delivery.payload)) is not None:
+        if not delivery.is_retained and (request := decode_request(delivery.payload)) is not None:
             self._add(request)
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Do nothing, because requests are not retained."""
 
     async def watch_signal(self) -> None:

@@ -498,9 +498,9 @@ class _Supervisor:
         The message is otherwise ignored.
         """
         parsed_topic = topics.parse(delivery.topic)
-        if parsed_topic is None or parsed_topic.kind.judge is None:
+        if parsed_topic is None or parsed_topic.kind.validator is None:
             return
-        validator = self._workers.get(parsed_topic.kind.judge)
+        validator = self._workers.get(parsed_topic.kind.validator)
         if isinstance(validator, ValidatingWorker):
             validator.decoder.open(delivery)
 

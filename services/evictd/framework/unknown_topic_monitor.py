@@ -125,7 +125,7 @@ class TopicMonitor:
         )
 
     def _receive(self, message: Delivery) -> None:
-        self.inspect(message.topic, message.payload, is_retained=message.listed)
+        self.inspect(message.topic, message.payload, is_retained=message.is_retained)
 
     async def _subscribe(self, client: Client) -> None:
         self._patterns.clear()

@@ -196,7 +196,9 @@ def _is_active_in_worker(cache: Cache, name: str) -> bool:
     for eviction in cache.objects(topics.EVICTION):
         current = active_responder(eviction.message.status.target_responders)
         if current is not None and current.name == name:
-            holder = cache.get(topics.REGISTRATION, eviction.place.node, **topics.levels(name))
+            holder = cache.get(
+                topics.REGISTRATION, eviction.parsed_topic.node, **topics.levels(name)
+            )
             if holder is not None and holder.embedded and holder.status in ONLINE_STATUSES:
                 return True
     return False
@@ -295,7 +297,7 @@ class _NodeDiscovery:
         self._known.add(parsed_topic.node)
         self._new.put_nowait(parsed_topic.node)
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Do nothing: every retained message has already passed through `deliver`."""
 
     async def discover(self) -> AsyncIterator[str]:

@@ -176,11 +176,11 @@ class ResponderRunner:
         key = f"{decoded.parsed_topic.names['namespace']}/{decoded.parsed_topic.names['name']}"
         if decoded.parsed_topic.kind is topics.EVICTION:
             self._assign(key, decoded)
-        elif decoded.listed and isinstance(decoded.message, Report):
+        elif decoded.is_retained and isinstance(decoded.message, Report):
             self._epoch.raise_above(decoded.message.epoch)
             self._inbox.feed(key, ReportRecovered(report=decoded.message))
 
-    def listed(self, listing: RetainedSnapshot) -> None:  # noqa: ARG002 - Listener interface
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:  # noqa: ARG002 - Listener interface
         """Allow handlers to start on an in-memory bus, now that retained messages are delivered."""
         if not self._linked:
             self.contact(present=True)

@@ -22,18 +22,18 @@ from evictd.runtimes.interface import (
 )
 
 __all__ = [
-    "DetachedWorkloads",
     "Change",
     "ChangeKind",
-    "ShouldContinue",
-    "Listing",
-    "StoppedLister",
+    "DetachedWorkloads",
     "LayerMeter",
+    "Listing",
     "NetworkSharer",
-    "UsageReporter",
-    "SpaceReclaimer",
     "Runtime",
-    "WorkloadPaths",
+    "ShouldContinue",
+    "SpaceReclaimer",
+    "StoppedLister",
+    "UsageReporter",
     "Workload",
+    "WorkloadPaths",
     "instance_uid",
 ]

@@ -74,7 +74,7 @@ class BuildRuntime(StopOnlyRuntime):
                 name += f"-{instance_uid(*steps[0].build)[:SUFFIX_LENGTH]}"
             parts = tuple(_locate_step(hierarchies, step) for step in steps)
             pod = self._describe(name, self._choose_uid(steps), steps)
-            workloads[name] = Workload(pod=pod, whereabouts=WorkloadPaths(parts=parts))
+            workloads[name] = Workload(pod=pod, paths=WorkloadPaths(parts=parts))
         self._listed = _index_steps(workload.pod for workload in workloads.values())
         return tuple(workload for _, workload in sorted(workloads.items()))
 

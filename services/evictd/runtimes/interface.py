@@ -122,11 +122,11 @@ class WorkloadPaths(Struct, frozen=True, kw_only=True):
 class Workload(Struct, frozen=True, kw_only=True):
     """A running container, systemd unit or cgroup, as listed by its runtime.
 
-    `pod` describes it without usage statistics. `whereabouts` holds its cgroup and storage paths.
+    `pod` describes it without usage statistics. `paths` holds its cgroup and storage paths.
     """
 
     pod: Pod
-    whereabouts: WorkloadPaths = WorkloadPaths()
+    paths: WorkloadPaths = WorkloadPaths()
 
     @property
     def reference(self) -> PodReference:

@@ -290,7 +290,7 @@ class ResponderHarness:
             pod = msgspec.json.decode(eviction, type=Eviction).spec.target.pod
             self._reports.append(("" if pod is None else pod.name, structs.replace(report, rev=0)))
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Do nothing: the bus starts without retained messages."""
 
 

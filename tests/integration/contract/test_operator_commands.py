@@ -1,4 +1,4 @@
-"""Operator commands (`Wish` messages) published directly over MQTT."""
+"""Operator commands published directly over MQTT."""
 
 from datetime import UTC, datetime, timedelta
 from typing import Any

@@ -133,7 +133,7 @@ def read_retained(deployment: Deployment) -> dict[str, Any]:
     return {
         message.topic: normalize(message.topic, message.payload)
         for message in reader.messages
-        if message.listed and message.topic not in (PROBE, f"{ROOT}/disk")
+        if message.is_retained and message.topic not in (PROBE, f"{ROOT}/disk")
     }
 
 

@@ -77,7 +77,7 @@ def test_subscriber_checks_successful_evictions(name: str, uids: str, failed: li
         ReceivedMessage(
             topic=f"evictd/v1/edge-7/evictions/pods/pod-1-{name}",
             payload=json.dumps(eviction | {"metadata": {"uid": uid}}).encode(),
-            listed=False,
+            is_retained=False,
             boot_seconds=0,
         )
         for uid in uids

@@ -28,7 +28,7 @@ class TestCgroupRuntime(RuntimeContract):
 
     async def test_listing_includes_cgroup_paths_and_main_pid(self, bench: CgroupBench) -> None:
         web = await running(bench, "web")
-        where = web.whereabouts
+        where = web.paths
         for directory in (where.memory_cgroup, where.pids_cgroup, where.unified_cgroup):
             assert directory is not None
             assert directory.endswith(f"/{bench.parent.name}/web")
@@ -81,7 +81,7 @@ class TestCgroupRuntime(RuntimeContract):
         web = await running(bench, "web")
         assert web.pod.limits == {}
         assert web.pod.requests == {}
-        limit = Path(str(web.whereabouts.memory_cgroup)) / "memory.limit_in_bytes"
+        limit = Path(str(web.paths.memory_cgroup)) / "memory.limit_in_bytes"
         if not await anyio.Path(limit).exists():
             limit = limit.with_name("memory.max")
         await anyio.Path(limit).write_text(str(64 << 20))

@@ -71,7 +71,7 @@ async def test_hard_eviction_bypasses_a_hung_engine(
     )
     web = await listed(bench.runtime, "web")
     assert web is not None
-    await until(lambda: is_sigterm_trapped(web.whereabouts.main_process_id or 0))
+    await until(lambda: is_sigterm_trapped(web.paths.main_process_id or 0))
     executor = RuntimeExecutor([bench.runtime])
     URGENCY.set(Urgency.HARD)
     async with hung(bench.engine):
@@ -105,7 +105,7 @@ async def test_hard_eviction_signals_once_and_ahead_of_the_engine_where_that_is_
     container = await bench.run("web", f"--restart={policy}", script=script)
     web = await listed(bench.runtime, "web")
     assert web is not None
-    await until(lambda: is_sigterm_trapped(web.whereabouts.main_process_id or 0))
+    await until(lambda: is_sigterm_trapped(web.paths.main_process_id or 0))
     if is_paused:
         await bench.docker("pause", container)
     URGENCY.set(urgency)
@@ -124,7 +124,7 @@ async def test_container_that_ignores_a_direct_signal_is_killed_after_the_grace_
     container = await bench.run("web", script=script)
     web = await listed(bench.runtime, "web")
     assert web is not None
-    await until(lambda: is_sigterm_trapped(web.whereabouts.main_process_id or 0))
+    await until(lambda: is_sigterm_trapped(web.paths.main_process_id or 0))
     URGENCY.set(Urgency.HARD_THRESHOLD)
     assert (await bench.runtime.stop(web.reference, 1)).why == "exit code 137"
     assert (await bench.docker("logs", container)).split() == ["signalled"]
@@ -156,7 +156,7 @@ async def test_oom_kill_is_recognized(bench: DockerBench, option: str, on_sigter
     web = await listed(bench.runtime, "web")
     assert web is not None
     assert (web.pod.restore == "never") == (option == "--rm")
-    await until(lambda: is_sigterm_trapped(web.whereabouts.main_process_id or 0))
+    await until(lambda: is_sigterm_trapped(web.paths.main_process_id or 0))
     assert not await bench.runtime.was_oom_killed(web.reference)
     assert (await bench.runtime.stop(web.reference, 30)).ended
     assert await bench.runtime.was_oom_killed(web.reference) == (HOG in on_sigterm)

@@ -129,18 +129,18 @@ class TestDockerRuntime(RuntimeContract):
         assert listing.problems == (
             f"{bench.project}/web: unknown label evictd.prioritty; did you mean evictd.priority?",
         )
-        for place in (web.whereabouts.memory_cgroup, web.whereabouts.unified_cgroup):
+        for place in (web.paths.memory_cgroup, web.paths.unified_cgroup):
             assert place is not None
             assert web.pod.runtime_id in place
             assert await anyio.Path(place).is_dir()
-        assert web.whereabouts.main_process_id
-        assert web.whereabouts.writable_layer
-        assert await anyio.Path(web.whereabouts.writable_layer).is_dir()
+        assert web.paths.main_process_id
+        assert web.paths.writable_layer
+        assert await anyio.Path(web.paths.writable_layer).is_dir()
         process = ContainerDetails(
-            id=web.pod.runtime_id, state=ContainerState(pid=web.whereabouts.main_process_id)
+            id=web.pod.runtime_id, state=ContainerState(pid=web.paths.main_process_id)
         )
         by_kernel = await anyio.to_thread.run_sync(find_writable_layer, process, Path("/proc"))
-        assert by_kernel == web.whereabouts.writable_layer
+        assert by_kernel == web.paths.writable_layer
 
     async def test_cgroup_under_a_daemon_wide_parent_is_found_without_procfs(
         self, bench: DockerBench, tmp_path: Path
@@ -148,9 +148,9 @@ class TestDockerRuntime(RuntimeContract):
         """A private cgroup namespace makes the paths in procfs just as useless."""
         web = await running(bench, "web")
         runtime = DockerRuntime(Engine(bench.engine.host), paths=DockerPaths(proc=tmp_path))
-        found = {item.pod.uid: item.whereabouts for item in (await runtime.list()).workloads}
+        found = {item.pod.uid: item.paths for item in (await runtime.list()).workloads}
         await runtime.close()
-        assert found[web.pod.uid].memory_cgroup == web.whereabouts.memory_cgroup is not None
+        assert found[web.pod.uid].memory_cgroup == web.paths.memory_cgroup is not None
 
     async def test_unlimited_container_has_no_requests_or_limits(self, bench: DockerBench) -> None:
         web = await running(bench, "web")

@@ -51,7 +51,7 @@ class TestPodmanRuntime(RuntimeContract):
     async def test_listing_reports_podman_and_libpod_cgroups(self, bench: DockerBench) -> None:
         web = await running(bench, "web")
         assert web.pod.runtime == "podman"
-        for place in (web.whereabouts.memory_cgroup, web.whereabouts.pids_cgroup):
+        for place in (web.paths.memory_cgroup, web.paths.pids_cgroup):
             assert place is not None
             assert place.endswith(f"libpod-{web.pod.runtime_id}")
             assert bench.engine.cgroup in place

@@ -119,7 +119,7 @@ async def make_case(bench: DockerBench, directory: Path) -> Any:
         stack.push_async_callback(runtime.close)
         workload = await listed(runtime, name)
         assert workload is not None
-        await until(lambda: is_sigterm_trapped(workload.whereabouts.main_process_id or 0))
+        await until(lambda: is_sigterm_trapped(workload.paths.main_process_id or 0))
         return Case(bench, proxy, runtime, workload)
 
     async with AsyncExitStack() as stack:

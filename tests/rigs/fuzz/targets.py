@@ -97,7 +97,7 @@ def parse_message(data: bytes) -> None:
         return
     read_revision(topic, payload)
     worker: Any = _Worker()
-    role = topic.kind.judge or topics.Role.CONTROLLER
+    role = topic.kind.validator or topics.Role.CONTROLLER
     decoded = MessageDecoder(role, worker, worker, worker.validate, worker.complete).open(delivery)
     if decoded is not None and decoded.message is not None:
         msgspec.json.decode(msgspec.json.encode(decoded.message), type=topic.kind.message)

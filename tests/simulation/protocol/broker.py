@@ -86,7 +86,7 @@ class Connection:
 
     def offer(self, topic, payload, *, retain, is_own):
         if (self._own_topics if is_own else self._topics).fullmatch(topic):
-            self._deliver(topic, payload, listed=retain and self._keeps_flag)
+            self._deliver(topic, payload, is_retained=retain and self._keeps_flag)
 
     def send(self, action, on_reply):
         """Have the broker run `action`, and call `on_reply` when its answer has arrived."""
@@ -120,7 +120,7 @@ class Connection:
             self._update_patterns()
             for pattern in (_compile_filters([name]) for name in filters if listing):
                 for topic in filter(pattern.fullmatch, self._broker.retained):
-                    self._deliver(topic, self._broker.retained[topic], listed=True)
+                    self._deliver(topic, self._broker.retained[topic], is_retained=True)
 
         await self.call(add)
 
@@ -152,8 +152,8 @@ class Connection:
     def _forward(self, topic, payload, retain):
         self._broker.publish(topic, payload, retain=retain, sender=self)
 
-    def _deliver(self, topic, payload, *, listed):
-        delivery = Delivery(topic=topic, payload=payload, listed=listed)
+    def _deliver(self, topic, payload, *, is_retained):
+        delivery = Delivery(topic=topic, payload=payload, is_retained=is_retained)
         self.to_client.send(lambda: self.is_killed or self._handle(delivery))
 
     def _update_patterns(self):

@@ -134,14 +134,14 @@ class Monitor:
 
     def deliver(self, delivery):
         parsed = topics.parse(delivery.topic)
-        if parsed.kind is topics.EVICTION and delivery.payload and not delivery.listed:
+        if parsed.kind is topics.EVICTION and delivery.payload and not delivery.is_retained:
             self._record_eviction(decode(delivery.payload, Eviction))
         elif parsed.kind is topics.REQUEST:
             self._apply_request(parsed, delivery.topic, decode(delivery.payload, EvictionRequest))
         elif parsed.kind is topics.REPORT and delivery.payload:
             self._apply_report(parsed.participant, decode(delivery.payload, Report))
 
-    def listed(self, _snapshot):
+    def on_snapshot(self, _snapshot):
         """Do nothing, since only single messages matter here."""
 
     def check_stop(self, pod):

@@ -52,9 +52,9 @@ class Node:
         self.passes = []
         """For each sample, the signals that can cause an eviction."""
 
-    def receive(self, topic, message, *, listed=False):
+    def receive(self, topic, message, *, is_retained=False):
         payload = b"" if message is None else msgspec.json.encode(message)
-        delivery = Delivery(topic=topic, payload=payload, listed=listed)
+        delivery = Delivery(topic=topic, payload=payload, is_retained=is_retained)
         self.bus.incoming(delivery, retain=True)
         self.collector.follow(topics.parse(topic), delivery, samples=self.samples)
 
@@ -173,7 +173,7 @@ async def test_restart_removes_an_old_demo_node_but_no_real_host(sign_of_host):
         "b" if sign_of_host == "boot ID" else None,
     )
     old = Observation(node=TRY_IT_NODE, time=time, signals=memory(400), boot_id=boot_id)
-    node.receive(TOPIC, old, listed=True)
+    node.receive(TOPIC, old, is_retained=True)
     if sign_of_host == "worker status":
         node.rules = None
     await asyncio.sleep(STARTUP_SECONDS + 1)

@@ -32,7 +32,7 @@ class DemoNode:
     def deliver(self, _delivery: Delivery) -> None:
         self.delivered += 1
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Ignore the end of the snapshot."""
 
     async def receive(self, path: str, payload: bytes) -> None:

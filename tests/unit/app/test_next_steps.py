@@ -11,8 +11,10 @@ from evictd_schemas.configuration import Configuration
 DECISION = topics.DECISION.at("host")
 EVENTS = {
     "evaluated": lambda steps: steps.deliver(Delivery(topic=DECISION, payload=b"{}")),
-    "retained": lambda steps: steps.deliver(Delivery(topic=DECISION, payload=b"{}", listed=True)),
-    "connected": lambda steps: steps.listed(RetainedSnapshot(authoritative=True)),
+    "retained": lambda steps: steps.deliver(
+        Delivery(topic=DECISION, payload=b"{}", is_retained=True)
+    ),
+    "connected": lambda steps: steps.on_snapshot(RetainedSnapshot(authoritative=True)),
 }
 
 

@@ -84,7 +84,7 @@ class BusContract:
         far = await pair.attached(pair.far, Subscriber())
         pair.near.publish(eviction("web"), b'{"rev":1}', retain=True)
         await until(lambda: bool(far.received))
-        assert [delivery.listed for delivery in far.received] == [False]
+        assert [delivery.is_retained for delivery in far.received] == [False]
 
     async def test_publisher_does_not_receive_its_own_message(self, pair: Pair) -> None:
         near = await pair.attached(pair.near, Subscriber())
@@ -101,7 +101,7 @@ class BusContract:
         await until(lambda: first.newest == {eviction("web"): b'{"rev":2}'})
         late = await pair.attached(pair.far, Subscriber())
         assert late.received[0] == Delivery(
-            topic=eviction("web"), payload=b'{"rev":2}', listed=True
+            topic=eviction("web"), payload=b'{"rev":2}', is_retained=True
         )
         assert late.lists[0] == RetainedSnapshot(authoritative=True)
 
@@ -189,7 +189,9 @@ class BusContract:
         await until(lambda: bool(first.received))
         late = await pair.attached(pair.far, Subscriber((EXTERNAL_TOPIC,)))
         await until(lambda: bool(late.received))
-        assert late.received[0] == Delivery(topic=EXTERNAL_TOPIC, payload=b"before", listed=True)
+        assert late.received[0] == Delivery(
+            topic=EXTERNAL_TOPIC, payload=b"before", is_retained=True
+        )
 
     async def test_request_and_reply_work_on_external_topics(self, pair: Pair) -> None:
         """The request is not retained, and an old retained reply is ignored."""

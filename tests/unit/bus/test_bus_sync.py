@@ -227,8 +227,8 @@ class IntakeHarness:
     def own(self, topic: str, payload: bytes) -> None:
         self.router.publish(topic, payload, retain=True, publisher=self.listener)
 
-    def take(self, topic: str, payload: bytes, *, listed: bool = False) -> None:
-        self.intake.take(topic, payload, listed=listed)
+    def take(self, topic: str, payload: bytes, *, is_retained: bool = False) -> None:
+        self.intake.take(topic, payload, is_retained=is_retained)
 
 
 @pytest.mark.looptime
@@ -257,7 +257,7 @@ async def test_other_writer_on_an_owned_topic_is_validated_but_not_delivered() -
     """Snapshot messages are not validated, since this process may have published them earlier."""
     harness = IntakeHarness()
     harness.own(DECISION, b'{"epoch":1,"rev":1}')
-    harness.take(DECISION, b'{"epoch":1,"rev":0}', listed=True)
+    harness.take(DECISION, b'{"epoch":1,"rev":0}', is_retained=True)
     harness.take(DECISION, b"invalid")
     assert harness.validated == [Delivery(topic=DECISION, payload=b"invalid")]
     assert harness.listener.received == []
@@ -298,7 +298,7 @@ async def test_manual_observation_is_delivered_only_with_a_higher_sequence() -> 
 @pytest.mark.looptime
 async def test_observation_without_pods_does_not_replace_the_retained_one() -> None:
     harness = IntakeHarness()
-    harness.take(OBSERVATION, b'{"sequence":4,"pods":[]}', listed=True)
+    harness.take(OBSERVATION, b'{"sequence":4,"pods":[]}', is_retained=True)
     harness.take(OBSERVATION, b'{"sequence":5}')
     assert harness.router.retained[OBSERVATION] == b'{"sequence":4,"pods":[]}'
     assert len(harness.listener.received) == 2
@@ -309,8 +309,8 @@ async def test_snapshot_never_overrides_owned_topics() -> None:
     harness = IntakeHarness()
     harness.own(DECISION, b'{"epoch":2,"rev":1}')
     harness.own(WISH, b"")
-    harness.take(DECISION, b'{"epoch":1,"rev":1}', listed=True)
-    harness.take(WISH, b'{"verb":"Hold"}', listed=True)
+    harness.take(DECISION, b'{"epoch":1,"rev":1}', is_retained=True)
+    harness.take(WISH, b'{"verb":"Hold"}', is_retained=True)
     harness.intake.finish_snapshot(ALL_FILTERS)
     assert harness.listener.received == []
     assert sorted(await drain(harness.outbox)) == [(DECISION, b'{"epoch":2,"rev":1}'), (WISH, b"")]

@@ -46,7 +46,7 @@ class NodeBroker:
     async def run_worker(self) -> AsyncIterator[None]:
         self._worker = CentralInputs("a", self, self.read, self.put)
         for path, payload in self.retained.items():
-            self._worker.take(path, Delivery(topic=ROOT + path, payload=payload, listed=True))
+            self._worker.take(path, Delivery(topic=ROOT + path, payload=payload, is_retained=True))
         task = asyncio.create_task(self._worker.run())
         await asyncio.sleep(0)
         yield
@@ -113,10 +113,10 @@ async def test_snapshot_that_predates_the_deletion_does_not_revive_a_hold(
         identity, Outbox(), lambda message: router.incoming(message, retain=True), router
     )
     for path, payload in broker.retained.items():
-        bridge.take(Delivery(topic=ROOT + path, payload=payload, listed=True))
+        bridge.take(Delivery(topic=ROOT + path, payload=payload, is_retained=True))
     task = asyncio.create_task(bridge.run())
     await until(lambda: ROOT + HOLD not in router.retained)
-    bridge.take(Delivery(topic=ROOT + HOLD, payload=b"central", listed=True))
+    bridge.take(Delivery(topic=ROOT + HOLD, payload=b"central", is_retained=True))
     assert ROOT + HOLD not in router.retained
     bridge.take(Delivery(topic=ROOT + HOLD, payload=b"new"))
     assert router.retained[ROOT + HOLD] == b"new"

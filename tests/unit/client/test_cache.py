@@ -98,7 +98,7 @@ def test_cache_can_be_limited_to_one_node(bus: Router) -> None:
     bus.attach(reader)
     bus.publish(WISH, b'{"verb":"Hold"}', retain=True)
     bus.publish(topics.PRESSURE.at("other"), pressure(1, 1), retain=True)
-    assert [entry.place.node for entry in reader.objects(topics.OPERATOR_COMMAND)] == [NODE]
+    assert [entry.parsed_topic.node for entry in reader.objects(topics.OPERATOR_COMMAND)] == [NODE]
     assert reader.objects(topics.PRESSURE) == []
 
 
@@ -120,7 +120,7 @@ async def test_watch_yields_changes_and_events_in_order(bus: Router, cache: Cach
 
     async def read() -> None:
         async for change in cache.watch(topics.OPERATOR_COMMAND, topics.EVENT):
-            kind, gone = change.place.kind, change.found is None
+            kind, gone = change.parsed_topic.kind, change.found is None
             seen.append((kind.path, gone))
 
     task = asyncio.create_task(read())

@@ -93,10 +93,10 @@ def test_form_is_read(form: str, newline: str) -> None:
 
 @pytest.mark.parametrize("form", REJECTED)
 def test_unread_setting_is_an_error_with_its_location(form: str) -> None:
-    text, place = REJECTED[form]
+    text, location = REJECTED[form]
     with pytest.raises(ConfigurationError) as caught:
         load_text(text, "f", kubelet=True)
-    assert str(caught.value.problems[0].place) == place
+    assert str(caught.value.problems[0].location) == location
 
 
 def test_flags_override_configuration_file(tmp_path: Path) -> None:

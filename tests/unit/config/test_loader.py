@@ -253,7 +253,7 @@ def test_flags_override_environment_which_overrides_file(
         variables={} if variable is None else {"EVICTD_MODE": variable},
         flags={"mode": flag},
     )
-    location = loaded.places.get(("mode",))
+    location = loaded.locations.get(("mode",))
     assert loaded.configuration.mode == mode
     assert (None if location is None else str(location)) == origin
 

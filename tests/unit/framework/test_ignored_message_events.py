@@ -84,10 +84,10 @@ async def test_nodes_served_elsewhere_get_no_notice(status: str, unserved: list[
     assert [delivery.topic.split("/")[2] for delivery in harness.subscriber.received] == unserved
 
 
-@pytest.mark.parametrize(("listed", "count"), [(False, 2), (True, 1)])
-async def test_only_a_new_publish_is_rejected_again(*, listed: bool, count: int) -> None:
+@pytest.mark.parametrize(("is_retained", "count"), [(False, 2), (True, 1)])
+async def test_only_a_new_publish_is_rejected_again(*, is_retained: bool, count: int) -> None:
     harness = MessagingHarness()
     harness.open(b"{")
     await asyncio.sleep(2 * LIVE_REPEAT_SECONDS)
-    harness.decoder.open(Delivery(topic=WISH, payload=b"{", listed=listed))
+    harness.decoder.open(Delivery(topic=WISH, payload=b"{", is_retained=is_retained))
     assert len({event.id for event in harness.subscriber.events()}) == count

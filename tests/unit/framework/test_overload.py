@@ -40,11 +40,13 @@ FLOODED = (
 )
 
 
-def fill_queue(count: int, *, listed: bool = False) -> tuple[ReceiveQueue, list[str]]:
+def fill_queue(count: int, *, is_retained: bool = False) -> tuple[ReceiveQueue, list[str]]:
     queue = ReceiveQueue("edge")
     names = [*(topic.format(number) for topic in FLOODED for number in range(count)), *URGENT]
     for topic in names:
-        queue.put(Delivery(topic=topic, payload=b"{", listed=listed and topic not in URGENT))
+        queue.put(
+            Delivery(topic=topic, payload=b"{", is_retained=is_retained and topic not in URGENT)
+        )
     return queue, names
 
 
@@ -55,9 +57,9 @@ def test_hard_eviction_overtakes_floods_and_nothing_is_lost() -> None:
     assert sorted(taken) == sorted(names)
 
 
-@pytest.mark.parametrize(("count", "listed"), [(10, False), (500, True)])
-def test_short_queue_and_snapshot_keep_their_order(count: int, *, listed: bool) -> None:
-    queue, names = fill_queue(count, listed=listed)
+@pytest.mark.parametrize(("count", "is_retained"), [(10, False), (500, True)])
+def test_short_queue_and_snapshot_keep_their_order(count: int, *, is_retained: bool) -> None:
+    queue, names = fill_queue(count, is_retained=is_retained)
     assert [queue.take().topic for _ in names] == names
 
 
@@ -82,7 +84,7 @@ async def test_cache_is_bounded_and_still_detects_deletions() -> None:
     intake = Intake(router, RevisionLedger(), Outbox(), None, lambda *_: True)
     names, payload = {FLOODED[0].format(number) for number in range(300)}, b"x" * 500_000
     for topic in names:
-        intake.take(topic, payload, listed=True)
+        intake.take(topic, payload, is_retained=True)
     intake.finish_snapshot(recorder.filters)
     assert sum(map(len, router.retained.values())) <= CACHE_BYTES_MAX
     assert len(recorder.received) == len(names)

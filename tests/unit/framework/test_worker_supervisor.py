@@ -66,7 +66,7 @@ class Counter:
     def deliver(self, delivery: Delivery) -> None:
         self.context.inbox.feed(NODE, delivery.payload)
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Ignore the retained message snapshot."""
 
     async def run(self) -> None:

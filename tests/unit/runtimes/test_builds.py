@@ -151,7 +151,7 @@ def test_parallel_steps_add_up_and_keep_the_uid(host):
     (measured,) = workloads.measure([after], host.proc)
     statistics = measured.pod.stats
     assert (statistics.memory.rss_bytes, statistics.process_stats.process_count) == (500, 2)
-    assert sorted(workloads.list_pids(after.whereabouts, host.proc)) == [10, 11]
+    assert sorted(workloads.list_pids(after.paths, host.proc)) == [10, 11]
     assert after.pod.uid == before.pod.uid
 
 

@@ -112,7 +112,7 @@ def test_non_utf8_process_name_is_tolerated(tree: Tree) -> None:
     stat.write_bytes(stat.read_bytes().replace(b"name", b"stra\xc3"))
     (tree.paths.cgroup / "pods" / os.fsdecode(b"\xff")).mkdir()
     (workload,) = listed(tree.runtime()).workloads
-    assert (workload.pod.name, workload.whereabouts.main_process_id) == ("web", 7)
+    assert (workload.pod.name, workload.paths.main_process_id) == ("web", 7)
 
 
 def test_parent_owned_by_an_engine_is_ignored(tree: Tree) -> None:

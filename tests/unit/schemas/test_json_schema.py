@@ -12,10 +12,10 @@ from evictd.core.protocol.orders import OrderKind, OrderState
 from evictd_schemas import (
     EvictionRequest,
     Observation,
+    OperatorCommand,
     Order,
     OrderStatus,
     Registration,
-    Wish,
     WorkerStatus,
     export,
     topics,
@@ -83,7 +83,7 @@ def test_schema_rejects_invalid_topic_levels(name: str) -> None:
         (WorkerStatus, lambda value: {"worker": "collector", "status": value}, PresenceStatus),
         (Order, lambda value: {"uid": UID, "kind": value}, OrderKind),
         (OrderStatus, lambda value: {"orderUid": UID, "state": value}, OrderState),
-        (Wish, lambda value: {"verb": value}, CommandVerb),
+        (OperatorCommand, lambda value: {"verb": value}, CommandVerb),
     ],
     ids=lambda item: item.__name__ if isinstance(item, type) else "",
 )

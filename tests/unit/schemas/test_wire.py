@@ -2,7 +2,6 @@
 
 import json
 from functools import cache
-from operator import attrgetter
 from pathlib import Path
 
 import jsonschema
@@ -11,7 +10,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-import evictd_schemas
 from evictd_schemas import export, topics
 
 SCHEMAS = Path(__file__).parents[3] / "schemas"
@@ -157,21 +155,3 @@ def test_filters_follow_mqtt_wildcard_rules(
     topic_filter: str, topic: str, *, expected: bool
 ) -> None:
     assert topics.matches(topic_filter, topic) is expected
-
-
-@pytest.mark.parametrize(
-    ("original", "alias"),
-    [
-        ("Loss", "DiskDecline"),
-        ("Growth", "DiskGrowth"),
-        ("Wish", "OperatorCommand"),
-        ("WishAnswer", "OperatorCommandStatus"),
-        ("AbsentPod", "PendingRestore"),
-        ("Setback", "RetryableFailure"),
-        ("PassedOver", "SkippedWorkload"),
-        ("Fall", "StopHistory"),
-        ("Term", "ThresholdTerm"),
-    ],
-)
-def test_alias_is_the_original_object(original: str, alias: str) -> None:
-    assert attrgetter(alias)(evictd_schemas) is attrgetter(original)(evictd_schemas)

@@ -55,11 +55,11 @@ def parse_command(words: Iterable[Text]) -> tuple[list[Entry], list[Text]]:
         if not (is_relevant_flag(name) and (equals or name.startswith("--"))):
             others.append(word)
             continue
-        location = word.place.shifted(len(name) - len(name.lstrip("-")))
+        location = word.location.shifted(len(name) - len(name.lstrip("-")))
         value = word[len(name) + 1 :].to_scalar(location)
         if not equals:
             value = _take_value(name, location, queue)
-        flags.append((Scalar(place=location, text=name, plain=True), value))
+        flags.append((Scalar(location=location, text=name, plain=True), value))
     return flags, others
 
 
@@ -75,10 +75,12 @@ def _split_nested_command(word: Text) -> list[Text]:
 def _take_value(name: str, location: SourceLocation, queue: deque[Text]) -> Scalar:
     """Return the value of a flag that is written without `=`."""
     if _normalize_name(name) in BOOLEAN_FLAGS:
-        return Scalar(place=location, text="true", plain=True)
+        return Scalar(location=location, text="true", plain=True)
     if queue and not queue[0].value.startswith("--"):
         return queue.popleft().to_scalar(location)
-    return Scalar(place=location, text="", plain=False, error=f"has no value; write {name}=VALUE")
+    return Scalar(
+        location=location, text="", plain=False, error=f"has no value; write {name}=VALUE"
+    )
 
 
 def convert_flags(flags: Iterable[Entry]) -> list[Entry]:
@@ -95,7 +97,7 @@ def convert_flags(flags: Iterable[Entry]) -> list[Entry]:
     entries = []
     for name, (key, values) in uses.items():
         is_collection = name in SEPARATORS or name == "enforceNodeAllocatable" or not values
-        value = Items(place=key.place, items=tuple(values)) if is_collection else values[-1]
+        value = Items(location=key.location, items=tuple(values)) if is_collection else values[-1]
         entries.append((key, expand_value(name, value)))
     return entries
 
@@ -112,7 +114,7 @@ def expand_value(name: str, node: Node) -> Node:
         if not isinstance(part, Scalar) or part.is_null or part.error:
             return node
         items += [replace(part, text=text.strip()) for text in part.text.split(",") if text]
-    return Items(place=node.place, items=tuple(items))
+    return Items(location=node.location, items=tuple(items))
 
 
 def as_sequence(value: Node) -> tuple[Node, ...]:
@@ -140,12 +142,12 @@ def signal_map(name: str, node: Node) -> Node:
     last = {
         key.text: (key, value) for text in texts for key, value in _split_signal_pairs(text, name)
     }
-    return Mapping(place=node.place, entries=tuple(last.values()))
+    return Mapping(location=node.location, entries=tuple(last.values()))
 
 
 def _split_signal_pairs(scalar: Scalar, name: str) -> Iterator[tuple[Scalar, Node]]:
     """Split a flag value into (signal, value) pairs at each element's first separator."""
-    start = scalar.place.shifted(0 if scalar.plain else 1)
+    start = scalar.location.shifted(0 if scalar.plain else 1)
     offset = 0
     for element in ELEMENT_SEPARATOR.split(scalar.text):
         signal, _, value = element.partition(SEPARATORS[name])
@@ -159,4 +161,6 @@ def _split_signal_pairs(scalar: Scalar, name: str) -> Iterator[tuple[Scalar, Nod
 
 def _make_trimmed_scalar(start: SourceLocation, offset: int, text: str) -> Scalar:
     blanks = len(text) - len(text.lstrip())
-    return Scalar(place=start.shifted(offset + blanks), text=text.strip(), plain=bool(text.strip()))
+    return Scalar(
+        location=start.shifted(offset + blanks), text=text.strip(), plain=bool(text.strip())
+    )

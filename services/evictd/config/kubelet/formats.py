@@ -89,7 +89,7 @@ def _normalize_documents(
     sections = resolver.search(documents, bare=kubelet)
     if not (sections.fields or sections.flags):
         return None
-    return resolver.normalize(sections, documents[0].place.source)
+    return resolver.normalize(sections, documents[0].location.source)
 
 
 def _is_installer_document(root: Node) -> bool:
@@ -131,7 +131,7 @@ class _Resolver:
         sections.add_commands(Text.at(text, location))
         if not any(COMMAND_LINE.search(line) for line in text.splitlines()):
             message = "expected YAML, JSON, kubelet flags, a unit file or an environment file"
-            self.errors.append(ConfigProblem(place=location, path=(), text=message))
+            self.errors.append(ConfigProblem(location=location, path=(), text=message))
         return sections
 
     def search(self, documents: Sequence[Node], *, bare: bool) -> Sections:
@@ -147,20 +147,20 @@ class _Resolver:
         location = SourceLocation(source=source, line=1, column=1)
         sections.is_k3s |= bool(k3s.PATH.search(source))
         root = Mapping(
-            place=location, entries=tuple(k3s.drop_unused_defaults(self._combine(sections)))
+            location=location, entries=tuple(k3s.drop_unused_defaults(self._combine(sections)))
         )
         # Default thresholds must not stand in for those of a file that could not be read.
-        has_own = (hard := root.get(HARD)) is not None and hard.place.source != k3s.SOURCE
+        has_own = (hard := root.get(HARD)) is not None and hard.location.source != k3s.SOURCE
         (self.warnings if has_own else self.errors).extend(self.unreadable)
         if sections.is_k3s and not (
             self.errors or k3s.has_threshold(root.entries, MEMORY_AVAILABLE)
         ):
             self.warnings.append(
-                ConfigProblem(place=location, path=(), text=k3s.NO_MEMORY_THRESHOLD)
+                ConfigProblem(location=location, path=(), text=k3s.NO_MEMORY_THRESHOLD)
             )
         if (sections.flags or sections.is_format_unknown) and not (root.entries or self.errors):
             text = "has no eviction settings, so the upstream kubelet's defaults apply"
-            self.warnings.append(ConfigProblem(place=location, path=(), text=text))
+            self.warnings.append(ConfigProblem(location=location, path=(), text=text))
         return NormalizedTree(
             root=root,
             is_kubelet=True,
@@ -190,7 +190,7 @@ class _Resolver:
                 entries = patch(entries, without(self._load(path, directory), MERGE_DEFAULTS))
             if has_defaults:
                 key, value = (
-                    Scalar(place=directory.place, text=text, plain=True)
+                    Scalar(location=directory.location, text=text, plain=True)
                     for text in (MERGE_DEFAULTS, "true")
                 )
                 entries = override(entries, [(key, value)])
@@ -205,7 +205,7 @@ class _Resolver:
             return node if node.text else None
         if node is not None:
             self.errors.append(
-                ConfigProblem(place=node.place, path=(name,), text="expected a path")
+                ConfigProblem(location=node.location, path=(name,), text="expected a path")
             )
         return None
 
@@ -232,7 +232,9 @@ class _Resolver:
         self.file_count += 1
         if self.file_count > FILES_MAX:
             text = f"more than {FILES_MAX} files are referenced; does a file refer to itself?"
-            raise ConfigurationError([ConfigProblem(place=reference.place, path=(), text=text)])
+            raise ConfigurationError(
+                [ConfigProblem(location=reference.location, path=(), text=text)]
+            )
         try:
             if self.files.has_substitute(path) or path.is_file():
                 return self.files.read(path, read_file)
@@ -246,9 +248,9 @@ class _Resolver:
 
 def _describe_unreadable(reference: Scalar, reason: str) -> ConfigProblem:
     text = f"{reason}; it may hold eviction settings, so run this on the node or correct the path"
-    return ConfigProblem(place=reference.place, path=(), text=text)
+    return ConfigProblem(location=reference.location, path=(), text=text)
 
 
 def _resolve_path(reference: Scalar) -> Path:
     """Resolve a path against the directory of the file that names it."""
-    return Path(reference.place.source).parent / reference.text
+    return Path(reference.location.source).parent / reference.text

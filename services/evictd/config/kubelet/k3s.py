@@ -44,7 +44,7 @@ def has_threshold(entries: Sequence[Entry], signal: str) -> bool:
 def drop_unused_defaults(entries: Sequence[Entry]) -> Iterator[Entry]:
     """Yield the entries without the default minimum reclaim of signals that have no threshold."""
     for key, value in entries:
-        if key.place.source != SOURCE or not isinstance(value, Mapping):
+        if key.location.source != SOURCE or not isinstance(value, Mapping):
             yield key, value
         elif used := tuple(item for item in value.entries if has_threshold(entries, item[0].text)):
             yield key, replace(value, entries=used)

@@ -140,18 +140,20 @@ class Sections:
         """Yield errors for misplaced eviction settings and for conflicting sections."""
         for location, name in self._unread.items():
             if location not in self._read:
-                yield ConfigProblem(place=location, path=(name,), text=UNREAD)
+                yield ConfigProblem(location=location, path=(name,), text=UNREAD)
         for sections in (self.fields, self.flags):
             used = [
-                Mapping(place=item[0][0].place, entries=tuple(item)) for item in sections if item
+                Mapping(location=item[0][0].location, entries=tuple(item))
+                for item in sections
+                if item
             ]
             for other in used[1:]:
                 if _content(other) != _content(used[0]):
                     text = (
-                        f"these kubelet settings differ from those at {used[0].place}; "
+                        f"these kubelet settings differ from those at {used[0].location}; "
                         "keep only the section that applies to this node"
                     )
-                    yield ConfigProblem(place=other.place, path=(), text=text)
+                    yield ConfigProblem(location=other.location, path=(), text=text)
 
     def _search(self, node: Node, path: tuple[str, ...]) -> None:
         match node:
@@ -183,7 +185,7 @@ class Sections:
             elif _ends_with((*path, key.text), FLAG_SECTIONS):
                 arguments.append(self._parse_arguments(value, (*path, key.text)))
             elif SETTING.search(key.text):
-                self._unread[key.place] = key.text
+                self._unread[key.location] = key.text
             # kubectl keeps an outdated copy of an object in its metadata.
             elif key.text != "metadata" and not key.text.startswith(EXTENSION_PREFIX):
                 self._search(value, (*path, key.text))
@@ -195,7 +197,9 @@ class Sections:
         commands: dict[str, list[Text]] = {}
         for item in as_sequence(node):
             if isinstance(item, Mapping) and isinstance(argument := item.get("arg"), Scalar):
-                filters = as_sequence(item.get("nodeFilters") or Items(place=item.place, items=()))
+                filters = as_sequence(
+                    item.get("nodeFilters") or Items(location=item.location, items=())
+                )
                 nodes = " ".join(sorted(str(_content(entry)) for entry in filters))
                 commands.setdefault(nodes, []).append(_locate(argument))
             else:
@@ -204,7 +208,7 @@ class Sections:
 
     def _search_string(self, node: Scalar, path: tuple[str, ...]) -> None:
         """Find kubelet settings in a string that holds a command line or a file."""
-        embedded = SourceLocation(source=f"{node.place}: embedded text")
+        embedded = SourceLocation(source=f"{node.location}: embedded text")
         if is_user_data(node.text) and len(path) < DEPTH_MAX:
             self.add_user_data(node.text, embedded.source, path)
         elif is_yaml(node.text) and len(path) < DEPTH_MAX:
@@ -228,7 +232,7 @@ class Sections:
             is_known = name in CONFIGURATION_KEYS or name in signal_names()
             if is_known or name.lower().startswith("eviction"):
                 entries.append((key, expand_value(name, value)))
-                self._read.update((key.place, *_locations(value)))
+                self._read.update((key.location, *_locations(value)))
             else:
                 others.append((key, value))
         self.fields.append(entries)
@@ -246,8 +250,8 @@ class Sections:
                 pairs = ((name, value),) if isinstance(name, Scalar) and value else item.entries
                 flags += [pair for pair in pairs if is_relevant_flag(pair[0].text)]
                 others = tuple(pair for pair in pairs if not is_relevant_flag(pair[0].text))
-                self._search(Mapping(place=item.place, entries=others), path)
-        self._read.update(key.place for key, _ in flags)
+                self._search(Mapping(location=item.location, entries=others), path)
+        self._read.update(key.location for key, _ in flags)
         return flags
 
     def _parse_words(self, words: Iterable[Text]) -> list[Entry]:
@@ -260,7 +264,7 @@ class Sections:
     def _note_unread(self, texts: Iterable[Text]) -> None:
         for text in texts:
             if match := SETTING.search(text.value):
-                self._unread[text.group(match).place] = match[0]
+                self._unread[text.group(match).location] = match[0]
 
 
 def is_flag_mapping(root: Node) -> bool:
@@ -278,14 +282,14 @@ def _ends_with(path: tuple[str, ...], endings: Iterable[tuple[str, ...]]) -> boo
 
 
 def _locate(node: Scalar) -> Text:
-    return Text.at(node.text, node.place.shifted(0 if node.plain else 1))
+    return Text.at(node.text, node.location.shifted(0 if node.plain else 1))
 
 
 def _locations(node: Node) -> Iterator[SourceLocation]:
-    yield node.place
+    yield node.location
     if isinstance(node, Mapping):
         for key, value in node.entries:
-            yield key.place
+            yield key.location
             yield from _locations(value)
     elif isinstance(node, Items):
         for item in node.items:

@@ -55,7 +55,7 @@ class Text:
         return Text(self.value[span], self.origins[span])
 
     @property
-    def place(self) -> SourceLocation:
+    def location(self) -> SourceLocation:
         """The location of the first character. The text must not be empty."""
         source, line, column = self.origins[0]
         return SourceLocation(source=source, line=line, column=column)
@@ -65,8 +65,8 @@ class Text:
 
         Empty text gets the source location `fallback`.
         """
-        location = self.place if self.value else fallback
-        return Scalar(place=location, text=self.value, plain=bool(self.value))
+        location = self.location if self.value else fallback
+        return Scalar(location=location, text=self.value, plain=bool(self.value))
 
     def group(self, match: re.Match[str], index: int = 0) -> Text:
         """Return the substring that a regex group matched, with its source locations."""
@@ -114,7 +114,7 @@ def _unquote(word: Text) -> Text:
 def _check_size(characters: int, text: Text) -> None:
     if characters > FILE_BYTES_MAX:
         message = f"expands to more than {FILE_BYTES_MAX} characters; is this the right file?"
-        raise ConfigurationError([ConfigProblem(place=text.place, path=(), text=message)])
+        raise ConfigurationError([ConfigProblem(location=text.location, path=(), text=message)])
 
 
 @dataclass
@@ -165,7 +165,9 @@ class CommandReader:
         # As in systemd, environment files override `Environment` regardless of their position.
         for file in files:
             optional = file.value.startswith("-")
-            content = self.read_environment(file[int(optional) :].to_scalar(unit.place), optional)
+            content = self.read_environment(
+                file[int(optional) :].to_scalar(unit.location), optional
+            )
             self.unused += [*line for line in self._read_script(content)]
         return [self._expand_words(command)] if command else []
 

@@ -128,7 +128,7 @@ def locate_problem(note: Note, locations: Mapping[KeyPath, SourceLocation]) -> C
     """Attach the source location of the value, or of its nearest ancestor, to a message."""
     path, text = note
     return ConfigProblem(
-        place=nearest_location(locations, path) or DEFAULTS_LOCATION, path=path, text=text
+        location=nearest_location(locations, path) or DEFAULTS_LOCATION, path=path, text=text
     )
 
 
@@ -180,9 +180,9 @@ def _collect_warnings(
     for base, settings in _list_scopes(configuration):
         is_demo = bool(base) and configuration.nodes[int(base[1])].demo
         for path, text in warn_about_node_settings(settings):
-            place = setting_path(configuration, base, path)
-            if not is_demo or place != path:  # Inherited settings are meant for real hosts.
-                yield place, text
+            location = setting_path(configuration, base, path)
+            if not is_demo or location != path:  # Inherited settings are meant for real hosts.
+                yield location, text
     yield from warn_about_global_settings(configuration)
 
 

@@ -124,7 +124,7 @@ def check(
             *tie_warnings(configuration, rules, ()),
             *warn_about_omitted_responders(configuration, ()),
         )
-        warnings = tuple(locate_problem(note, config.places) for note in notes)
+        warnings = tuple(locate_problem(note, config.locations) for note in notes)
     else:
         warnings = host_warnings(config, sample.observation, stopped) + find_keep_warnings(config)
     print_warnings(warnings)

@@ -118,8 +118,10 @@ async def warn_about_dropped_messages(cache: Cache, address: Address, scope: str
     Decision, and for the state of the node that arrived last, beginning with what it lacks.
     After a loss, the cache is no longer `authoritative`.
     """
-    listed = [entry for entry in _list_node_state(cache) if entry.listed]
-    last_node = max(listed, key=attrgetter("received_seconds")).place.node if listed else scope
+    listed = [entry for entry in _list_node_state(cache) if entry.is_retained]
+    last_node = (
+        max(listed, key=attrgetter("received_seconds")).parsed_topic.node if listed else scope
+    )
     kinds = sorted(NODE_STATE, key=lambda kind: len(cache.objects(kind, last_node)))
     filters = [DECISION.everywhere(scope), *(kind.everywhere(last_node) for kind in kinds)]
 
@@ -133,7 +135,7 @@ async def warn_about_dropped_messages(cache: Cache, address: Address, scope: str
     dropped = Cache(Router())
     for topic in router.retained.keys() - {entry.topic for entry in _list_node_state(cache)}:
         dropped.deliver(Delivery(topic=topic, payload=router.retained[topic]))
-    if count := len({entry.place.node for entry in _list_node_state(dropped)}):
+    if count := len({entry.parsed_topic.node for entry in _list_node_state(dropped)}):
         cache.authoritative = False
         print_notice(
             f"warning: {address.url} dropped the messages of at least {count} "

@@ -277,8 +277,8 @@ def _print_hints(cache: Cache, rules: Rules, steps: Sequence[DrainStep]) -> None
     for entry in cache.objects(topics.STOPPED, rules.node):
         if entry.message.restore == RestorePolicy.AUTO:
             print_notice(
-                f"{entry.place.namespaced_name} was stopped for resource pressure and will be "
-                "restored automatically; `evictd hold` prevents that"
+                f"{entry.parsed_topic.namespaced_name} was stopped for resource pressure and will "
+                "be restored automatically; `evictd hold` prevents that"
             )
     if DrainState.EVICTED in states and not _has_kubernetes_pods(steps):
         print_notice(f"to start the workloads again: {format_restore_command(rules.node)}")

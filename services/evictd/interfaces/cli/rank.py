@@ -92,7 +92,7 @@ def explain_command(pod: str, signal: str | None, output: str, **source: Any) ->
         if snapshot.rules.simulated:
             _explain_simulated_stop(load_snapshot(**source, before_stops=True), pod, signal, output)
             return
-        for name in snapshot.state.restores.absent:
+        for name in snapshot.state.restores.stopped:
             if pod in (name, name.partition("/")[2]):
                 hint = "`evictd status` shows when it restarts, and `evictd history` why"
                 raise NotFoundError(f"{name} was stopped by evictd; {hint}") from error

@@ -213,6 +213,6 @@ async def _fetch_snapshot(
 
 def describe_unknown_node(cache: Cache, node: str) -> str:
     """Return the error message for a node without an observation, listing the known nodes."""
-    others = sorted({entry.place.node for entry in cache.objects(topics.OBSERVATION)})
+    others = sorted({entry.parsed_topic.node for entry in cache.objects(topics.OBSERVATION)})
     known = f"; known nodes: {abbreviate(others, OTHER_NODES_MAX)}" if others else ""
     return f"no observation for node {node}{known}"

@@ -72,7 +72,7 @@ def reload_command(bus: BusOptions, output: str) -> None:
     )
     if loaded is not None and observation is not None:
         notes = match_warnings(configuration, observation, read_stopped_pods(configuration))
-        print_warnings(tuple(locate_problem(note, loaded.places) for note in notes))
+        print_warnings(tuple(locate_problem(note, loaded.locations) for note in notes))
         print_warnings(find_keep_warnings(loaded))
     if suspensions := describe_suspensions(configuration.reclaim):
         print_notice(f"warning: {suspensions}")

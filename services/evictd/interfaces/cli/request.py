@@ -190,7 +190,7 @@ async def _withdraw(bus: BusOptions, name: str, output: str) -> None:
     async with bus.connect(bus.connect_seconds, writable=True) as cache:
         request = find_own_request(cache, name)
         result = await withdraw_request(cache, request)
-        if cache.is_bridge_down(node := request.place.node):
+        if cache.is_bridge_down(node := request.parsed_topic.node):
             print_notice(
                 f"warning: the bridge of {node} is disconnected; a request that has already "
                 "reached the node applies until it reconnects"

@@ -178,10 +178,13 @@ async def _cancel_restores(bus: BusOptions, pod: str | None, output: str) -> int
             in (None, command.message.target, (command.message.target or "").partition("/")[2])
         ]
         for command in pending:
-            cache.clear(topics.OPERATOR_COMMAND, command.place.node, **command.place.names)
+            cache.clear(
+                topics.OPERATOR_COMMAND, command.parsed_topic.node, **command.parsed_topic.names
+            )
     cleared = [command.topic for command in pending]
     lines = (
-        f"cancelled the restore of {item.message.target or 'all workloads'} on {item.place.node}"
+        f"cancelled the restore of {item.message.target or 'all workloads'} "
+        f"on {item.parsed_topic.node}"
         for item in pending
     )
     print_result(output, {"removed": cleared}, *lines)

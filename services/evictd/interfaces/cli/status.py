@@ -339,7 +339,9 @@ async def _fetch_messages(bus: BusOptions, configuration: Configuration, node: s
     seconds = SNAPSHOT_TIMEOUT_SECONDS if bus.timeout is None else bus.timeout
     connection = replace(bus, loaded=configuration).connect(seconds, is_sufficient=is_sufficient)
     async with connection as cache:
-        known = {message.place.node for kind in NODE_TOPICS for message in cache.objects(kind)}
+        known = {
+            message.parsed_topic.node for kind in NODE_TOPICS for message in cache.objects(kind)
+        }
         if bus.node is not None and node not in known:
             raise NotFoundError(describe_unknown_node(cache, node))
 
@@ -383,7 +385,7 @@ def _list_local_notes(
 
     observation = cache.get(topics.OBSERVATION, node)
     stopped = [
-        identify_stopped(entry.place.namespaced_name, entry.message)
+        identify_stopped(entry.parsed_topic.namespaced_name, entry.message)
         for entry in cache.objects(topics.STOPPED, node)
     ]
     yield from describe_missed_workloads(configuration, observation, stopped)

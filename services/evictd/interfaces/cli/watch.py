@@ -186,7 +186,7 @@ async def watch_items(cache: Cache, kind: str) -> AsyncIterator[Item]:
         if kind != EVENTS:
             yield _build_eviction_change(change)
         elif change.found is not None:
-            yield build_event_item(change.topic, change.place, change.found.message)
+            yield build_event_item(change.topic, change.parsed_topic, change.found.message)
 
 
 async def watch_rebuilt_items(cache: Cache, kind: str) -> AsyncIterator[Item]:
@@ -248,7 +248,7 @@ def _build_eviction_change(change: Change) -> Item:
     """Build the row for an updated or deleted Eviction."""
     if change.found is not None:
         return build_eviction_item(change.found, utc_now())
-    name, node = change.place.namespaced_name, change.place.node
+    name, node = change.parsed_topic.namespaced_name, change.parsed_topic.node
     cells = [EMPTY_CELL] * len(EVICTIONS.columns)
     cells[0], cells[1], cells[4] = node, name, DELETED
     document = {"node": node, "topic": change.topic, "gone": True}

@@ -127,7 +127,7 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
         _probe_services(configuration, engine_settings, running, responder)
     )
     workloads = listing.workloads if listing else ()
-    layer = next(filter(None, (item.whereabouts.writable_layer for item in workloads)), None)
+    layer = next(filter(None, (item.paths.writable_layer for item in workloads)), None)
     stack = None
     if broker_facts.trial is not None and broker_facts.trial.failure is None:
         mode = None if resolved.errors else rules.mode

@@ -80,7 +80,7 @@ class DeferredCache(Cache):
             self._local[type(decoded.message)] = delivery.payload, decoded
         self._enqueue(delivery)
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         self._enqueue(listing)
 
     def select(self, node: str, *, with_workloads: bool = True) -> Cache:
@@ -132,7 +132,7 @@ class DeferredCache(Cache):
     def _apply_oldest(self) -> None:
         item = self._pending.popleft()
         if isinstance(item, RetainedSnapshot):
-            super().listed(item)
+            super().on_snapshot(item)
             return
         try:
             super().deliver(item)
@@ -146,14 +146,14 @@ class DeferredCache(Cache):
         return super()._decode(parsed_topic, delivery)
 
     def _dispatch(self, change: Change) -> None:
-        eviction = change.found if change.place.kind is topics.EVICTION else None
+        eviction = change.found if change.parsed_topic.kind is topics.EVICTION else None
         if eviction and _identify(eviction.message) in self._former_evictions:
-            self._discard(change.place.node, change.topic)
+            self._discard(change.parsed_topic.node, change.topic)
             return
 
-        if change.place.kind is topics.OBSERVATION:
+        if change.parsed_topic.kind is topics.OBSERVATION:
             self._drop_workloads(change)
-        elif change.place.kind is topics.DISK and change.found is not None:
+        elif change.parsed_topic.kind is topics.DISK and change.found is not None:
             inventory = change.found.message
             totals = tuple(structs.replace(disk, items=()) for disk in inventory.file_systems)
             self._abridge(change.found, structs.replace(inventory, file_systems=totals))
@@ -161,7 +161,7 @@ class DeferredCache(Cache):
         self._on_change(change)
 
     def _drop_workloads(self, change: Change) -> None:
-        node, found = change.place.node, change.found
+        node, found = change.parsed_topic.node, change.found
         if found is None:
             self.workload_counts.pop(node, None)
             self._listings.pop(node, None)
@@ -171,7 +171,7 @@ class DeferredCache(Cache):
             self._abridge(found, structs.replace(found.message, pods=None))
 
     def _abridge(self, entry: CacheEntry[Any], summary: object) -> None:
-        self._nodes[entry.place.node][entry.topic] = replace(entry, message=summary)
+        self._nodes[entry.parsed_topic.node][entry.topic] = replace(entry, message=summary)
 
 
 def _identify(eviction: Eviction) -> tuple[str, datetime | None]:

@@ -50,18 +50,18 @@ def clear_finished(cache: Cache, change: Change) -> None:
 
     This is the sender's job, and the HTTP client has usually disconnected by then.
     """
-    parsed_topic, node = change.place, change.place.node
+    parsed_topic, node = change.parsed_topic, change.parsed_topic.node
     if change.found is None:
         return
     if parsed_topic.kind is topics.REQUEST_STATUS and parsed_topic.participant == GATEWAY:
         if is_request_finished(change.found.message.conditions):
             cache.clear(topics.REQUEST, node, **parsed_topic.names)
     elif parsed_topic.kind is topics.DECISION:
-        answers = change.found.message.wishes
+        answers = change.found.message.commands
         finished = {
-            (item.wish, item.until) for item in answers if item.state in FINAL_COMMAND_STATES
+            (item.command, item.until) for item in answers if item.state in FINAL_COMMAND_STATES
         }
         for entry in cache.objects(topics.OPERATOR_COMMAND, node):
-            key = (f"{GATEWAY}/{entry.place.names['name']}", entry.message.until)
-            if entry.place.participant == GATEWAY and key in finished:
-                cache.clear(topics.OPERATOR_COMMAND, node, **entry.place.names)
+            key = (f"{GATEWAY}/{entry.parsed_topic.names['name']}", entry.message.until)
+            if entry.parsed_topic.participant == GATEWAY and key in finished:
+                cache.clear(topics.OPERATOR_COMMAND, node, **entry.parsed_topic.names)

@@ -168,7 +168,9 @@ def _check_admission(state: GatewayState, request_mib: int) -> PublishedExample:
 
 
 def _list_evictions(cache: Cache) -> PublishedExample:
-    names = [item.place.names["name"] for item in cache.objects(topics.EVICTION, TRY_IT_NODE)]
+    names = [
+        item.parsed_topic.names["name"] for item in cache.objects(topics.EVICTION, TRY_IT_NODE)
+    ]
     topic = topics.EVICTION.everywhere(TRY_IT_NODE)
     return PublishedExample(
         node=TRY_IT_NODE,
@@ -182,7 +184,7 @@ def _build_report(cache: Cache, **fields: object) -> Message:
         responder = active_responder(cached.message.status.target_responders)
         if responder is not None and responder.name in RESPONDERS:
             topic = topics.REPORT.at(
-                TRY_IT_NODE, **cached.place.names, **topics.levels(responder.name)
+                TRY_IT_NODE, **cached.parsed_topic.names, **topics.levels(responder.name)
             )
             report = {"evictionUid": cached.message.metadata.uid, **fields}
             return Message(topic, _format(msgspec.json.encode(report)))

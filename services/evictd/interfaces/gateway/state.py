@@ -190,7 +190,7 @@ class GatewayState:
 
     def _handle_change(self, change: Change) -> None:
         self.revision += 1
-        node, kind, found = change.place.node, change.place.kind, change.found
+        node, kind, found = change.parsed_topic.node, change.parsed_topic.kind, change.found
         if found is None or kind is topics.EVICTION or node not in self.nodes:
             self._update_membership(node)
         # After a restart, workers repeat their last events before this node counts as present.

@@ -125,8 +125,8 @@ class Stream:
             await asyncio.sleep(BATCH_SECONDS)
 
     def _handle_change(self, change: Change) -> None:
-        node = change.place.node
-        if change.place.kind is topics.EVENT and change.found is not None:
+        node = change.parsed_topic.node
+        if change.parsed_topic.kind is topics.EVENT and change.found is not None:
             data = msgspec.json.encode(build_node_event(node, change.topic, change.found.message))
             if len(data) <= EVENT_BYTES_MAX:
                 self._last_id += 1

@@ -91,7 +91,7 @@ async def withdraw_request(call: Call) -> Removed:
     node, cache, path = await _get_writable_node(call), call.state.cache, call.request.match_info
     with field_errors("name"):
         found = find_own_request(cache.select(node), f"{path['namespace']}/{path['name']}", GATEWAY)
-    cache.clear(topics.REQUEST, node, **found.place.names)
+    cache.clear(topics.REQUEST, node, **found.parsed_topic.names)
     return Removed(removed=(found.topic,))
 
 

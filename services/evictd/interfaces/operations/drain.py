@@ -143,8 +143,11 @@ class Drain:
                 request.status(self.cache), request.eviction(self.cache)
             )
             responder = None if status is None else active_responder_status(status)
-            if responder is not None and responder.setback is not None:
-                if responder.setback.cause in LASTING_CAUSES and not self.retries_refusals:
+            if responder is not None and responder.retryable_failure is not None:
+                if (
+                    responder.retryable_failure.cause in LASTING_CAUSES
+                    and not self.retries_refusals
+                ):
                     return DrainState.BLOCKED, responder.message
                 self._release_slot(step)
             # Reporting only what lasts keeps a quick eviction to one line.

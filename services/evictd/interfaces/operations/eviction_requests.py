@@ -153,7 +153,7 @@ class RequestWatcher(ChangeWatcher):
         change = await self.next_change(seconds)
         if change is None:
             return False
-        if change.place.kind is topics.EVENT and change.found is not None:
+        if change.parsed_topic.kind is topics.EVENT and change.found is not None:
             self._handle_event(read_data(change.found.message))
         return True
 

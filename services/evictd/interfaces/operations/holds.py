@@ -32,8 +32,8 @@ def find_retained_holds(
     """Return a sender's holds on this broker. None means every node or every target."""
     return [
         AddressedCommand(
-            node=entry.place.node,
-            name=entry.place.names["name"],
+            node=entry.parsed_topic.node,
+            name=entry.parsed_topic.names["name"],
             message=entry.message,
             sender=sender,
         )

@@ -120,19 +120,19 @@ def resolve_name(cache: Cache, text: str) -> str:
     unchanged.
     """
     records: dict[tuple[str, str], Pod | Stopped | None] = {
-        (decision.place.node, qualified_name(row.pod)): None
+        (decision.parsed_topic.node, qualified_name(row.pod)): None
         for decision in cache.objects(topics.DECISION)
         for row in decision.message.ranking
     }
     for eviction in cache.objects(topics.EVICTION):
-        records[eviction.place.node, target_of(eviction)] = None
+        records[eviction.parsed_topic.node, target_of(eviction)] = None
     for node, reported in list_reported_pods(cache):
         records[node, qualified_name(reported)] = None
     for stopped in cache.objects(topics.STOPPED):
-        records[stopped.place.node, stopped.place.namespaced_name] = stopped.message
+        records[stopped.parsed_topic.node, stopped.parsed_topic.namespaced_name] = stopped.message
     for observation in cache.objects(topics.OBSERVATION):
         for pod in observation.message.pods or ():
-            records[observation.place.node, qualified_name(pod)] = pod
+            records[observation.parsed_topic.node, qualified_name(pod)] = pod
     kind, _, rest = text.partition("/")
     if (
         rest
@@ -152,8 +152,8 @@ def resolve_name(cache: Cache, text: str) -> str:
 
 def eviction_names(entry: CacheEntry[Eviction]) -> Iterable[str]:
     """Return the names by which a user can select an Eviction, including its topic and workload."""
-    name = entry.place.namespaced_name
-    return f"{entry.place.node} {name}", name, *_short_names(entry)
+    name = entry.parsed_topic.namespaced_name
+    return f"{entry.parsed_topic.node} {name}", name, *_short_names(entry)
 
 
 def request_names(entry: CacheEntry[EvictionRequest]) -> Iterable[str]:
@@ -161,14 +161,14 @@ def request_names(entry: CacheEntry[EvictionRequest]) -> Iterable[str]:
 
     The full name includes the requester.
     """
-    name = entry.place.namespaced_name
-    full_name = f"{entry.place.participant}/{name}"
-    return f"{entry.place.node} {full_name}", full_name, name, *_short_names(entry)
+    name = entry.parsed_topic.namespaced_name
+    full_name = f"{entry.parsed_topic.participant}/{name}"
+    return f"{entry.parsed_topic.node} {full_name}", full_name, name, *_short_names(entry)
 
 
 def _short_names(entry: CacheEntry[Eviction] | CacheEntry[EvictionRequest]) -> Iterable[str]:
     target = target_of(entry)
-    return entry.place.names["name"], target, target.partition("/")[2], entry.topic
+    return entry.parsed_topic.names["name"], target, target.partition("/")[2], entry.topic
 
 
 def pod_names(entry: tuple[str, Pod | PodReference]) -> Iterable[str]:
@@ -181,7 +181,7 @@ def find_running_pod(cache: Cache, name: str) -> tuple[str, Pod]:
     """Return the running workload called `name` with its node. Raises `NotFoundError`."""
     name = resolve_name(cache, name)
     running = [
-        (entry.place.node, pod)
+        (entry.parsed_topic.node, pod)
         for entry in cache.objects(topics.OBSERVATION)
         for pod in entry.message.pods or ()
         if not is_terminal(pod)
@@ -228,10 +228,13 @@ def list_incomplete_nodes(cache: Cache) -> list[str]:
     """Return the nodes that may run unlisted workloads, such as those that do not report."""
     now = datetime.now(UTC)
     return [
-        item.place.node
+        item.parsed_topic.node
         for item in cache.objects(topics.OBSERVATION)
         if not item.message.pods_complete
-        or (explain_unreachable(cache, item.place.node, now) and _is_real(cache, item.place.node))
+        or (
+            explain_unreachable(cache, item.parsed_topic.node, now)
+            and _is_real(cache, item.parsed_topic.node)
+        )
     ]
 
 
@@ -264,11 +267,11 @@ def list_known_pods(cache: Cache) -> Iterator[tuple[str, Pod | PodReference]]:
     """
     for entry in cache.objects(topics.OBSERVATION):
         for pod in entry.message.pods or ():
-            yield entry.place.node, pod
+            yield entry.parsed_topic.node, pod
     for decision in cache.objects(topics.DECISION):
-        if cache.get(topics.OBSERVATION, decision.place.node) is None:
+        if cache.get(topics.OBSERVATION, decision.parsed_topic.node) is None:
             for row in decision.message.ranking:
-                yield decision.place.node, row.pod
+                yield decision.parsed_topic.node, row.pod
 
 
 def list_services(cache: Cache) -> Iterator[tuple[str, PodReference]]:
@@ -278,7 +281,10 @@ def list_services(cache: Cache) -> Iterator[tuple[str, PodReference]]:
     """
     running = ((node, pod) for node, pod in list_known_pods(cache) if isinstance(pod, Pod))
     stopped = (
-        (entry.place.node, identify_stopped(entry.place.namespaced_name, entry.message))
+        (
+            entry.parsed_topic.node,
+            identify_stopped(entry.parsed_topic.namespaced_name, entry.message),
+        )
         for entry in cache.objects(topics.STOPPED)
     )
     workloads = [*running, *stopped]
@@ -292,13 +298,13 @@ def list_services(cache: Cache) -> Iterator[tuple[str, PodReference]]:
 def list_stopped_pods(cache: Cache) -> Iterator[tuple[str, PodReference]]:
     """Yield each workload stopped by evictd, with its node."""
     for entry in cache.objects(topics.STOPPED):
-        names = entry.place.names
+        names = entry.parsed_topic.names
         pod = PodReference(namespace=names["namespace"], name=names["name"], uid=entry.message.uid)
-        yield entry.place.node, pod
+        yield entry.parsed_topic.node, pod
 
 
 def list_reported_pods(cache: Cache) -> Iterator[tuple[str, PodReference]]:
     """Yield the subject of each outage and each stale proxy, with its node."""
     for entry in cache.objects(topics.WORKER):
         for pod in list_reported(entry.message):
-            yield entry.place.node, pod
+            yield entry.parsed_topic.node, pod

@@ -123,7 +123,7 @@ def list_own_commands(
 ) -> Iterator[CacheEntry[OperatorCommand]]:
     """Yield a sender's retained commands of one type: hold, restore or forget."""
     for entry in cache.objects(topics.OPERATOR_COMMAND, node):
-        if entry.place.participant == sender and entry.message.verb == verb:
+        if entry.parsed_topic.participant == sender and entry.message.verb == verb:
             yield entry
 
 
@@ -149,7 +149,7 @@ class ReplyWatcher(ChangeWatcher):
             if reply is None:
                 continue
             is_hold = self._command.message.verb == CommandVerb.HOLD
-            if is_hold and reply.done and change.place.kind is topics.DECISION:
+            if is_hold and reply.done and change.parsed_topic.kind is topics.DECISION:
                 unconfirmed = replace(reply, warning=UNCONFIRMED_STORAGE)
                 deadline = min(deadline, loop.time() + STORAGE_TIMEOUT_SECONDS)
                 continue
@@ -185,19 +185,19 @@ async def send_command(
 
 def _parse_reply(change: Change, command: AddressedCommand) -> Reply | None:
     """Extract the reply to `command` from a Decision or event, or return None if it has none."""
-    if change.found is None or change.place.node != command.node:
+    if change.found is None or change.parsed_topic.node != command.node:
         return None
     message = change.found.message
-    if change.place.kind is topics.DECISION:
-        answers: Iterable[OperatorCommandStatus] = message.wishes
-        matching = (answer for answer in answers if answer.wish == command.full_name)
+    if change.parsed_topic.kind is topics.DECISION:
+        answers: Iterable[OperatorCommandStatus] = message.commands
+        matching = (answer for answer in answers if answer.command == command.full_name)
         return next(
             (_to_reply(answer) for answer in matching if _is_answer_to(answer, command)), None
         )
     match read_data(message):
         case MessageRejected(topic=command.topic, message=text):
             return Reply(text=f"rejected: {text}", final=True)
-        case WishAnswered(wish=answer, warning=warning) if answer and _is_answer_to(
+        case WishAnswered(command=answer, warning=warning) if answer and _is_answer_to(
             answer, command
         ):
             return replace(_to_reply(answer), warning=warning)
@@ -214,13 +214,13 @@ def _to_reply(answer: OperatorCommandStatus) -> Reply:
 
 
 def _is_answer_to(answer: OperatorCommandStatus, command: AddressedCommand) -> bool:
-    key = (answer.wish, answer.verb, answer.until)
+    key = (answer.command, answer.verb, answer.until)
     return key == (command.full_name, command.message.verb, command.message.until)
 
 
 def _extract_restore_message(change: Change, command: AddressedCommand) -> str:
     """Return the message of a `Restored` event for the command's target, or an empty string."""
-    if change.found is None or change.place.kind is not topics.EVENT:
+    if change.found is None or change.parsed_topic.kind is not topics.EVENT:
         return ""
     data, subject = read_data(change.found.message), change.found.message.subject
     return data.message if isinstance(data, Restored) and subject == command.message.target else ""

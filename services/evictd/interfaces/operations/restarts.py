@@ -44,9 +44,9 @@ def find_replicas(cache: Cache, text: str, uid: str | None) -> tuple[str, list[P
     Raises `NotFoundError`.
     """
     running: list[tuple[str, Pod | PodReference]] = [
-        (entry.place.node, pod)
+        (entry.parsed_topic.node, pod)
         for entry in cache.objects(topics.OBSERVATION)
-        for pod in _list_running(cache, entry.place.node)
+        for pod in _list_running(cache, entry.parsed_topic.node)
     ]
     services = list(list_services(cache))
     if not any(text in tuple(pod_names(service)) for service in services):

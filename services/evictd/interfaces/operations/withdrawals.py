@@ -53,12 +53,12 @@ class WithdrawalResult(Struct, frozen=True, rename="camel"):
 
 
 def clear_request(cache: Cache, request: CacheEntry[EvictionRequest]) -> None:
-    cache.clear(topics.REQUEST, request.place.node, **request.place.names)
+    cache.clear(topics.REQUEST, request.parsed_topic.node, **request.parsed_topic.names)
 
 
 async def withdraw_request(cache: Cache, request: CacheEntry[EvictionRequest]) -> WithdrawalResult:
     """Clear a request, and wait briefly for the controller to show the effect."""
-    node, status = request.place.node, get_request_status(cache, request)
+    node, status = request.parsed_topic.node, get_request_status(cache, request)
     clear_request(cache, request)
     if status is not None and is_request_finished(status.conditions):
         is_evicted = is_condition_true(status.conditions, RequestConditionType.TARGET_EVICTED)
@@ -79,7 +79,7 @@ def _assess(
     cache: Cache, request: CacheEntry[EvictionRequest], status: RequestStatus
 ) -> WithdrawalResult | None:
     """Return the effect of a confirmed withdrawal, or None while the Eviction does not show it."""
-    name, eviction = target_of(request), find_eviction(cache, request.place.node, status)
+    name, eviction = target_of(request), find_eviction(cache, request.parsed_topic.node, status)
     why = "" if eviction is None else _explain_too_late(cache, eviction)
     if not why and (others := _list_other_requesters(cache, request)):
         why = f"it is also requested by {name_participants(others)}"
@@ -110,10 +110,10 @@ def _explain_too_late(cache: Cache, eviction: Eviction) -> str:
 
 def _list_other_requesters(cache: Cache, request: CacheEntry[EvictionRequest]) -> list[str]:
     requesters = (
-        other.place.participant
+        other.parsed_topic.participant
         for other in _list_requests(cache)
-        if (other.place.node, other.message.spec.target)
-        == (request.place.node, request.message.spec.target)
+        if (other.parsed_topic.node, other.message.spec.target)
+        == (request.parsed_topic.node, request.message.spec.target)
         and other.topic != request.topic
         and has_eviction_intent(other.message)
         and not (other.message.spec.dry_run or _is_finished(cache, other))
@@ -130,7 +130,7 @@ def _list_requests(cache: Cache) -> Iterator[CacheEntry[EvictionRequest]]:
     """Yield all requests. One that a crashed broker has lost is in force, and has a status."""
     yield from cache.objects(topics.REQUEST)
     for entry in cache.objects(topics.REQUEST_STATUS):
-        node, names = entry.place.node, entry.place.names
+        node, names = entry.parsed_topic.node, entry.parsed_topic.names
         eviction = find_eviction(cache, node, entry.message)
         if eviction is not None and cache.get(topics.REQUEST, node, **names) is None:
             spec = EvictionRequestSpec(
@@ -140,7 +140,7 @@ def _list_requests(cache: Cache) -> Iterator[CacheEntry[EvictionRequest]]:
             if (place := topics.parse(topic)) is not None:
                 yield CacheEntry(
                     topic=topic,
-                    place=place,
+                    parsed_topic=place,
                     message=EvictionRequest(spec=spec),
                     payload=b"",
                 )
@@ -149,7 +149,7 @@ def _list_requests(cache: Cache) -> Iterator[CacheEntry[EvictionRequest]]:
 def list_own_requests(cache: Cache, requester: str) -> Iterator[CacheEntry[EvictionRequest]]:
     """Yield the eviction requests of one requester."""
     for entry in _list_requests(cache):
-        if entry.place.participant == requester:
+        if entry.parsed_topic.participant == requester:
             yield entry
 
 
@@ -176,9 +176,8 @@ def find_own_request(
     if not matches:
         for entry in cache.objects(topics.REQUEST):
             if name in request_names(entry):
-                raise InputError(
-                    f"{name} can only be withdrawn by its requester, {entry.place.participant}"
-                )
+                owner = entry.parsed_topic.participant
+                raise InputError(f"{name} can only be withdrawn by its requester, {owner}")
     finished = {entry.topic for entry in list_finished_requests(cache, requester)}
     pending = [entry for entry in matches if entry.topic not in finished]
     kind = "CLI request" if requester == CLI_PARTICIPANT else "request"

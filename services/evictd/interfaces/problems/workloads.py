@@ -205,7 +205,7 @@ def find_returned_workloads(state: NodeState) -> Iterator[Problem]:
 
 def _find_blocker(state: NodeState, record: Stopped) -> tuple[str, str]:
     """Return the kind and the description of what a restore waits for; empty if unknown."""
-    restores = state.decision.absent if state.decision else ()
+    restores = state.decision.pending_restores if state.decision else ()
     blockers = ((item.code, item.why) for item in restores if item.pod.uid == record.uid)
     return next(blockers, ("", ""))
 

@@ -8,6 +8,7 @@ of a workload that it lists as absent.
 from collections.abc import Hashable, Iterable, Iterator
 
 import msgspec
+from msgspec import field
 
 from evictd.interfaces.simulation.recording import RecordedMessage
 from evictd.system.concurrency import DECODE_ERRORS
@@ -26,7 +27,7 @@ class _Outline(msgspec.Struct):
 
     sequence: int | None = None
     uid: str = ""
-    absent: tuple[PendingRestore, ...] = ()
+    pending_restores: tuple[PendingRestore, ...] = field(name="absent", default=())
 
 
 class _Links(msgspec.Struct, frozen=True):
@@ -47,7 +48,7 @@ def restore_causal_order(messages: Iterable[NumberedMessage]) -> Iterator[Number
     for index, link in enumerate(links):
         if index in moved:
             continue
-        for key in () if entries[index][1].listed else link.causes:
+        for key in () if entries[index][1].is_retained else link.causes:
             cause = first.get(key, index)
             if cause - index > LATE_MESSAGES_MAX:
                 continue
@@ -70,4 +71,6 @@ def _find_links(message: RecordedMessage) -> _Links:
         return _Links((parsed.node, outline.uid))
     stages = range(STAGES.index(parsed.kind) + 1)
     *samples, key = ((parsed.node, stage, outline.sequence) for stage in stages)
-    return _Links(key, (*samples, *((parsed.node, item.pod.uid) for item in outline.absent)))
+    return _Links(
+        key, (*samples, *((parsed.node, item.pod.uid) for item in outline.pending_restores))
+    )

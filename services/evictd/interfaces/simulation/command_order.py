@@ -7,7 +7,7 @@ it can be recorded after it, and the reverse. Each Decision lists the commands t
 from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
-from msgspec import Struct
+from msgspec import Struct, field
 
 from evictd.core import structs
 from evictd.interfaces.simulation.causal_order import LATE_MESSAGES_MAX, NumberedMessage
@@ -25,7 +25,7 @@ ACCEPTANCE_SECONDS_MAX = 5.0
 class _Answers(Struct):
     """The part of a Decision that shows which commands the evictor knew."""
 
-    wishes: tuple[OperatorCommandStatus, ...] = ()
+    commands: tuple[OperatorCommandStatus, ...] = field(name="wishes", default=())
 
 
 def order_commands(messages: Iterable[NumberedMessage]) -> Iterator[NumberedMessage]:
@@ -41,7 +41,10 @@ def order_commands(messages: Iterable[NumberedMessage]) -> Iterator[NumberedMess
             continue
         earlier = previous.get(line.topic)
         previous[line.topic] = index
-        if line.listed or (decision := _find_misplaced_decision(lines, index, earlier)) is None:
+        if (
+            line.is_retained
+            or (decision := _find_misplaced_decision(lines, index, earlier)) is None
+        ):
             continue
         positions[index] = decision + (0.5 if decision > index else -0.5)
         time, boot_seconds = lines[decision].time, lines[decision].boot_seconds
@@ -84,7 +87,7 @@ def _find_misplaced_decision(
         shows_new, shows_old = (
             _shows(lines[other], command.topic, payload) for payload in (command.content, replaced)
         )
-        if lines[other].listed or shows_old or not shows_new:
+        if lines[other].is_retained or shows_old or not shows_new:
             break
         misplaced = other
     return misplaced
@@ -104,10 +107,10 @@ def _list_nearby(lines: Sequence[RecordedMessage], index: int, search: range) ->
 def _shows(decision: RecordedMessage, topic: str, payload: bytes) -> bool:
     """Return whether a Decision lists this version of a command, or omits a deleted one."""
     try:
-        answers = msgspec.json.decode(decision.content, type=_Answers).wishes
+        answers = msgspec.json.decode(decision.content, type=_Answers).commands
     except DECODE_ERRORS:
         return True
-    answer = next((item for item in answers if topic.endswith(f"/wishes/{item.wish}")), None)
+    answer = next((item for item in answers if topic.endswith(f"/wishes/{item.command}")), None)
     if answer is None or not payload:
         return answer is None and not payload
     return is_answer_to(answer, msgspec.json.decode(payload, type=OperatorCommand))

@@ -86,7 +86,7 @@ class DrainResponder:
         elif eviction is not None and eviction.metadata.uid in self._draining:
             self._draining.pop(eviction.metadata.uid).cancel()
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Do nothing: this responder has no state to recover."""
 
     async def run(self) -> None:
@@ -224,7 +224,7 @@ class EventPrinter:
                 if message.message:
                     self.print_row(name_participant(parsed.participant), message.message)
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Do nothing once all retained messages have arrived: the demo starts without any."""
 
     def print_row(self, reason: str, text: str) -> None:

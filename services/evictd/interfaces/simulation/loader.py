@@ -93,13 +93,13 @@ def expand_shorthand(node: Node) -> Node:
     Applies to `uses` (pod usage), `asks` (pod requests) and each entry of `signals`.
     """
     match node:
-        case Items(place=location, items=items):
-            return Items(place=location, items=tuple(expand_shorthand(item) for item in items))
-        case Mapping(place=location, entries=entries):
+        case Items(location=location, items=items):
+            return Items(location=location, items=tuple(expand_shorthand(item) for item in items))
+        case Mapping(location=location, entries=entries):
             expanded_entries = tuple(
                 (key, _expand_value(key.text, value)) for key, value in entries
             )
-            return Mapping(place=location, entries=expanded_entries)
+            return Mapping(location=location, entries=expanded_entries)
         case _:
             return node
 
@@ -109,15 +109,15 @@ def _expand_value(name: str, value: Node) -> Node:
         return _as_map(value, "memory")
     if name == "signals" and isinstance(value, Mapping):
         entries = tuple((key, _as_map(item, "available")) for key, item in value.entries)
-        return Mapping(place=value.place, entries=entries)
+        return Mapping(location=value.location, entries=entries)
     return expand_shorthand(value)
 
 
 def _as_map(value: Node, name: str) -> Node:
     if not isinstance(value, Scalar) or value.is_null:
         return value
-    key = Scalar(place=value.place, text=name, plain=True)
-    return Mapping(place=value.place, entries=((key, value),))
+    key = Scalar(location=value.location, text=name, plain=True)
+    return Mapping(location=value.location, entries=((key, value),))
 
 
 @dataclass
@@ -153,19 +153,19 @@ class ScenarioReader(TreeReader):
         if node.plain and NUMBER.fullmatch(node.text):
             return super()._read_scalar(node, kind, path)
         if (problem := fractional_bytes_problem(node.text)) is not None:
-            return self.reject(node.place, path, problem)
+            return self.reject(node.location, path, problem)
         amount = bytes_of(node.text)
         if amount is not None:
             return amount
         text = f"{node.text!r} is not a valid quantity{suggest_quantity(node.text)}"
-        return self.reject(node.place, path, text)
+        return self.reject(node.location, path, text)
 
     def _parse_timestamp(self, node: Scalar, path: KeyPath) -> Any:
         try:
             msgspec.convert(node.text, datetime)
         except msgspec.ValidationError:
             text = f"{node.text!r} is not a valid timestamp, such as 2026-11-30T08:00:00Z"
-            return self.reject(node.place, path, text)
+            return self.reject(node.location, path, text)
         return node.text
 
     def _reject_unknown_key(
@@ -175,7 +175,7 @@ class ScenarioReader(TreeReader):
             return
         if not path and key.text in CONFIGURATION_KEYS:
             text = f"is a configuration key; did you mean configuration.{key.text}?"
-            self.reject(key.place, (key.text,), text)
+            self.reject(key.location, (key.text,), text)
         else:
             super()._reject_unknown_key(key, path, fields)
 
@@ -280,16 +280,16 @@ class _ScenarioLoader:
         section = root.get(CONFIGURATION) if isinstance(root, Mapping) else None
         try:
             if section is None:
-                return load_tree(Mapping(place=root.place, entries=()))
+                return load_tree(Mapping(location=root.location, entries=()))
             if isinstance(section, Scalar) and not section.is_null:
                 return load(self._directory / section.text)
             return load_tree(section)
         except ConfigurationError as error:
             self._reader.problems += error.problems
         except InputError as error:
-            location = root.place if section is None else section.place
+            location = root.location if section is None else section.location
             self._reader.problems.append(
-                ConfigProblem(place=location, path=(CONFIGURATION,), text=str(error))
+                ConfigProblem(location=location, path=(CONFIGURATION,), text=str(error))
             )
         return None
 
@@ -320,7 +320,7 @@ class _ScenarioLoader:
             )
         step = Step(
             form=form,
-            place=self._locate(path),
+            location=self._locate(path),
             after_seconds=self._parse_duration(form.after, (*path, "after")),
             at_seconds=None if form.at is None else self._parse_duration(form.at, (*path, "at")),
             wall_seconds=self._parse_duration(form.wall_clock, (*path, "wallClock")),
@@ -434,7 +434,7 @@ class _ScenarioLoader:
 
     def _locate(self, path: KeyPath) -> SourceLocation:
         """Return the source location of a key, or of its nearest ancestor present in the file."""
-        return nearest_location(self._reader.places, path) or SourceLocation(source=self._source)
+        return nearest_location(self._reader.locations, path) or SourceLocation(source=self._source)
 
     def _build_error(self) -> ConfigurationError:
         return ConfigurationError(sort_problems(self._reader.problems))
@@ -444,7 +444,7 @@ def _without(root: Node, name: str) -> Node:
     if not isinstance(root, Mapping):
         return root
     kept = tuple(entry for entry in root.entries if entry[0].text != name)
-    return Mapping(place=root.place, entries=kept)
+    return Mapping(location=root.location, entries=kept)
 
 
 def _entries(values: ByName[str, Any], name: str) -> tuple[PodEntry, ...]:

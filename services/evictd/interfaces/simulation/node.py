@@ -298,7 +298,7 @@ class SimulatedCollector:
             with suppress(*DECODE_ERRORS):  # the next sample produces a new Pressure
                 self._update_interval(msgspec.json.decode(delivery.payload, type=Pressure))
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Do nothing once all retained messages have arrived: there is no state to recover."""
 
     def _update_interval(self, pressure: Pressure) -> None:

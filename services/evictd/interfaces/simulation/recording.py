@@ -11,7 +11,7 @@ from datetime import datetime
 from pathlib import Path
 
 import msgspec
-from msgspec import Raw, Struct
+from msgspec import Raw, Struct, field
 
 from evictd.bus import Delivery, RetainedSnapshot
 from evictd.config.credential_redaction import redact_for_export
@@ -51,7 +51,7 @@ class RecordedMessage(Struct, frozen=True, kw_only=True, rename="camel", omit_de
     """An MQTT message and the time at which it was received.
 
     A payload that is not a JSON object is stored in `base64`; otherwise a null `payload` means that
-    the topic was cleared. `listed` marks messages from the retained snapshot.
+    the topic was cleared. `is_retained` marks messages from the retained snapshot.
     """
 
     time: Timestamp
@@ -59,7 +59,7 @@ class RecordedMessage(Struct, frozen=True, kw_only=True, rename="camel", omit_de
     topic: str
     payload: Raw = CLEARED
     base64: str | None = None
-    listed: bool = False
+    is_retained: bool = field(name="listed", default=False)
 
     @property
     def content(self) -> bytes:
@@ -100,7 +100,7 @@ class Recorder:
         now = self._clock.now()
         self.waiting.append(to_recorded_message(delivery, now.utc, now.boot_seconds))
 
-    def listed(self, listing: RetainedSnapshot) -> None:  # noqa: ARG002 - Listener interface
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:  # noqa: ARG002 - Listener interface
         """Note that the broker has finished sending its retained messages."""
         self.complete = True
 
@@ -126,7 +126,7 @@ def encode_header(configuration: Configuration, version: str, time: datetime) ->
 def to_recorded_message(delivery: Delivery, time: datetime, boot_seconds: float) -> RecordedMessage:
     """Convert a bus delivery and its time of receipt to a recording entry."""
     line = RecordedMessage(
-        time=time, boot_seconds=boot_seconds, topic=delivery.topic, listed=delivery.listed
+        time=time, boot_seconds=boot_seconds, topic=delivery.topic, is_retained=delivery.is_retained
     )
     if not delivery.payload:
         return line

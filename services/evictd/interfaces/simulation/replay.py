@@ -159,7 +159,7 @@ class _NodeReplay:
                 message = msgspec.json.decode(line.content, type=parsed.kind.message)
             except DECODE_ERRORS:
                 return
-        if not line.listed:
+        if not line.is_retained:
             self._recover(_receipt_time(line))
         handler = self._handlers.get(parsed.kind.path)
         if handler is not None:
@@ -182,8 +182,10 @@ class _NodeReplay:
         self._view = merge_observation(self._view, message)
         self._observations[sequence_of(message)] = (message, self._view)
         drop_oldest(self._observations, OBSERVATIONS_MAX)
-        if line.listed:
-            self._evaluate(ObservationUpdate(observation=message, listed=True), _receipt_time(line))
+        if line.is_retained:
+            self._evaluate(
+                ObservationUpdate(observation=message, is_retained=True), _receipt_time(line)
+            )
 
     def _on_pressure(
         self, number: int, line: RecordedMessage, _parsed: ParsedTopic[Any], message: Any
@@ -191,7 +193,7 @@ class _NodeReplay:
         if not isinstance(message, Pressure):
             return
         previous, self._recorded_pressure = self._recorded_pressure, message
-        if line.listed:
+        if line.is_retained:
             self._pressure = message
             self._evaluate(RecoveredPressure(pressure=message), _receipt_time(line))
             return
@@ -228,7 +230,7 @@ class _NodeReplay:
         if not isinstance(message, Decision):
             return
         previous, self._decision = self._decision, message
-        if line.listed:
+        if line.is_retained:
             if self._recovery is not None:
                 self._recovery.decision(message)
             return
@@ -247,7 +249,7 @@ class _NodeReplay:
         began.
         """
         restores = self._evictor_state.restores
-        for entry in recorded.falls:
+        for entry in recorded.stop_histories:
             stops = restores.record_of(name := qualified_name(entry.pod)).stops
             if stops is not None and stops.published.pod == entry.pod:
                 restores = restores.with_history(name, normal_usage=entry.normal_usage)
@@ -326,7 +328,7 @@ class _NodeReplay:
             self._requests.pop(line.topic, None)
         else:
             self._requests[line.topic] = message
-            if line.listed and self._recovery is not None:
+            if line.is_retained and self._recovery is not None:
                 self._recovery.request(line.topic, message)
 
     def _on_other_message(
@@ -341,7 +343,7 @@ class _NodeReplay:
             return
         if isinstance(update, OrderStatusUpdate) and update.status is not None:
             self._evaluate(ReclaimUpdate(status=update.status), _receipt_time(line))
-        if line.listed and is_status_update(update) and self._recovery is not None:
+        if line.is_retained and is_status_update(update) and self._recovery is not None:
             self._recovery.status(line.topic, update)
         else:
             self._step(update, _receipt_time(line))
@@ -395,7 +397,7 @@ def _creation_time(line: RecordedMessage, time: datetime) -> Now:
 
 def _is_same_pass(previous: Decision, decision: Decision) -> bool:
     """Return whether a Decision was only published again, as it is after a hold has changed."""
-    updated = structs.replace(previous, wishes=decision.wishes)
+    updated = structs.replace(previous, commands=decision.commands)
     return without_revision(updated) == without_revision(decision)
 
 

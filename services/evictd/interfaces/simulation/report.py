@@ -133,7 +133,7 @@ class Timeline:
         self, seconds: float, pipeline: DecisionPipeline, decision: Decision | None
     ) -> None:
         """Append a row with the current readings and the buffered requests and events."""
-        evaluated = pipeline.evaluator_state.judged
+        evaluated = pipeline.evaluator_state.evaluated
         readings = {} if evaluated is None else evaluated.signals
         self.entries.append(
             TimelineEntry(

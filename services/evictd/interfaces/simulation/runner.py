@@ -379,10 +379,10 @@ class ScenarioRunner:
         for signal in form.without:
             self._signals.pop(signal, None)
         self._update_pods(step)
-        for name, command in form.wishes.items():
+        for name, command in form.commands.items():
             levels = {"domain": "evictd.io", "key": "simulation", "name": name}
             topic = topics.OPERATOR_COMMAND.at(self._rules.node, **levels)
-            self._pipeline.decide(CommandUpdate(topic=topic, wish=command), self._time.now)
+            self._pipeline.decide(CommandUpdate(topic=topic, command=command), self._time.now)
 
     def _update_pods(self, step: Step) -> None:
         if step.replaces_pods:
@@ -476,4 +476,6 @@ class ScenarioRunner:
 
 
 def _step_error(step: Step, field: str, reason: str) -> ConfigurationError:
-    return ConfigurationError([ConfigProblem(place=step.place, path=(), text=f"{field}: {reason}")])
+    return ConfigurationError(
+        [ConfigProblem(location=step.location, path=(), text=f"{field}: {reason}")]
+    )

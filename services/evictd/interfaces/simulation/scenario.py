@@ -164,7 +164,7 @@ class StepForm(Section, frozen=True, kw_only=True):
     """Pods to remove, as `namespace/name` or `name`."""
     pods_complete: bool = True
     reclaim: ReclaimForm | None = None
-    wishes: dict[str, OperatorCommand | None] = field(default_factory=dict)
+    commands: dict[str, OperatorCommand | None] = field(default_factory=dict)
     reboot: bool = False
     wall_clock: Number | str = 0
     """How far to move the wall clock forward. The boot clock is unaffected."""
@@ -214,14 +214,14 @@ class SignalValue(Struct, frozen=True, kw_only=True):
 
 
 class Step(Struct, frozen=True, kw_only=True):
-    """A validated scenario step. `place` is its location in the file.
+    """A validated scenario step, with its location in the file.
 
     `signals` and `pods` are merged into the current state, unless `replaces_signals` or
     `replaces_pods` is set. `reclaimed` contains the signal values that apply after a reclaim.
     """
 
     form: StepForm
-    place: SourceLocation
+    location: SourceLocation
     after_seconds: float = 0
     at_seconds: float | None = None
     wall_seconds: float = 0

@@ -317,14 +317,18 @@ def summarize_running_eviction(eviction: Eviction, namespace: str) -> RunningEvi
 
 def _list_running_evictions(cache: Cache, node: str) -> Iterator[RunningEviction]:
     for cached in cache.objects(topics.EVICTION, node):
-        running = summarize_running_eviction(cached.message, cached.place.names["namespace"])
+        running = summarize_running_eviction(cached.message, cached.parsed_topic.names["namespace"])
         if running is not None:
             yield running
 
 
 def summarize_stops(present: NodeState, now: datetime) -> Iterator[StoppedWorkload]:
     """Say of each stopped workload when it will be restored."""
-    restores = {item.pod.uid: item for item in present.decision.absent} if present.decision else {}
+    restores = (
+        {item.pod.uid: item for item in present.decision.pending_restores}
+        if present.decision
+        else {}
+    )
     for name, stopped in present.stopped.items():
         pod = identify_stopped(name, stopped)
         returns = workloads.describe_restore(stopped, restores.get(stopped.uid), now)

@@ -1,6 +1,6 @@
 """Events about the workers themselves: their faults, and their answers to messages."""
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from evictd.messages.events.definition import EventData, IfSet, Level, SignalEvent
 from evictd_schemas import OperatorCommandStatus, PodReference
@@ -44,7 +44,7 @@ class WishAnswered(EventData, frozen=True, kw_only=True):
 
     title = "Operator command"
 
-    wish: OperatorCommandStatus | None = None
+    command: OperatorCommandStatus | None = field(name="wish", default=None)
     warning: IfSet[str] = ""
 
 

@@ -62,7 +62,7 @@ def publish_decision[State: ManagerState](
         node=rules.node,
         time=now.utc,
         sequence=update.pressure.sequence,
-        judged=state.last_pass.statistics_times,
+        evaluated=state.last_pass.statistics_times,
         mode=rules.mode,
         configured_mode=Mode.ACT if state.last_pass.is_configured_to_act else rules.mode,
         candidates=rules.candidates,

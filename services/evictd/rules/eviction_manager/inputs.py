@@ -33,13 +33,13 @@ from evictd_schemas import (
 class PressureUpdate(Struct, frozen=True, kw_only=True):
     """The evaluator's threshold results for a node, with statistics that are at least as recent.
 
-    `listed` means that either was a retained message delivered on subscribing. It may be stale, so
-    it triggers no eviction.
+    `is_retained` means that either was a retained message delivered on subscribing. It may be
+    stale, so it triggers no eviction.
     """
 
     pressure: Pressure
     observation: Observation
-    listed: bool = False
+    is_retained: bool = False
     outage_boot_seconds: float | None = None
     """When the controller or the responder was last unreachable, if ever."""
 

@@ -556,7 +556,7 @@ def _failed_event(rules: ControllerRules, eviction: Eviction, cause: str, now: N
     if cause == ConditionReason.CANCELED:
         message = f"no request to evict {_subject(eviction)} remains"
         entry = responder_status(eviction.status.responders, DEFAULT_RESPONDER)
-        if entry is not None and entry.setback is not None and entry.message:
+        if entry is not None and entry.retryable_failure is not None and entry.message:
             message += f"; it was blocked: {entry.message[:EXPLANATION_LENGTH_MAX]}"
 
     data = find_failure_event(cause)(

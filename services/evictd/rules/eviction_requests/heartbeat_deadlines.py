@@ -55,7 +55,7 @@ def effective_deadline(
 
     The published deadline applies unless a newer heartbeat has not been published yet.
     """
-    heartbeat = state.run.signs.get(entry.name)
+    heartbeat = state.run.heartbeat_times.get(entry.name)
     is_unpublished = heartbeat is not None and heartbeat != entry.heartbeat_time
     if is_unpublished:
         entry = structs.replace(entry, heartbeat_time=heartbeat)

@@ -53,7 +53,7 @@ def classify_report(state: TargetState, update: ReportUpdate, now: Now) -> Repor
     """
     eviction = find_eviction(state, update.namespace, update.name)
     if eviction is None:
-        return ReportDisposition.IGNORED if update.listed else ReportDisposition.REJECTED
+        return ReportDisposition.IGNORED if update.is_retained else ReportDisposition.REJECTED
     if update.report.eviction_uid != eviction.metadata.uid:
         return ReportDisposition.IGNORED
 
@@ -67,7 +67,9 @@ def classify_report(state: TargetState, update: ReportUpdate, now: Now) -> Repor
     deactivated_at = _deactivation_time(state, eviction, update.responder)
     tolerance = timedelta(seconds=LATE_REPORT_SECONDS)
     is_late = deactivated_at is not None and now.utc - deactivated_at <= tolerance
-    return ReportDisposition.IGNORED if is_late or update.listed else ReportDisposition.REJECTED
+    return (
+        ReportDisposition.IGNORED if is_late or update.is_retained else ReportDisposition.REJECTED
+    )
 
 
 def apply_report(policy: Policy, state: TargetState, update: ReportUpdate, now: Now) -> TargetState:
@@ -96,7 +98,7 @@ def apply_report(policy: Policy, state: TargetState, update: ReportUpdate, now: 
         run,
         eviction_uid=eviction.metadata.uid,
         reports={**run.reports, entry.name: report},
-        signs=_update_heartbeats(run, entry, report, now, is_retained=update.listed),
+        heartbeat_times=_update_heartbeats(run, entry, report, now, is_retained=update.is_retained),
     )
     gone = _confirms_target_gone(eviction, entry.name, report)
     state = structs.replace(state, run=run, reported_gone=state.reported_gone or gone)
@@ -133,7 +135,7 @@ def next_flush_time(policy: Policy, state: TargetState, eviction: Eviction) -> d
 
 def last_heartbeat(state: TargetState, entry: ResponderStatus) -> datetime | None:
     """Return a responder's latest heartbeat, published or not, or else its start time."""
-    candidates = (state.run.signs.get(entry.name), entry.heartbeat_time, entry.start_time)
+    candidates = (state.run.heartbeat_times.get(entry.name), entry.heartbeat_time, entry.start_time)
     return max((time for time in candidates if time is not None), default=None)
 
 
@@ -186,7 +188,7 @@ def _merge_report(
     """
     report = run.reports[entry.name]
     start = entry.start_time or now
-    heartbeat = run.signs.get(entry.name, entry.heartbeat_time)
+    heartbeat = run.heartbeat_times.get(entry.name, entry.heartbeat_time)
     is_target_gone = _confirms_target_gone(eviction, entry.name, report)
 
     expected = report.expected_completion_time
@@ -205,7 +207,7 @@ def _merge_report(
         completion_time=completion,
         message=report.message,
         point_of_no_return=report.point_of_no_return or stays_committed,
-        setback=_retry_status_in_utc(report),
+        retryable_failure=_retry_status_in_utc(report),
         failed=report.failed and completion is not None,
         restarting=report.restarting and is_target_gone,
         killed=report.killed and is_target_gone,
@@ -221,7 +223,7 @@ def _merge_report(
 
 
 def _retry_status_in_utc(report: Report) -> RetryableFailure | None:
-    failure = report.setback
+    failure = report.retryable_failure
     if failure is None or failure.next_try_time is None:
         return failure
     return structs.replace(failure, next_try_time=in_utc(failure.next_try_time))
@@ -240,9 +242,9 @@ def _update_heartbeats(
     if heartbeat is None and not is_retained:
         heartbeat = max(start, arrival)
 
-    candidates = (run.signs.get(entry.name), entry.heartbeat_time, heartbeat)
+    candidates = (run.heartbeat_times.get(entry.name), entry.heartbeat_time, heartbeat)
     latest = max((time for time in candidates if time is not None), default=None)
-    return run.signs if latest is None else {**run.signs, entry.name: latest}
+    return run.heartbeat_times if latest is None else {**run.heartbeat_times, entry.name: latest}
 
 
 def _confirms_target_gone(eviction: Eviction, responder: str, report: Report) -> bool:

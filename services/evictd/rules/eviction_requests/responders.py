@@ -162,7 +162,7 @@ def is_chain_committed(status: EvictionStatus) -> bool:
     A refused stop ends the obligation, since nothing else could end the retries.
     """
     builtin = responder_status(status.responders, DEFAULT_RESPONDER)
-    if status.dry_run or (builtin is not None and builtin.setback is not None):
+    if status.dry_run or (builtin is not None and builtin.retryable_failure is not None):
         return False
     return any(entry.point_of_no_return for entry in status.responders if entry is not builtin)
 

@@ -7,7 +7,7 @@ instead of remaining durations, so a restart does not move deadlines.
 from collections.abc import Iterable
 from datetime import datetime
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules, Mode
@@ -50,7 +50,7 @@ class PodObserved(Struct, frozen=True, kw_only=True):
 class RequestUpdate(Struct, frozen=True, kw_only=True):
     """A new or changed EvictionRequest.
 
-    `sighted` is the latest observation of its target. `status` is the previously published status,
+    `observed` is the latest observation of its target. `status` is the previously published status,
     recovered from the broker after a journal loss. `is_retained` means that the request comes from
     a snapshot, so its requester need not have published it again.
     """
@@ -59,7 +59,7 @@ class RequestUpdate(Struct, frozen=True, kw_only=True):
     namespace: str
     name: str
     request: EvictionRequest
-    sighted: PodObserved | None = None
+    observed: PodObserved | None = None
     status: RequestStatus | None = None
     is_retained: bool = False
 
@@ -92,14 +92,14 @@ class RequestChanges(Struct, frozen=True, kw_only=True):
 class ReportUpdate(Struct, frozen=True, kw_only=True):
     """A responder's progress report.
 
-    `listed` means that it arrived as a retained message on subscribe.
+    `is_retained` means that it arrived as a retained message on subscribe.
     """
 
     namespace: str
     name: str
     responder: str
     report: Report
-    listed: bool = False
+    is_retained: bool = False
 
 
 class RegistrationUpdate(Struct, frozen=True, kw_only=True):
@@ -124,7 +124,7 @@ class EvictionsRecovered(Struct, frozen=True, kw_only=True):
     evictions: tuple[Eviction, ...]
     requests: tuple[RequestUpdate, ...] = ()
     changes: tuple[RequestChange, ...] = ()
-    sighted: PodObserved | None = None
+    observed: PodObserved | None = None
 
 
 type ControllerInput = (
@@ -181,7 +181,7 @@ class ChainState(Struct, frozen=True, kw_only=True):
 
     - `terms`: start and heartbeat deadlines, fixed when the chain was built.
     - `heartbeat_seconds`: the expected heartbeat interval.
-    - `reports`, `signs`: the latest report and the latest heartbeat time.
+    - `reports`, `heartbeat_times`: the latest report and the latest heartbeat time.
     - `merged_times`: when a report was last copied to the Eviction.
     - `left_times`: when the responder stopped being Active.
     - `lost_times`: when its connection was reported lost.
@@ -194,7 +194,7 @@ class ChainState(Struct, frozen=True, kw_only=True):
     terms: dict[str, ResponderDeadlines] = {}
     heartbeat_seconds: dict[str, float] = {}
     reports: dict[str, Report] = {}
-    signs: dict[str, Timestamp] = {}
+    heartbeat_times: dict[str, Timestamp] = field(name="signs", default_factory=dict)
     merged_times: dict[str, Timestamp] = {}
     left_times: dict[str, Timestamp] = {}
     lost_times: dict[str, Timestamp] = {}

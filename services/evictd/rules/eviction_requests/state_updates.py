@@ -45,7 +45,7 @@ def apply_input(
     match update:
         case RequestUpdate():
             state = with_request(state, _track_request(rules, state, update, now))
-            return _apply_observation(rules, state, update.sighted)
+            return _apply_observation(rules, state, update.observed)
         case RequestDeleted(requester=requester, namespace=namespace, name=name):
             return _remove_request(state, (requester, namespace, name))
         case RequestUnconfirmed(requester=requester, namespace=namespace, name=name):
@@ -95,7 +95,7 @@ def _apply_snapshot(
     state = adopt_recovered(rules, state, update, now)
     for change in update.changes:
         state = apply_input(rules, state, change, now)
-    return _apply_observation(rules, state, update.sighted)
+    return _apply_observation(rules, state, update.observed)
 
 
 def _track_request(

@@ -231,8 +231,8 @@ def report_problems(
 
     if len(report.message) > MESSAGE_LENGTH_MAX:
         yield too_long("message", len(report.message), MESSAGE_LENGTH_MAX)
-    if report.setback is not None:
-        yield from _retry_status_problems(report.setback)
+    if report.retryable_failure is not None:
+        yield from _retry_status_problems(report.retryable_failure)
 
 
 def registration_problems(responder: str, registration: Registration) -> Iterator[Problem]:

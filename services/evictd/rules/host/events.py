@@ -170,7 +170,7 @@ def command_answered(rules: Rules, topic: str, answer: OperatorCommandStatus, no
     until = "" if answer.until is None else answer.until.isoformat()
     data = WishAnswered(
         message=f"{answer.message} ({answer.warning})" if answer.warning else answer.message,
-        wish=answer,
+        command=answer,
         warning=answer.warning or "",
     )
     transition = f"{answer.verb}|{answer.target}|{until}|{answer.state}"

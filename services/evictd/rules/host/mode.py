@@ -57,6 +57,6 @@ def _has_acted(state: EvictorState) -> bool:
     acted = state.decision is not None and state.decision.mode == Mode.ACT
     return (
         acted
-        or bool(state.restores.absent)
+        or bool(state.restores.stopped)
         or any(not request.dry_run for request in state.evictions.requests)
     )

@@ -85,7 +85,7 @@ def recover_answers(
     recovered = {
         _command_topic(node, answer): answer
         for answer in answers
-        if answer.wish.count("/") == NAME_PARTS - 1
+        if answer.command.count("/") == NAME_PARTS - 1
     }
     matching = {
         topic: answer
@@ -152,9 +152,9 @@ def announce_holds(state: EvictorState) -> Step:
     """
     decision = state.decision
     answers = list_answers(state)
-    if decision is None or decision.epoch or _in_force(answers) == _in_force(decision.wishes):
+    if decision is None or decision.epoch or _in_force(answers) == _in_force(decision.commands):
         return state, ()
-    decision = structs.replace(decision, wishes=answers)
+    decision = structs.replace(decision, commands=answers)
     publish = Publish(topic=topics.DECISION.at(decision.node), message=decision)
     return structs.replace(state, decision=decision), (publish,)
 
@@ -220,7 +220,9 @@ def _check_hold_target(state: EvictorState, hold: OperatorCommand) -> str | None
     """Warn if a hold covers no workload. It stays in force, since one may be about to start."""
     if hold.target is None or state.last_pass.workloads is None:
         return None
-    stopped = (identify_stopped(name, item.stopped) for name, item in state.restores.absent.items())
+    stopped = (
+        identify_stopped(name, item.stopped) for name, item in state.restores.stopped.items()
+    )
     if any(is_covered(hold, pod) for pod in chain(state.last_pass.workloads, stopped)):
         return None
     return f"no workload matches {hold.target} at present; `evictd get workloads` lists the names"
@@ -231,7 +233,7 @@ def _stopped_targets(state: EvictorState, command: OperatorCommand) -> dict[str,
 
     For Forget, a workload whose `Stopped` record is already cleared does not count.
     """
-    stopped = state.restores.absent
+    stopped = state.restores.stopped
     if command.target is None:
         return stopped
     workload = stopped.get(command.target)
@@ -284,7 +286,7 @@ def _describe_completion(state: EvictorState, command: OperatorCommand) -> str:
     target = command.target
     if command.verb == CommandVerb.FORGET:
         is_running = target in map(qualified_name, state.last_pass.workloads or ())
-        if is_running and target not in state.restores.absent:
+        if is_running and target not in state.restores.stopped:
             return f"the problem with {target} is forgotten"
         return f"{target} is forgotten and will not be restored"
     return f"{target} is no longer stopped"
@@ -296,7 +298,7 @@ def _build_answer(
     parsed = topics.parse(topic)
     names = {} if parsed is None else parsed.names
     return OperatorCommandStatus(
-        wish="/".join((names.get("domain", ""), names.get("key", ""), names.get("name", ""))),
+        command="/".join((names.get("domain", ""), names.get("key", ""), names.get("name", ""))),
         verb=command.verb,
         state=state,
         message=message,
@@ -316,5 +318,5 @@ def is_answer_to(answer: OperatorCommandStatus, command: OperatorCommand) -> boo
 
 
 def _command_topic(node: str, answer: OperatorCommandStatus) -> str:
-    domain, key, name = answer.wish.split("/")
+    domain, key, name = answer.command.split("/")
     return topics.OPERATOR_COMMAND.at(node, domain=domain, key=key, name=name)

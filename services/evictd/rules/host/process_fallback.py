@@ -61,12 +61,15 @@ def handle_refusal(rules: Rules, state: EvictorState, update: EvictionUpdate, no
         return state, ()
     attempt = next((a for a in state.victims.processes if a.process.uid == target.uid), None)
     entry = next((e for e in eviction.status.responders if e.name == DEFAULT_RESPONDER), None)
-    if not (attempt and entry and entry.setback) or attempt.outcome != ProcessOutcome.PENDING:
+    if (
+        not (attempt and entry and entry.retryable_failure)
+        or attempt.outcome != ProcessOutcome.PENDING
+    ):
         return state, ()
     attempt = structs.replace(attempt, outcome=ProcessOutcome.REFUSED)
     context = build_context(rules, latest, layout, {}, now)
     state = store_attempt(state, target.uid, attempt)
-    refusal = (entry.setback and entry.setback.cause_detail) or entry.message
+    refusal = (entry.retryable_failure and entry.retryable_failure.cause_detail) or entry.message
     state, effects = _fall_back(context, state, attempt, refusal)
     if state.reclaims.pending is not None:  # The next sample decides whether to interrupt it.
         return state, effects

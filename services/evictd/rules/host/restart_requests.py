@@ -185,7 +185,7 @@ def _restart(
 def _is_blocked(state: EvictorState, pod: Pod, now: Now, *, hard: bool) -> bool:
     """Whether the instance is held or its eviction has failed. Being replaced is no failure."""
     failure = find_failure(state.evictions.failures, pod, now, hard=hard)
-    has_failed = failure is not None and not failure.told.every_life
+    has_failed = failure is not None and not failure.told.all_instances
     return has_failed or state.hold(pod, hard=hard, now=now) is not None
 
 

@@ -32,7 +32,7 @@ def next_observation_seconds(state: EvictorState, now: Now) -> float | None:
     ]
     times += (
         (workload.due_boot_seconds, INTERVAL_SECONDS)
-        for workload in restores.absent.values()
+        for workload in restores.stopped.values()
         if is_restored_automatically(workload.stopped)
     )
     delays = (

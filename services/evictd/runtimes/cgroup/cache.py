@@ -109,6 +109,6 @@ class CgroupCache:
                 for child in children:
                     monitor.watch_directory(name, Path(directory, child))
         workload = read(name)
-        if workload is not None and workload.whereabouts.main_process_id is not None:
-            monitor.watch_process(name, workload.whereabouts.main_process_id)
+        if workload is not None and workload.paths.main_process_id is not None:
+            monitor.watch_process(name, workload.paths.main_process_id)
         return workload

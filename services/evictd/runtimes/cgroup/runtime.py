@@ -404,7 +404,7 @@ class CgroupRuntime:
             requests=_read_requests(group) | pod.requests,
             limits=_read_limits(group),
         )
-        return Workload(pod=pod, whereabouts=build_workload_paths(group, oldest_process.id))
+        return Workload(pod=pod, paths=build_workload_paths(group, oldest_process.id))
 
     def _identify(self, group: Cgroup, name: str) -> tuple[Pod, Process] | None:
         """Return a pod with the cgroup's UID, settings and protection, and its oldest process."""

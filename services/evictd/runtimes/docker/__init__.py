@@ -13,4 +13,4 @@ from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.paths import DockerPaths
 from evictd.runtimes.docker.runtime import DockerRuntime
 
-__all__ = ["DockerRuntime", "Engine", "DockerPaths"]
+__all__ = ["DockerPaths", "DockerRuntime", "Engine"]

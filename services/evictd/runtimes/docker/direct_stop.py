@@ -150,7 +150,7 @@ class DirectStop:
             if await self._wait_for_exit(grace_seconds):
                 return True
         if not _has_exited(self._pidfd):  # otherwise the cgroup may hold the next instance
-            paths = self._listed.workload.whereabouts
+            paths = self._listed.workload.paths
             self._send(signal.SIGKILL)
             # In a shared PID namespace, the other processes outlive the main one.
             if directory := paths.memory_cgroup or paths.unified_cgroup:

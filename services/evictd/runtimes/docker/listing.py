@@ -495,7 +495,7 @@ class ContainerDiscovery:
                 self._paths.proc,
                 self._cgroup_search,
             )
-            workloads.append(Workload(pod=pod, whereabouts=paths))
+            workloads.append(Workload(pod=pod, paths=paths))
             problems += (f"{qualified_name(pod)}: {text}" for text in pod.label_problems)
             if item.container.id in context.swarm and not is_stop_forbidden(pod):
                 has_unread_task |= STOP_GRACE_PERIOD not in pod.labels
@@ -514,7 +514,7 @@ class ContainerDiscovery:
         known = self.listed.get(pod_reference(pod))
         if known is None or known.container is not container:
             return None
-        paths = known.workload.whereabouts
+        paths = known.workload.paths
         return paths if paths.memory_cgroup else None
 
     def _record_container_ids(

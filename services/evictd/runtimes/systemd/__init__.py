@@ -3,4 +3,4 @@
 from evictd.runtimes.systemd.runtime import Selection, SystemdPaths, SystemdRuntime
 from evictd.runtimes.systemd.systemctl_client import Manager, Systemctl
 
-__all__ = ["Manager", "SystemdPaths", "Selection", "Systemctl", "SystemdRuntime"]
+__all__ = ["Manager", "Selection", "Systemctl", "SystemdPaths", "SystemdRuntime"]

@@ -299,7 +299,7 @@ class SystemdRuntime:
         self._cached = None if invocations is None else (cached_seconds, invocations, listing)
         self._listed = {workload.pod.name: workload.pod for workload in listing.workloads}
         self._memory_cgroups = {
-            workload.pod.uid: workload.whereabouts.memory_cgroup for workload in listing.workloads
+            workload.pod.uid: workload.paths.memory_cgroup for workload in listing.workloads
         }
         return listing
 
@@ -493,7 +493,7 @@ class SystemdRuntime:
         workloads = tuple(
             Workload(
                 pod=build_pod(stop_set, self._settings_for, rules, names),
-                whereabouts=_find_workload_paths(stop_set.unit, hierarchies),
+                paths=_find_workload_paths(stop_set.unit, hierarchies),
             )
             for stop_set in included
         )

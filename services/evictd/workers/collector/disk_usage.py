@@ -193,7 +193,7 @@ class DiskScanner:
 
     def _measure(self, workload: Workload, time: datetime) -> DiskUsage | None:
         """Scan a workload's layer and logs; return None if it has neither."""
-        paths = workload.whereabouts
+        paths = workload.paths
         if paths.writable_layer is None and paths.log_file is None:
             return None
         usage = DiskUsage()
@@ -335,7 +335,7 @@ class LayerSizes:
 
 
 def _is_layer_missing(workload: Workload, usage: DiskUsage | None) -> bool:
-    if workload.whereabouts.writable_layer is None:
+    if workload.paths.writable_layer is None:
         return True
     return usage is not None and usage.layer is None
 

@@ -133,7 +133,7 @@ class ProcessScanner:
             cgroup = None if scope is None else kernel_files.find_cgroup(root, scope)
             if scope is not None and cgroup is None:
                 return []
-            return host_processes.scan(self._proc, [item.whereabouts for item in workloads], cgroup)
+            return host_processes.scan(self._proc, [item.paths for item in workloads], cgroup)
 
         processes = shown = scan(hierarchies.memory, sources.memory.cgroup)
         if self._resources == {Resource.PIDS} and sources.pids.cgroup != sources.memory.cgroup:
@@ -141,12 +141,12 @@ class ProcessScanner:
         return _Scan(
             host_processes.find_largest(shown),
             self._tracker.choose(processes, self._clock.now()),
-            frozenset(workload.whereabouts for workload in workloads),
+            frozenset(workload.paths for workload in workloads),
         )
 
     def _measure(self) -> tuple[TrackedProcess, ...]:
         """Leave out the processes of workloads that were not listed yet at the last scan."""
         scan = self._scans.value or _Scan((), (), frozenset())
-        new = {item.whereabouts for item in self._workloads} - scan.workloads
+        new = {item.paths for item in self._workloads} - scan.workloads
         members = host_processes.list_members(self._proc, new)
         return self._tracker.measure(item for item in scan.tracked if item.pid not in members)

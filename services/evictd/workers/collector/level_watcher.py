@@ -49,7 +49,7 @@ class LevelWatcher:
             if use.headroom is not None and use.usage <= use.level
         }
         self._watched = [
-            _Watched(found[0], workload.whereabouts, found[1], seconds)
+            _Watched(found[0], workload.paths, found[1], seconds)
             for workload in (workloads if uses else ())
             if (found := uses.get(workload.pod.uid))
         ]

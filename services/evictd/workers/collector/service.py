@@ -161,7 +161,7 @@ class Collector:
                 self._request_sample("replace an invalid observation")
             return
 
-        is_retained = decoded.listed
+        is_retained = decoded.is_retained
         match decoded.message:
             case Observation(sequence=sequence) as last:
                 # The retained observation of an earlier run tells this one where to continue.
@@ -178,7 +178,7 @@ class Collector:
             case _ if decoded.parsed_topic.kind is topics.EVICTION and not is_retained:
                 self._on_eviction_change()
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Do nothing: the collector does not need retained messages in order to start."""
 
     async def run(self) -> None:

@@ -55,7 +55,7 @@ class VolumeScanner:
         """Resolve the host path of each workload's volumes before a disk usage scan. Blocking."""
         self._host = host
         self._volumes = {
-            item.pod.uid: self._locate(item) for item in workloads if item.whereabouts.mounts
+            item.pod.uid: self._locate(item) for item in workloads if item.paths.mounts
         }
         self._results = {}
         self._counters = {uid: item for uid, item in self._counters.items() if uid in self._volumes}
@@ -118,7 +118,7 @@ class VolumeScanner:
                 # A volume that is a mount point may be a host directory under another name.
                 is_bind=mount.is_bind or str(location.path) in self._host.mounts,
             )
-            for mount in workload.whereabouts.mounts
+            for mount in workload.paths.mounts
             for nested in ("", *self._host.list_nested_disks(mount.source))
             if (location := self._host.locate(mount.source + nested)) is not None
         ]
@@ -140,7 +140,7 @@ class VolumeScanner:
     def _count_writes(self, workload: Workload, *, is_shared: bool, has_peers: bool) -> int | None:
         """Return the bytes that the workload has written since its first scan, if known."""
         statistics = disk_write_estimate.read_statistics(
-            workload.whereabouts, self._proc if is_shared else None
+            workload.paths, self._proc if is_shared else None
         )
         if statistics is None:
             return None

@@ -64,7 +64,7 @@ class WorkloadUsage:
     def read_growing(self) -> dict[str, MemoryStatistics | None]:
         """Measure only the workloads that were growing, for a partial sample. Blocking."""
         return {
-            workload.pod.uid: workloads.read_memory_statistics(workload.whereabouts, self._proc)
+            workload.pod.uid: workloads.read_memory_statistics(workload.paths, self._proc)
             for workload in self._listings.workloads
             if workload.pod.uid in self._growing
         }

@@ -78,7 +78,7 @@ class DemoResponder:
             case PodObserved(live=True, pod=pod) if evicted or state.reported_gone:
                 if not targets.is_gone(target_of(state), pod) and not targets.is_terminal(pod):
                     return TargetState(requests=state.requests, clock=state.clock)
-            case RequestUpdate(sighted=None) if evicted and not state.requests:
+            case RequestUpdate(observed=None) if evicted and not state.requests:
                 # The node was deleted. Wait for its next observation.
                 return TargetState(clock=state.clock)
             case RequestUpdate():

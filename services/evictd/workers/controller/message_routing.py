@@ -478,8 +478,8 @@ class MessageRouter:
             namespace=namespace,
             name=name,
             request=decoded.message,
-            sighted=self.observations.snapshot(key),
-            is_retained=decoded.listed,
+            observed=self.observations.snapshot(key),
+            is_retained=decoded.is_retained,
         )
         yield InboxEntry(key=key, update=update)
 
@@ -549,7 +549,7 @@ class MessageRouter:
             name=name,
             responder=parsed.participant,
             report=decoded.message,
-            listed=decoded.listed,
+            is_retained=decoded.is_retained,
         )
         return None if key is None else InboxEntry(key=key, update=update)
 
@@ -601,7 +601,7 @@ class MessageRouter:
             return
         keys = self.index.keys_of(node)
         waiting = [key for key in keys if awaits_observation(self._state(key))]
-        for key, observed in self.observations.changes(keys, waiting, live=not decoded.listed):
+        for key, observed in self.observations.changes(keys, waiting, live=not decoded.is_retained):
             yield InboxEntry(key=key, update=observed)
 
     def forget(self, node: str) -> Iterator[InboxEntry]:

@@ -249,7 +249,7 @@ class Recovery:
             evictions=self._take_evictions(key),
             requests=tuple(recovered),
             changes=tuple(changes),
-            sighted=self._router.observations.snapshot(key),
+            observed=self._router.observations.snapshot(key),
         )
         self._queue.resume(InboxEntry(key=key, update=update))
 

@@ -120,7 +120,7 @@ class RequestRetention:
         else:
             self.withdrawals.discard(topic)
 
-        if delivery.listed:
+        if delivery.is_retained:
             self._confirm_own_copy(topic)
         else:
             digests = self._track(topic)
@@ -211,12 +211,12 @@ class RequestRetention:
     ) -> bool:
         """Return whether a request is from before its withdrawal, as opposed to a renewal."""
         topic = delivery.topic
-        may_be_old = delivery.listed and not is_broker_current
+        may_be_old = delivery.is_retained and not is_broker_current
         if may_be_old and self.knows_all_withdrawals:
             return topic in self.withdrawals  # It may be for any earlier target on the topic.
         if not self.withdrawals.covers(topic, request.spec.target):
             return False
-        if not delivery.listed:
+        if not delivery.is_retained:
             return self._may_be_central_copy(topic)
         return may_be_old or self.withdrawals.get_retention(topic) != Retention.CONFIRMED
 

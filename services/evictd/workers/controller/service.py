@@ -242,14 +242,14 @@ class Controller:
             self._handle_observation(parsed.node, decoded)
         elif parsed.kind is topics.HOLDS:
             self._handle_holds(parsed.node, decoded.message or AcceptedHolds())
-        elif decoded.listed:
+        elif decoded.is_retained:
             self._record_previous_output(delivery.topic, decoded)
 
     def _receive(self, parsed: ParsedTopic[Any], delivery: Delivery) -> None:
         """Queue a request or report, or keep it until the current snapshot is complete."""
         if self._is_overloaded(parsed, delivery.topic):
             self.decoder.reject(parsed, delivery, (OVERLOADED,))
-        elif delivery.listed or (self._buffer.is_open and not self._may_overtake(parsed)):
+        elif delivery.is_retained or (self._buffer.is_open and not self._may_overtake(parsed)):
             self._buffer.add(delivery)
         else:
             self._buffer.discard(delivery.topic)
@@ -306,7 +306,7 @@ class Controller:
         for key in self._router.index.keys_of(node):
             self._context.inbox.feed(key, Tick())
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Apply the retained messages once all have arrived, then resume responder deadlines."""
         buffered = self._buffer.close()
         live_topics = {delivery.topic for delivery in buffered.live}
@@ -360,7 +360,7 @@ class Controller:
         """Explain why a live, hand-written request or withdrawal does less than it seems to."""
         parsed = decoded.parsed_topic
         request = decoded.message
-        if decoded.listed or not is_hand_written(parsed, request):
+        if decoded.is_retained or not is_hand_written(parsed, request):
             return
 
         if request is not None and has_eviction_intent(request):
@@ -410,7 +410,7 @@ class Controller:
             self._queue.add([entry], message)
         else:
             disposition = (
-                ReportDisposition.IGNORED if decoded.listed else ReportDisposition.REJECTED
+                ReportDisposition.IGNORED if decoded.is_retained else ReportDisposition.REJECTED
             )
             self._answer_report(message, disposition, TargetState())
 
@@ -422,11 +422,11 @@ class Controller:
         parsed = decoded.parsed_topic
         match disposition:
             case ReportDisposition.ACCEPTED:
-                if not decoded.listed and is_hand_written(parsed, decoded.message):
+                if not decoded.is_retained and is_hand_written(parsed, decoded.message):
                     self._explain_report(topic, decoded, state)
             case ReportDisposition.IGNORED:
                 self.ignored += 1
-                eviction = None if decoded.listed else self._router.eviction(parsed)
+                eviction = None if decoded.is_retained else self._router.eviction(parsed)
                 if eviction is not None and decoded.message.eviction_uid != eviction.metadata.uid:
                     uid = eviction.metadata.uid
                     reason = f"evictionUid must be the Eviction's metadata.uid, {uid}"

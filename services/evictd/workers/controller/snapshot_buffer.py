@@ -35,7 +35,7 @@ class SnapshotBuffer:
     def add(self, delivery: Delivery) -> None:
         """Buffer a message. A retained one supersedes those of an interrupted snapshot."""
         self.is_open = True
-        if delivery.listed:
+        if delivery.is_retained:
             self.discard(delivery.topic)
             self._retained[delivery.topic] = delivery
         else:

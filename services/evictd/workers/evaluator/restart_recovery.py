@@ -30,7 +30,7 @@ def recover_state(rules: Rules, state: EvaluatorState, pressure: Pressure) -> Ev
     recovered = structs.replace(
         state,
         last=max(known, key=sequence_of, default=None),
-        judged=evaluated,
+        evaluated=evaluated,
         first_observed={
             threshold_key(threshold): status.first_observed
             for threshold, status in pairs

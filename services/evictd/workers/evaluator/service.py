@@ -103,7 +103,7 @@ class Evaluator:
             update = ReclaimUpdate(status=decoded.message)
             self._context.inbox.feed(parsed_topic.node, update, slot=delivery.topic)
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Do nothing when the broker has finished delivering retained messages.
 
         Each was already handled on arrival, and missing ones are republished.
@@ -114,7 +114,7 @@ class Evaluator:
 
     def _republish(self, topic: str, decoded: DecodedMessage) -> None:
         """Republish a hand-written observation with omitted fields filled in, for all workers."""
-        if decoded.listed:
+        if decoded.is_retained:
             explanation = (
                 "the observation was published while the evaluator was offline; publish it again"
             )
@@ -133,7 +133,7 @@ class Evaluator:
             return
 
         # A retained observation was published earlier, and has had its notices.
-        is_retained = decoded.listed
+        is_retained = decoded.is_retained
         previous = self._observations.get(node)
         if not is_retained and (rules := self._context.rules(node)) is not None:
             for cause, text in explain_ignored_input(rules, decoded.message, previous):
@@ -142,7 +142,7 @@ class Evaluator:
         self._observations[node] = merge_observation(previous, decoded.message)
         if decoded.message.pods is not None and not is_retained:
             self._demo.record_listing(node)
-        update = ObservationUpdate(observation=decoded.message, listed=is_retained)
+        update = ObservationUpdate(observation=decoded.message, is_retained=is_retained)
         self._context.inbox.feed(node, update)
 
     def _recover(self, parsed_topic: ParsedTopic[Any], decoded: DecodedMessage) -> None:
@@ -151,7 +151,7 @@ class Evaluator:
         Live messages from other publishers on this topic are handled by the bus connection.
         """
         pressure = decoded.message
-        if not decoded.listed or not isinstance(pressure, Pressure):
+        if not decoded.is_retained or not isinstance(pressure, Pressure):
             return
         if topics.PRESSURE.at(parsed_topic.node) not in self.publisher.published:
             self._context.epoch.raise_above(pressure.epoch)

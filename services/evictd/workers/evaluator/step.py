@@ -42,7 +42,7 @@ def evaluate(
     delay until the next sample.
     """
     match update:
-        case ObservationUpdate(observation=observation, listed=True):
+        case ObservationUpdate(observation=observation, is_retained=True):
             return _record_observation(state, observation, now)
         case ObservationUpdate(observation=observation):
             return _handle_observation(rules, state, observation, now)

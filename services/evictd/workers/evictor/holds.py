@@ -96,7 +96,7 @@ class HoldKeeper:
 
     def receive_list(self, _topic: str, decoded: DecodedMessage) -> None:
         """Note the broker's copy of the list of holds."""
-        if decoded.listed:
+        if decoded.is_retained:
             self._broker_lists[decoded.parsed_topic.node] = decoded.message or AcceptedHolds()
 
     def receive_command(self, topic: str, decoded: DecodedMessage) -> None:
@@ -111,7 +111,7 @@ class HoldKeeper:
 
         # A retained command that differs from an accepted hold may be what a broker has restored
         # from an older state. It waits for `reconcile`, which can tell.
-        is_retained = decoded.listed
+        is_retained = decoded.is_retained
         if is_retained or not self._is_loaded:
             commands = self._broker_commands.setdefault(node, {})
             is_new = self._is_storable(command) and len(commands) < 2 * HOLDS_MAX

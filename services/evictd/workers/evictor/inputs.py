@@ -19,11 +19,11 @@ from evictd_schemas import Decision, OperatorCommand, Registration, Stopped
 class CommandUpdate(Struct, frozen=True, kw_only=True):
     """An operator command (Hold, Restore or Forget), identified by its topic.
 
-    `wish` is None once the command has been cleared.
+    `command` is None once the command has been cleared.
     """
 
     topic: str
-    wish: OperatorCommand | None
+    command: OperatorCommand | None
 
 
 class StoppedUpdate(Struct, frozen=True, kw_only=True):

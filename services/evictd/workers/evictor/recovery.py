@@ -68,7 +68,7 @@ def _recover_records(rules: Rules, state: EvictorState, decision: Decision, now:
     effects: list[BusEffect] = []
     for key, record in state.restores.records.items():
         restores = restores.with_record(key, before.record_of(key).merge(record, now))
-        if key in restores.absent:
+        if key in restores.stopped:
             restores, events = loops.detect_loop(rules, before, restores, key, now)
             effects += events
     return structs.replace(state, restores=restores), tuple(effects)
@@ -94,10 +94,10 @@ def _with_persistent_state(
 
     return structs.replace(
         export_records(decision, restores.records, ROWS_MAX, now),
-        absent=tuple(
-            _export_stopped(rules, restores, name) for name in list(restores.absent)[-ROWS_MAX:]
+        pending_restores=tuple(
+            _export_stopped(rules, restores, name) for name in list(restores.stopped)[-ROWS_MAX:]
         ),
-        passed_over=export_failures(state.evictions.failures, now)[-ROWS_MAX:],
+        skipped_workloads=export_failures(state.evictions.failures, now)[-ROWS_MAX:],
         reliefs=state.victims.reliefs,
         leaks=state.leaks.suspected,
         losses=tuple(
@@ -112,13 +112,13 @@ def _with_persistent_state(
         stuck=stuck[:ROWS_MAX],
         raised_restart_levels=keep_newest(raised_levels, ROWS_MAX),
         steered=tuple(build_cause(cause.pod, cause.growth) for cause in steered),
-        wishes=operator_commands.list_answers(state),
+        commands=operator_commands.list_answers(state),
     )
 
 
 def _export_stopped(rules: Rules, restores: RestoreState, name: str) -> PendingRestore:
     """Summarize a stopped workload for operators: what blocks its restore and the next attempt."""
-    workload = restores.absent[name]
+    workload = restores.stopped[name]
     stopped = workload.stopped
     times = [] if stopped.next_try_time is None else [stopped.next_try_time]
     pause = max(back_off_of(rules, restores, name), back_off_seconds(stopped.attempts))
@@ -132,7 +132,7 @@ def _export_stopped(rules: Rules, restores: RestoreState, name: str) -> PendingR
         obstacle=workload.blocker.reason if workload.blocker else "",
         shortage=workload.shortage,
         next_try_time=max(times, default=None),
-        falls=restores.history_of(name).count,
+        stop_count=restores.history_of(name).count,
     )
 
 
@@ -161,7 +161,7 @@ def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, n
     state = recover_own_limits(state, decision.stuck[:ROWS_MAX], now)
     earlier = decision.concerns or ()
     state = structs.replace(state, concerns=continue_concerns(earlier, (*state.concerns, *earlier)))
-    state = operator_commands.recover_answers(state, decision.wishes, decision.node)
+    state = operator_commands.recover_answers(state, decision.commands, decision.node)
     state, effects = _recover_records(rules, _merge_histories(state, decision, now), decision, now)
     if rules.profile.failed_victim_moves_on:
         victims = {**recover_victims(state.restores, now), **state.victims.recent}
@@ -201,7 +201,7 @@ def _merge_histories(state: EvictorState, decision: Decision, now: Now) -> Evict
     attempts = {
         item.process.uid: item for item in (*decision.process_evictions, *state.victims.processes)
     }
-    failures = {**recover_failures(decision.passed_over, now), **state.evictions.failures}
+    failures = {**recover_failures(decision.skipped_workloads, now), **state.evictions.failures}
 
     state = state.with_leaks(suspected=tuple(leaks.values())[:LEAKS_MAX])
     return state.with_evictions(failures=failures).with_victims(
@@ -224,7 +224,7 @@ def _resume_pass(state: EvictorState, decision: Decision, now: Now) -> EvictorSt
 
     return (
         structs.replace(state, decision=decision)
-        .with_last_pass(statistics_times=decision.judged)
+        .with_last_pass(statistics_times=decision.evaluated)
         .with_reclaims(
             pending=state.reclaims.pending or reclaiming,
             outcomes={

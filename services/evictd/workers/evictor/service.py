@@ -91,7 +91,7 @@ def to_input(topic: str, parsed: ParsedTopic[Any], message: Any) -> EvictorInput
         case topics.REGISTRATION:
             return RegistrationUpdate(name=parsed.participant, registration=message)
         case topics.OPERATOR_COMMAND:
-            return CommandUpdate(topic=topic, wish=message)
+            return CommandUpdate(topic=topic, command=message)
         case _:
             return None
 
@@ -173,7 +173,7 @@ class PressureJoiner:
         return PressureUpdate(
             pressure=waiting.pressure,
             observation=observed.view,
-            listed=observed.is_retained or waiting.is_retained,
+            is_retained=observed.is_retained or waiting.is_retained,
         )
 
 
@@ -339,11 +339,11 @@ class Evictor:
     def _reply(self, node: str, effect: Emit, data: WishAnswered) -> None:
         """Publish the reply to a command, with a warning if its hold is not stored."""
         event = effect.event
-        answer = data.wish
+        answer = data.command
         if (
             answer
             and answer.state == CommandState.IN_FORCE
-            and (warning := self._holds.describe_unstored(node, answer.wish))
+            and (warning := self._holds.describe_unstored(node, answer.command))
         ):
             data = structs.replace(
                 data,
@@ -381,7 +381,7 @@ class Evictor:
         if handler is not None and decoded is not None:
             handler(delivery.topic, decoded)
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Queue the recovered state once all retained messages have been delivered.
 
         Other workers' missing topics were already delivered as deletions, and
@@ -404,7 +404,7 @@ class Evictor:
         if decoded.message is not None:
             pairing = self._pairings.setdefault(node, PressureJoiner())
             self._feed_if_ready(
-                node, pairing.add_observation(decoded.message, is_retained=decoded.listed)
+                node, pairing.add_observation(decoded.message, is_retained=decoded.is_retained)
             )
 
     def _handle_pressure(self, _topic: str, decoded: DecodedMessage) -> None:
@@ -412,7 +412,7 @@ class Evictor:
         if decoded.message is not None:
             pairing = self._pairings.setdefault(node, PressureJoiner())
             self._feed_if_ready(
-                node, pairing.add_pressure(decoded.message, is_retained=decoded.listed)
+                node, pairing.add_pressure(decoded.message, is_retained=decoded.is_retained)
             )
         elif node != self._context.node:  # the evaluator has expired a remote node
             self._pairings.pop(node, None)
@@ -443,7 +443,7 @@ class Evictor:
         self._feed(self._context.node, FileHoldsUpdate(holds=holds))
 
     def _feed_command(self, node: str, topic: str, command: OperatorCommand | None) -> None:
-        self._feed(node, CommandUpdate(topic=topic, wish=command), topic)
+        self._feed(node, CommandUpdate(topic=topic, command=command), topic)
 
     def _feed_if_ready(self, node: str, ready: EvictorInput | None) -> None:
         if ready is not None:
@@ -454,7 +454,7 @@ class Evictor:
         update = to_input(topic, decoded.parsed_topic, decoded.message)
         if update is None:
             return
-        if decoded.listed and is_status_update(update):
+        if decoded.is_retained and is_status_update(update):
             self._recovery(decoded.parsed_topic.node).status(topic, update)
         else:
             self._feed(decoded.parsed_topic.node, update, topic)
@@ -470,7 +470,7 @@ class Evictor:
     def _recover_superseded(self, payloads: Mapping[str, bytes]) -> None:
         """Save the previous process's Decisions if a pass ran before the broker was reached."""
         for topic, payload in payloads.items():
-            decoded = self.decoder.open(Delivery(topic=topic, payload=payload, listed=True))
+            decoded = self.decoder.open(Delivery(topic=topic, payload=payload, is_retained=True))
             if decoded is not None and decoded.message is not None:
                 self._recovery(decoded.parsed_topic.node).decision(decoded.message)
 
@@ -484,7 +484,7 @@ class Evictor:
         If so, raise this process's epoch so that its own messages count as
         newer.
         """
-        if not decoded.listed or decoded.message is None or topic in self.publisher.published:
+        if not decoded.is_retained or decoded.message is None or topic in self.publisher.published:
             return False
         self._context.epoch.raise_above(decoded.message.epoch)
         return True

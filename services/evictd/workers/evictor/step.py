@@ -52,7 +52,7 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
         layout = Layout()  # An unreadable file system must not disable the other signals.
 
     is_repeated = pressure_sort_key(update.pressure) <= state.last_pass.pressure_key
-    if update.listed or is_repeated or layout is None:
+    if update.is_retained or is_repeated or layout is None:
         return state, ()
     if is_superseded(rules, update) or evicted_instances.is_outdated(rules, state, update, now):
         return state, ()
@@ -61,7 +61,7 @@ def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, 
 
 def _handle_command(rules: Rules, state: EvictorState, update: CommandUpdate, now: Now) -> Step:
     """Record an operator command, and start a requested restore without waiting for a sample."""
-    state = operator_commands.record_command(state, update.topic, update.wish)
+    state = operator_commands.record_command(state, update.topic, update.command)
     if state.restores.latest is None:
         return state, ()
     context = phases.build_restore_context(rules, state, state.restores.latest, now)
@@ -175,7 +175,7 @@ def _apply_commands(
     )
     state = structs.replace(state, restores=restores)
 
-    observed = isinstance(update, PressureUpdate) and not update.listed
+    observed = isinstance(update, PressureUpdate) and not update.is_retained
     state, answers = operator_commands.update_answers(rules, state, now, observed=observed)
     return state, (*forget_effects, *cancellations, *answers)
 

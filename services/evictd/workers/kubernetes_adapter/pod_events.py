@@ -90,7 +90,7 @@ def _list_milestones(eviction: Eviction) -> Iterator[_Milestone]:
         if entry.failed:
             ended = entry.completion_time or time
             yield _Milestone(RESPONDER_FAILED, f"{name}: {entry.message}", ended, name)
-        if entry.setback is not None:
+        if entry.retryable_failure is not None:
             yield _Milestone(BLOCKED, entry.message, time, name)
     for condition in status.conditions:
         if condition.status == ConditionStatus.TRUE:

@@ -96,8 +96,8 @@ class _BusCache(Cache):
         super()._dispatch(change)
         self._changed.set()
 
-    def listed(self, listing: RetainedSnapshot) -> None:
-        super().listed(listing)
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
+        super().on_snapshot(listing)
         self.connected_seconds = anyio.current_time()
         self._changed.set()
 
@@ -217,8 +217,10 @@ class Adapter:
 
     def _withdraw(self, matches: Callable[[str], bool]) -> None:
         """Clear forwarded requests by name, including those that only the controller remembers."""
-        forwarded = [entry.place.names for entry in self._bus.objects(topics.REQUEST)]
-        forwarded += [entry.place.names for entry in self._bus.objects(topics.REQUEST_STATUS)]
+        forwarded = [entry.parsed_topic.names for entry in self._bus.objects(topics.REQUEST)]
+        forwarded += [
+            entry.parsed_topic.names for entry in self._bus.objects(topics.REQUEST_STATUS)
+        ]
         for names in forwarded:
             if names["name"].startswith(KUBERNETES_REQUEST_PREFIX) and matches(names["name"]):
                 self._bus.clear(topics.REQUEST, self._node, **names)
@@ -335,7 +337,7 @@ class Adapter:
             name for name, item in requests.items() if item["spec"]["intent"] == Intent.EVICTION
         }
         forwarded = {
-            entry.place.names["name"]
+            entry.parsed_topic.names["name"]
             for entry in self._bus.objects(topics.REQUEST)
             if entry.message.spec.intent == Intent.EVICTION
         }

@@ -361,7 +361,7 @@ class DefaultResponder:
         elif kind is topics.OPERATOR_COMMAND:
             self._bus_holds.receive(delivery.topic, decoded)
         elif kind is topics.DECISION:
-            if not decoded.listed:  # a retained one may be from before a crash
+            if not decoded.is_retained:  # a retained one may be from before a crash
                 self._steering.follow(decoded.message)
                 for record in self._process_stops.record_exits(decoded.message):
                     self.publisher.publish(record.topic, record.message)
@@ -369,7 +369,7 @@ class DefaultResponder:
         else:
             self._adopt_retained(delivery.topic, decoded)
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Start pending disk cleanups and restores once the broker has sent all retained messages.
 
         Only then is it known which of them already finished. A known Eviction that the broker did
@@ -419,7 +419,7 @@ class DefaultResponder:
             self.order_tasks.boot_id = observation.boot_id
             if self._tasks is not None:
                 self.runtime_tasks.observe(observation.pods, self._tasks)
-            if not decoded.listed:
+            if not decoded.is_retained:
                 self.unavailable.observe(observation.pods)
                 self._outages.observe(observation)
                 is_unwanted = self.executor.is_unwanted_restart
@@ -430,7 +430,7 @@ class DefaultResponder:
     def _receive_order(self, decoded: DecodedMessage) -> None:
         name, order = decoded.parsed_topic.names["name"], decoded.message
         self._retained_orders.pop(name, None)
-        if decoded.listed and order is not None:
+        if decoded.is_retained and order is not None:
             self._retained_orders[name] = order
         else:
             self._submit_order(name, order)
@@ -446,7 +446,7 @@ class DefaultResponder:
         """
         if decoded.message is None:
             self.publisher.adopt(topic, None)
-        elif decoded.listed and topic not in self.publisher.published:
+        elif decoded.is_retained and topic not in self.publisher.published:
             self._context.epoch.raise_above(decoded.message.epoch)
             self.publisher.adopt(topic, decoded.message)
             self._record_addresses(topic, decoded.message)

@@ -17,7 +17,7 @@ DECISION = Decision(
     action="Evict",
     reason="",
     signal=SIGNAL,
-    judged={SIGNAL: SAMPLED},
+    evaluated={SIGNAL: SAMPLED},
     eviction_requests=("evictd.io/node-pressure/shop/web-1",),
 )
 

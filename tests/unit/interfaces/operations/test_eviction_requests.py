@@ -43,7 +43,7 @@ PENDING = (condition("Failed", "False"), condition("TargetEvicted", "False"))
 def test_own_request_is_found_by_name_or_target(name: str) -> None:
     bus = FakeBus()
     bus.request()
-    assert withdrawals.find_own_request(bus.cache, name).place.names["name"] == "move"
+    assert withdrawals.find_own_request(bus.cache, name).parsed_topic.names["name"] == "move"
 
 
 def test_request_of_another_requester_cannot_be_withdrawn() -> None:
@@ -62,7 +62,7 @@ def test_finished_requests_are_listed() -> None:
     bus.publish_status(*EVICTED, name="two")
     bus.publish_status(*PENDING, name="three")
     assert [
-        found.place.names["name"] for found in withdrawals.list_finished_requests(bus.cache)
+        found.parsed_topic.names["name"] for found in withdrawals.list_finished_requests(bus.cache)
     ] == ["two"]
 
 
@@ -72,7 +72,7 @@ def test_pending_request_is_preferred_to_finished_one() -> None:
     for name in ("one", "two"):
         bus.request(name)
     bus.publish_status(*EVICTED, name="one")
-    assert withdrawals.find_own_request(bus.cache, "shop/web").place.names["name"] == "two"
+    assert withdrawals.find_own_request(bus.cache, "shop/web").parsed_topic.names["name"] == "two"
     bus.publish_status(*PENDING, name="one")
     with pytest.raises(NotFoundError, match="use the full name"):
         withdrawals.find_own_request(bus.cache, "shop/web")

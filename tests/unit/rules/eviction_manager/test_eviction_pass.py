@@ -230,7 +230,7 @@ def test_labelled_candidates_exclude_unlabelled_pods() -> None:
 def test_hold_blocks_hard_eviction_only_with_include_hard(hard: bool, include_hard: bool) -> None:
     harness = add_three_pods(EvictorHarness(rules_of(HARD if hard else "memory.available<1Gi/30")))
     command = OperatorCommand(verb="Hold", target="shop/batch", include_hard=include_hard)
-    harness.deliver(CommandUpdate(topic="wishes/one", wish=command))
+    harness.deliver(CommandUpdate(topic="wishes/one", command=command))
     harness.observe("4Gi")
     result = harness.observe("900Mi")
     if not hard:
@@ -242,7 +242,7 @@ def test_expired_hold_allows_eviction() -> None:
     harness = add_three_pods(EvictorHarness(rules_of(HARD)))
     until = START + timedelta(seconds=60)
     command = OperatorCommand(verb="Hold", target=None, include_hard=True, until=until)
-    harness.deliver(CommandUpdate(topic="wishes/one", wish=command))
+    harness.deliver(CommandUpdate(topic="wishes/one", command=command))
     result = harness.observe("900Mi")
     assert result.verdicts() == {"proxy": "Critical", "batch": "Held", "web": "Held"}
     assert harness.observe("900Mi", after=50).victims == ["batch"]

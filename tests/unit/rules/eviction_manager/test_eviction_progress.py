@@ -87,7 +87,7 @@ def test_same_statistics_do_not_evict_twice() -> None:
 
 def test_retained_pressure_triggers_no_pass() -> None:
     harness = add_two_pods(EvictorHarness(rules_of(HARD)))
-    assert harness.observe("900Mi", listed=True).effects == ()
+    assert harness.observe("900Mi", is_retained=True).effects == ()
     assert harness.state == EvictorState()
     assert harness.observe("900Mi").victims == ["batch"]
 

@@ -128,7 +128,7 @@ class CheckedTarget(RuleBasedStateMachine):
         if not isinstance(update, ReportUpdate | EvictionsRecovered):
             later = {item.name: item.deadline_time for item in eviction.status.responders}
             for entry in previous.status.responders:
-                heartbeat = before.run.signs.get(entry.name)
+                heartbeat = before.run.heartbeat_times.get(entry.name)
                 held_back = heartbeat is not None and heartbeat != entry.heartbeat_time
                 if entry.deadline_time is not None and not held_back:
                     assert later[entry.name] in (None, entry.deadline_time)
@@ -142,7 +142,7 @@ class CheckedTarget(RuleBasedStateMachine):
         completed: bool,
         gone: bool,
         point: bool = False,
-        listed: bool = False,
+        is_retained: bool = False,
     ) -> None:
         report = Report(
             eviction_uid=eviction.metadata.uid,
@@ -157,7 +157,7 @@ class CheckedTarget(RuleBasedStateMachine):
                 namespace="shop",
                 name=eviction.metadata.name,
                 responder=responder,
-                listed=listed,
+                is_retained=is_retained,
                 report=report,
             )
         )

@@ -110,7 +110,7 @@ class TargetHarness:
         self.configure(boot_id="second", era="second")
 
     def request(
-        self, name: str = "move", requester: str = MOVER, *, sighted: bool = True, **spec: Any
+        self, name: str = "move", requester: str = MOVER, *, observed: bool = True, **spec: Any
     ) -> None:
         fields = {"intent": "Eviction", "requester": requester, **spec}
         target = Target(pod=PodTarget(name="web", uid=UID))
@@ -121,7 +121,7 @@ class TargetHarness:
                 namespace="shop",
                 name=name,
                 request=request,
-                sighted=self._observation(live=False) if sighted else None,
+                observed=self._observation(live=False) if observed else None,
             )
         )
 
@@ -142,13 +142,13 @@ class TargetHarness:
         message = None if status is None else Registration(status=status, **registration)
         self.feed(RegistrationUpdate(responder=responder, registration=message))
 
-    def lose_journal(self, *, sighted: bool = True, **rules: Any) -> None:
+    def lose_journal(self, *, observed: bool = True, **rules: Any) -> None:
         """Discard the state and recover it from what the controller had published."""
         requests = tuple(self._as_retained(tracked) for tracked in self.state.requests)
         recovered = EvictionsRecovered(
             evictions=self.state.evictions,
             requests=requests,
-            sighted=self._observation(live=False) if sighted else None,
+            observed=self._observation(live=False) if observed else None,
         )
         self.state = TargetState()
         self.rules = structs.replace(self.rules, **rules)

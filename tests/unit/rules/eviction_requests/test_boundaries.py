@@ -84,14 +84,14 @@ def eviction(*conditions: Condition, active: str = OTHER) -> Eviction:
 
 
 def reported(
-    report: Report | None = None, *, listed: bool = False, by: str = MOVER
+    report: Report | None = None, *, is_retained: bool = False, by: str = MOVER
 ) -> ReportUpdate:
     return ReportUpdate(
         namespace="shop",
         name="web",
         responder=by,
         report=report or Report(eviction_uid="uid-1"),
-        listed=listed,
+        is_retained=is_retained,
     )
 
 

@@ -92,15 +92,17 @@ def test_report_times_are_published_in_utc() -> None:
     harness.report(
         heartbeat_time=harness.time(-5).astimezone(zone),
         expected_completion_time=harness.time(60).astimezone(zone),
-        setback=RetryableFailure(cause="Busy", next_try_time=harness.time(9).astimezone(zone)),
+        retryable_failure=RetryableFailure(
+            cause="Busy", next_try_time=harness.time(9).astimezone(zone)
+        ),
     )
     entry = harness.entry()
-    assert entry.setback is not None
+    assert entry.retryable_failure is not None
     times = (
         entry.heartbeat_time,
         entry.expected_completion_time,
         entry.deadline_time,
-        entry.setback.next_try_time,
+        entry.retryable_failure.next_try_time,
     )
     assert [time.tzinfo for time in times if time is not None] == [UTC] * 4
     assert times[:2] == (now - timedelta(seconds=5), now + timedelta(seconds=60))

@@ -141,7 +141,7 @@ class RandomTarget(CheckedTarget):
         completed=st.booleans(),
         gone=st.booleans(),
         point=st.booleans(),
-        listed=st.booleans(),
+        is_retained=st.booleans(),
         data=st.data(),
     )
     def report(  # noqa: PLR0917 - hypothesis fills them in by name
@@ -151,7 +151,7 @@ class RandomTarget(CheckedTarget):
         completed: bool,
         gone: bool,
         point: bool,
-        listed: bool,
+        is_retained: bool,
         data: Any,
     ) -> None:
         eviction = data.draw(st.sampled_from(self.state.evictions))
@@ -159,7 +159,13 @@ class RandomTarget(CheckedTarget):
         ends = {None: None, "first": EARLIEST_TIME, "last": LATEST_TIME}
         time = now + timedelta(seconds=heartbeat) if isinstance(heartbeat, int) else ends[heartbeat]
         self.send_report(
-            responder, eviction, time, completed=completed, gone=gone, point=point, listed=listed
+            responder,
+            eviction,
+            time,
+            completed=completed,
+            gone=gone,
+            point=point,
+            is_retained=is_retained,
         )
 
     @rule(
@@ -198,12 +204,12 @@ class RandomTarget(CheckedTarget):
         self.mode = mode
         self.feed(Tick())
 
-    @rule(listed=st.booleans())
-    def restart(self, *, listed: bool) -> None:
+    @rule(is_retained=st.booleans())
+    def restart(self, *, is_retained: bool) -> None:
         """Round-trip the state through its journal encoding."""
         read = CODEC.decode(msgspec.json.encode(self.state))
         assert read == self.state
-        self.state, self.snapshot_complete = read, listed
+        self.state, self.snapshot_complete = read, is_retained
         self.feed(Tick())
 
     @rule()

@@ -77,7 +77,9 @@ def test_point_of_no_return_overrides_no_safeguard(obstacle: str) -> None:
     elif obstacle == "mode":
         harness.configure(mode=Mode.OBSERVE)
     else:
-        harness.report(DEFAULT_RESPONDER, setback=RetryableFailure(cause="Budget", attempts=1))
+        harness.report(
+            DEFAULT_RESPONDER, retryable_failure=RetryableFailure(cause="Budget", attempts=1)
+        )
     assert harness.eviction_result()[0] == CANCELED
 
 
@@ -86,7 +88,9 @@ def test_cancellation_names_what_blocked_the_eviction(*, is_blocked: bool) -> No
     harness = TargetHarness(pod=structs.replace(WEB, eviction_responders=()))
     harness.request()
     failure = RetryableFailure(cause="DisruptionBudget", attempts=1) if is_blocked else None
-    harness.report(DEFAULT_RESPONDER, message="The disruption budget web needs 1", setback=failure)
+    harness.report(
+        DEFAULT_RESPONDER, message="The disruption budget web needs 1", retryable_failure=failure
+    )
     harness.withdraw()
     harness.advance(60)
     assert ("budget web" in harness.messages["EvictionCanceled"]) == is_blocked

@@ -106,8 +106,8 @@ def test_new_eviction_after_journal_loss_waits_for_observation() -> None:
     harness.request()
     harness.withdraw()
     harness.pod = None
-    harness.lose_journal(sighted=False)
-    harness.request(sighted=False)
+    harness.lose_journal(observed=False)
+    harness.request(observed=False)
     assert [item.metadata.name for item in harness.state.evictions] == [FIRST]
     assert harness.request_result() == ("AwaitingEviction", "no observation of node edge yet")
     harness.observe(WEB)

@@ -29,10 +29,10 @@ def start_builtin_responder() -> TargetHarness:
     "time",
     [datetime(2026, 1, 1, tzinfo=UTC), datetime.min.replace(tzinfo=timezone(timedelta(hours=9)))],
 )
-@pytest.mark.parametrize("sighted", [True, False])
-def test_request_that_arrives_late_creates_no_eviction(time: datetime, sighted: bool) -> None:
+@pytest.mark.parametrize("observed", [True, False])
+def test_request_that_arrives_late_creates_no_eviction(time: datetime, observed: bool) -> None:
     harness = TargetHarness()
-    harness.request(expiration_time=time, sighted=sighted)
+    harness.request(expiration_time=time, observed=observed)
     harness.observe(WEB)
     assert has_expired(harness)
     assert not harness.state.evictions

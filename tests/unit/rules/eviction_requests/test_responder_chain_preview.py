@@ -52,9 +52,9 @@ def test_preview_matches_controllers_chain() -> None:
             intent="Eviction",
         )
     )
-    sighted = PodObserved(pod=POD, moment=Moment(time=NOW), live=True, complete=True)
+    observed = PodObserved(pod=POD, moment=Moment(time=NOW), live=True, complete=True)
     update = RequestUpdate(
-        requester="acme.io/mover", namespace="shop", name="m", request=request, sighted=sighted
+        requester="acme.io/mover", namespace="shop", name="m", request=request, observed=observed
     )
     rules = ControllerRules(node="edge", mode=Mode.ACT, registrations=REGISTRATIONS)
     state, _ = reconcile(rules, TargetState(), update, Now(boot_seconds=0, utc=NOW))

@@ -22,7 +22,7 @@ FORGET = "evictd/v1/edge/orders/forget"
 def answer(harness: RestoreHarness) -> tuple[str, str] | None:
     """Return the state and message of the only command in the last Decision."""
     decision = harness.state.decision
-    answers: tuple[OperatorCommandStatus, ...] = () if decision is None else decision.wishes
+    answers: tuple[OperatorCommandStatus, ...] = () if decision is None else decision.commands
     return (answers[0].state, answers[0].message) if answers else None
 
 
@@ -171,7 +171,7 @@ def test_hold_cancels_and_blocks_restore(target: str | None) -> None:
     while harness.now.utc < end - timedelta(seconds=10):
         assert not harness.observe_healthy().orders
         assert harness.state.decision is not None
-        assert harness.state.decision.absent[0].why.startswith("held until ")
+        assert harness.state.decision.pending_restores[0].why.startswith("held until ")
     assert restored_names(harness.observe_healthy()) == ["web"]
 
 
@@ -198,7 +198,7 @@ def test_hold_expiry_is_reported_in_utc() -> None:
     )
     harness.observe_healthy()
     assert harness.state.decision is not None
-    (reported,) = harness.state.decision.wishes
+    (reported,) = harness.state.decision.commands
     assert reported.until is not None
     assert reported.until.isoformat() == "2026-01-01T01:00:00+00:00"
 
@@ -348,8 +348,8 @@ def test_stop_count_and_backoff_survive_restart() -> None:
     harness.observe_healthy(after=20)
     decision = harness.state.decision
     assert decision is not None
-    (absent,) = decision.absent
-    assert absent.falls == 2
+    (absent,) = decision.pending_restores
+    assert absent.stop_count == 2
     assert absent.why == "backing off because it was evicted again; 40 s left"
     assert absent.next_try_time is not None
     harness.restart_with_records()
@@ -374,13 +374,13 @@ def test_stop_during_evictor_downtime_is_counted() -> None:
     fallen = harness.state.restores
     harness.state = before
     harness.state = type(before)(
-        restores=type(fallen)(absent=fallen.absent), decision=before.decision
+        restores=type(fallen)(stopped=fallen.stopped), decision=before.decision
     )
     harness.restart_with_records()
     harness.observe_healthy()
     decision = harness.state.decision
     assert decision is not None
-    assert decision.absent[0].falls == 2
+    assert decision.pending_restores[0].stop_count == 2
 
 
 def test_next_try_time_is_honoured_up_to_one_hour() -> None:

@@ -209,7 +209,7 @@ async def test_podman_is_detected_and_gets_default_grace_period(
     assert hold.pod.requests == {}
     assert hold.pod.termination_grace_period_seconds == 10
     assert hold.pod.start_time is not None
-    assert hold.whereabouts.writable_layer is not None
+    assert hold.paths.writable_layer is not None
     await docker.stop(hold.reference, None)
     assert f"POST containers/{hold.pod.runtime_id}/stop?t=10" in podman.calls
 
@@ -242,8 +242,8 @@ async def test_vfs_storage_driver_has_no_writable_layer_path(
     listing = await docker.list()
     (hold,) = listing.workloads
     assert listing.complete
-    assert hold.whereabouts.writable_layer is None
-    assert hold.whereabouts.log_file is not None
+    assert hold.paths.writable_layer is None
+    assert hold.paths.log_file is not None
 
 
 async def test_podman_events_report_exits_and_starts(

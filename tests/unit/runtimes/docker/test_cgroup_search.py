@@ -56,7 +56,7 @@ async def test_hierarchy_is_searched_again_only_for_a_new_parent(
             if parent:
                 await anyio.Path(root, parent, number * 64).mkdir(parents=True)
         listed = (await docker.list()).workloads
-        return "".join(item.pod.name for item in listed if item.whereabouts.memory_cgroup)
+        return "".join(item.pod.name for item in listed if item.paths.memory_cgroup)
 
     assert (await start(a="apps", b=None, c=None), len(searches)) == ("a", 1)
     assert (await start(d="apps"), len(searches)) == ("ad", 1)

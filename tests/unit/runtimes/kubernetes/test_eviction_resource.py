@@ -15,10 +15,13 @@ from evictd_schemas import ResponderStatus, RetryableFailure
 
 @pytest.mark.parametrize("state", ["Active", "Canceled", "Interrupted", "Completed"])
 def test_only_an_active_responder_is_shown_as_blocked(state: str) -> None:
-    setback = RetryableFailure(
+    retryable_failure = RetryableFailure(
         cause="DisruptionBudget", attempts=1, next_try_time=datetime.now(UTC)
     )
-    entry, plain = ResponderStatus(name=DEFAULT_RESPONDER, setback=setback), eviction(state)
+    entry, plain = (
+        ResponderStatus(name=DEFAULT_RESPONDER, retryable_failure=retryable_failure),
+        eviction(state),
+    )
     blocked = structs.replace(plain, status=structs.replace(plain.status, responders=(entry,)))
     (written,) = build_eviction_status({"status": {}}, blocked)["responders"]
     assert ("setback" in written) == (state == "Active")

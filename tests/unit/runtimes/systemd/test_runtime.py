@@ -66,9 +66,9 @@ async def test_unit_properties_map_to_pod_fields(host: SystemdDouble) -> None:
     assert web.pod.depends_on == ("systemd/db.service",)
     assert str(web.pod.start_time) == "2026-11-30 06:00:00+00:00"
     directory = str(host.cgroup_path / "system.slice" / "web.service")
-    assert web.whereabouts.memory_cgroup == directory
-    assert web.whereabouts.unified_cgroup == directory
-    assert web.whereabouts.main_process_id == 4711
+    assert web.paths.memory_cgroup == directory
+    assert web.paths.unified_cgroup == directory
+    assert web.paths.main_process_id == 4711
 
 
 async def test_only_configuration_makes_a_unit_a_candidate(host: SystemdDouble) -> None:

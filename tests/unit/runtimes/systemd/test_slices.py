@@ -36,7 +36,7 @@ async def test_slice_and_members_form_one_workload(host: SystemdDouble) -> None:
     found = (await systemd.list()).workloads
     assert [item.pod.name for item in found] == ["batch.slice", "web.service"]
     assert found[0].pod.termination_grace_period_seconds == 90
-    assert found[0].whereabouts.memory_cgroup == str(host.cgroup_path / "batch.slice")
+    assert found[0].paths.memory_cgroup == str(host.cgroup_path / "batch.slice")
 
 
 async def test_slice_is_restored_with_its_members(host: SystemdDouble) -> None:

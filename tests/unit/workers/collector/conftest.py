@@ -188,14 +188,14 @@ class Watcher:
     def deliver(self, delivery: Delivery) -> None:
         if "/events/" in delivery.topic:
             self.events.append(msgspec.json.decode(delivery.payload, type=Event))
-        elif not delivery.listed:
+        elif not delivery.is_retained:
             seconds = round(asyncio.get_running_loop().time(), 3)
             decoded = msgspec.json.decode(delivery.payload, type=Observation)
             previous = self.observations[-1][1] if self.observations else None
             assert observation_problems(NODE, decoded, previous) == ()
             self.observations.append((seconds, decoded))
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Ignore the retained message snapshot."""
 
     @property
@@ -270,7 +270,7 @@ def workload() -> Callable[..., Workload]:
         pod = Pod(namespace="shop", name=name, uid=str(uuid5(NAMESPACE_URL, name)), runtime="stub")
         return Workload(
             pod=pod,
-            whereabouts=WorkloadPaths(
+            paths=WorkloadPaths(
                 memory_cgroup=path, pids_cgroup=path, unified_cgroup=path, **fields
             ),
         )

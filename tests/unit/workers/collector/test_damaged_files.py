@@ -67,7 +67,7 @@ def workload_reader(**paths: Any) -> Callable[[Path], tuple[Pod, ...]]:
             for name, path in paths.items()
         }
         pod = Pod(namespace="shop", name="web", uid=UID, runtime="stub")
-        workload = Workload(pod=pod, whereabouts=WorkloadPaths(**where))
+        workload = Workload(pod=pod, paths=WorkloadPaths(**where))
         return tuple(item.pod for item in workloads.measure((workload,), root / "proc"))
 
     return reading
@@ -262,7 +262,7 @@ INVALID_PATHS = ("", "a\0b", "/no/a\0b/file", "/" + "x" * 5_000, "/dev/\udcff", 
 @pytest.mark.parametrize("field", ["memory_cgroup", "pids_cgroup", "unified_cgroup"])
 def test_invalid_cgroup_path_yields_no_statistics(host: Host, field: str, path: str) -> None:
     pod = Pod(namespace="shop", name="web", uid=UID, runtime="stub")
-    workload = Workload(pod=pod, whereabouts=WorkloadPaths(**{field: path}))
+    workload = Workload(pod=pod, paths=WorkloadPaths(**{field: path}))
     (item,) = workloads.measure((workload,), host.proc)
     assert item.pod.stats is None
     assert msgspec.json.encode(item)
@@ -272,7 +272,7 @@ def test_invalid_cgroup_path_yields_no_statistics(host: Host, field: str, path: 
 def test_invalid_layer_or_log_path_is_not_measured(path: str) -> None:
     pod = Pod(namespace="shop", name="web", uid=UID, runtime="stub")
     for field in ("writable_layer", "log_file"):
-        workload = Workload(pod=pod, whereabouts=WorkloadPaths(**{field: path}))
+        workload = Workload(pod=pod, paths=WorkloadPaths(**{field: path}))
         counted = DiskScanner(10).scan([workload], TIME).get(UID)
         assert counted is not None
         assert counted.layer is None
@@ -355,7 +355,7 @@ async def test_collector_survives_and_recovers_from_repeated_file_damage(
     runtime.workloads = tuple(
         Workload(
             pod=Pod(namespace="shop", name=f"w{index}", uid=f"{index}{UID[1:]}", runtime="stub"),
-            whereabouts=where,
+            paths=where,
         )
         for index, where in enumerate(paths)
     )

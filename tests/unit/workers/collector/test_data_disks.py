@@ -50,14 +50,14 @@ class Host:
         self.exclude()
         self.seconds, self.data = 0, structs.replace(ROOT_DISK, device="8:17")
         self.scanner = DiskScanner(10, lambda: self.seconds, self.root, self.proc)
-        self.touched, self.listed = [], []
+        self.touched, self.scanned = [], []
         for name in ("stat", "lstat", "statvfs", "readlink", "scandir"):
             monkeypatch.setattr(os, name, self._record(getattr(os, name)))
 
     def _record(self, call):
         def recorded(path, *arguments, **options):
             self.touched.append(str(path).removeprefix(str(self.root)))
-            self.listed += self.touched[-1:] if call.__name__ == "scandir" else []
+            self.scanned += self.touched[-1:] if call.__name__ == "scandir" else []
             return call(path, *arguments, **options)
 
         return recorded
@@ -98,10 +98,10 @@ class Host:
         """Scan a workload with these mounts a minute later, and return the inventory."""
         self.seconds += 60
         self.time = datetime(2026, 1, 1, tzinfo=UTC) + timedelta(seconds=self.seconds)
-        self.listed.clear()
+        self.scanned.clear()
         mounts = tuple(WritableMount(source=path, destination=path) for path in sources)
         pod = Pod(namespace="shop", name="db", uid="db")
-        workloads = [Workload(pod=pod, whereabouts=WorkloadPaths(mounts=mounts))]
+        workloads = [Workload(pod=pod, paths=WorkloadPaths(mounts=mounts))]
         systems = {**dict.fromkeys(DEVICES, ROOT_DISK), DATA: self.data}
         assert self.scanner.start_if_due(self.seconds, 0, systems)
         self.usage = self.scanner.scan(workloads, self.time, DEVICES, frozenset(enforced))
@@ -154,7 +154,7 @@ def test_disk_is_found_through_any_path_without_a_walk(machine, source):
     machine.write("/mnt/data/db/file", 0)
     (machine.root / "link").symlink_to("/mnt/data/db")
     machine.mount(VOLUME, "8:17", inner="/db")
-    assert (list(machine.find(source, "/var").watched), machine.listed) == ([DATA], [])
+    assert (list(machine.find(source, "/var").watched), machine.scanned) == ([DATA], [])
 
 
 def test_sockets_images_and_kernel_files_are_no_disks(machine):
@@ -211,7 +211,7 @@ def test_disk_is_walked_only_while_it_fills_and_after_a_cleanup(machine, source,
     def stay_idle():
         for _ in range(30):
             inventory = machine.scan(source)
-            assert not [path for path in machine.listed if path.startswith("/mnt/data")]
+            assert not [path for path in machine.scanned if path.startswith("/mnt/data")]
             assert machine.usage["db"].volumes_error is None
         return inventory
 
@@ -230,7 +230,7 @@ def test_idle_disk_with_a_threshold_is_walked_once(machine):
     machine.write("/mnt/data/table", 3)
     for is_walked in (True, False):
         assert list_sizes(machine.scan("/mnt/data", enforced=["/mnt/data"])) == {"/mnt/data": 3}
-        assert ("/mnt/data" in machine.listed) == is_walked
+        assert ("/mnt/data" in machine.scanned) == is_walked
 
 
 def test_low_disk_is_marked(machine):

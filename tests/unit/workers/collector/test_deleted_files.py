@@ -61,7 +61,7 @@ def hold(tmp_path: Path, file: Path) -> Iterator[Hold]:
             (tmp_path / name).mkdir()
             (tmp_path / name / "cgroup.procs").write_text("".join(f"{c.pid}\n" for c in children))
             paths = WorkloadPaths(pids_cgroup=str(tmp_path / name))
-            return Workload(pod=Pod(namespace="shop", name=name, uid=name), whereabouts=paths)
+            return Workload(pod=Pod(namespace="shop", name=name, uid=name), paths=paths)
 
         yield start
 

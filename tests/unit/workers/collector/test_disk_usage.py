@@ -27,7 +27,7 @@ def writer(tmp_path: Path) -> Callable[[str], Workload]:
     def make(name: str) -> Workload:
         (tmp_path / name).mkdir()
         pod = Pod(namespace="shop", name=name, uid=name)
-        return Workload(pod=pod, whereabouts=WorkloadPaths(writable_layer=str(tmp_path / name)))
+        return Workload(pod=pod, paths=WorkloadPaths(writable_layer=str(tmp_path / name)))
 
     return make
 

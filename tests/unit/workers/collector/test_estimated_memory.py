@@ -20,7 +20,7 @@ def test_only_an_estimate_over_several_processes_is_ignored(tmp_path, sizes, is_
     (tmp_path / "cgroup.procs").write_text("\n".join(map(str, pids)))
     (tmp_path / "pids.current").write_text("30")
     pod = Pod(namespace="shop", name="web", uid="1", restart_above="300Mi")
-    workload = Workload(pod=pod, whereabouts=WorkloadPaths(pids_cgroup=str(tmp_path)))
+    workload = Workload(pod=pod, paths=WorkloadPaths(pids_cgroup=str(tmp_path)))
     (measured,) = workloads.measure([workload], tmp_path)
     assert (measure_memory_use(measured.pod) is None) is is_ignored
     assert ("several processes" in (describe_ignored_level(measured.pod) or "")) is is_ignored

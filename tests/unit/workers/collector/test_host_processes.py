@@ -189,6 +189,6 @@ async def test_process_of_a_newly_listed_workload_is_dropped_before_the_next_sca
     await scans.sample("8Gi", 0)
     await scans.sample("8Gi", 1)
     assert [process.pid for process in scans.scanner.tracked] == [10]
-    workload = Workload(pod=pod_of("web"), whereabouts=WorkloadPaths(main_process_id=10))
+    workload = Workload(pod=pod_of("web"), paths=WorkloadPaths(main_process_id=10))
     assert await scans.sample("8Gi", 1, [workload]) == (1, 0)
     assert scans.scanner.tracked == ()

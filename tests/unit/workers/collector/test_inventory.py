@@ -143,7 +143,7 @@ def to_workload(stored: StoredContainer) -> Workload:
         WritableMount(source=one.source, destination=one.source) for one in stored.mounts
     )
     paths = WorkloadPaths(writable_layer=stored.layer, log_file=stored.log_file, mounts=mounts)
-    return Workload(pod=pod, whereabouts=paths)
+    return Workload(pod=pod, paths=paths)
 
 
 @pytest.fixture

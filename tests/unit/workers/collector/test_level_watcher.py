@@ -20,7 +20,7 @@ def poll(root, usages, *, cache=lambda _usage: 0, restart_above="80%", watcher=N
     limits = {"memory": 400 * MIB}
     pod = Pod(namespace="shop", name="db", uid="1", restart_above=restart_above, limits=limits)
     paths = WorkloadPaths(memory_cgroup=str(root), unified_cgroup=str(root))
-    listed, watcher = [Workload(pod=pod, whereabouts=paths)], watcher or LevelWatcher(root)
+    listed, watcher = [Workload(pod=pod, paths=paths)], watcher or LevelWatcher(root)
     write(usages[0])
     watcher.on_sample([item.pod for item in workloads.measure(listed, root)], listed, 0)
     results = []

@@ -268,8 +268,8 @@ async def test_kills_that_a_vanished_container_cannot_explain_are_reported_apart
 async def test_kill_during_a_steered_build_names_the_build(harness, host, runtime, workload):
     host.memory(20)
     pod = structs.replace(workload("buildkit").pod, namespace="build", kind="Build")
-    step = workload("step", host.group("step", usage_mib=100)).whereabouts
-    runtime.workloads = (Workload(pod=pod, whereabouts=WorkloadPaths(parts=(step,))),)
+    step = workload("step", host.group("step", usage_mib=100)).paths
+    runtime.workloads = (Workload(pod=pod, paths=WorkloadPaths(parts=(step,))),)
     async with harness.running() as watcher:
         await asyncio.sleep(15)
         steer(harness, pod)

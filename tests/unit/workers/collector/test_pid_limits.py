@@ -15,7 +15,7 @@ def measure(cgroup, limit, samples):
     (cgroup / "memory.stat").write_text("anon 1\npgfault 1\n")
     (cgroup / "memory.current").write_text("1\n")
     paths = WorkloadPaths(memory_cgroup=str(cgroup), pids_cgroup=str(cgroup))
-    workload = Workload(pod=Pod(namespace="shop", name="web", uid="1"), whereabouts=paths)
+    workload = Workload(pod=Pod(namespace="shop", name="web", uid="1"), paths=paths)
     reached = []
     meter = WorkloadMeter(cgroup, lambda: 10 * len(reached))
     for count, refused in samples:

@@ -195,7 +195,7 @@ def test_hybrid_cgroup_host_reads_statistics_from_v1(
         f"{name}_cgroup": str(host.root / "hybrid" / name / "web")
         for name in ("memory", "pids", "unified")
     }
-    web = structs.replace(workload("web"), whereabouts=WorkloadPaths(**paths))
+    web = structs.replace(workload("web"), paths=WorkloadPaths(**paths))
     (result,) = workloads.measure([web], host.proc)
     assert result.pod.stats is not None
     assert result.pod.stats.memory is not None

@@ -37,7 +37,7 @@ def measure(root, *, io, refaults, stalls, limit=0, step=1, hybrid=False):
         (unified / "memory.pressure").write_text(pressure(stalls))
         if io is not None:
             (unified / "io.pressure").write_text(pressure(seconds=now[0] * io / 100))
-        (measured,) = meter.measure([Workload(pod=pod, whereabouts=paths)])
+        (measured,) = meter.measure([Workload(pod=pod, paths=paths)])
     return measured
 
 
@@ -97,7 +97,7 @@ def test_lost_cache_shows_starvation_where_the_kernel_counts_no_stall(tmp_path, 
 
 def test_lost_cache_is_noticed_although_total_usage_stays_the_same(tmp_path):
     paths = WorkloadPaths(memory_cgroup=str(tmp_path), unified_cgroup=str(tmp_path))
-    workload = Workload(pod=Pod(namespace="shop", name="db", uid="1"), whereabouts=paths)
+    workload = Workload(pod=Pod(namespace="shop", name="db", uid="1"), paths=paths)
     (tmp_path / "memory.current").write_text(str(900 * MIB))
     (tmp_path / "memory.pressure").write_text(pressure())
     now = [0]

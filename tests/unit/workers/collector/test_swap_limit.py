@@ -20,7 +20,7 @@ def measure(root, files, *, free, restart_above="80%"):
     limits = {"memory": 400 * MIB}
     pod = Pod(namespace="shop", name="db", uid="1", restart_above=restart_above, limits=limits)
     paths = WorkloadPaths(memory_cgroup=str(root / "parent/db"))
-    (measured,) = workloads.measure([Workload(pod=pod, whereabouts=paths)], root)
+    (measured,) = workloads.measure([Workload(pod=pod, paths=paths)], root)
     return measured.pod
 
 

@@ -78,7 +78,7 @@ def test_large_layer_gets_an_infrequent_size(
 ) -> None:
     monkeypatch.setattr(tree_sizes, "ENTRIES_MAX", 2)
     pod = Pod(namespace="shop", name="big", uid="big")
-    big = Workload(pod=pod, whereabouts=WorkloadPaths(writable_layer=str(fill(tmp_path, 5))))
+    big = Workload(pod=pod, paths=WorkloadPaths(writable_layer=str(fill(tmp_path, 5))))
     scanner = DiskScanner(10)
     assert "entries" in (disk.with_storage(pod, scanner.scan([big], TIME)).disk_usage_error or "")
     assert scanner.trees.advance(TIME, 10, lambda: False)

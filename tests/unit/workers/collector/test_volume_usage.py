@@ -57,7 +57,7 @@ class Host:
         workloads = [
             Workload(
                 pod=Pod(namespace="shop", name=f"w{index}", uid=f"w{index}"),
-                whereabouts=WorkloadPaths(
+                paths=WorkloadPaths(
                     memory_cgroup=str(self.proc),
                     mounts=tuple(
                         WritableMount(source=path, destination=path, is_bind=is_bind)

@@ -238,7 +238,7 @@ async def test_exit_of_an_unnamed_job_causes_no_disk_scan(harness, host, runtime
     log = host.write("logs/web.log", "x")
     paths = WorkloadPaths(memory_cgroup=str(host.group("web", usage_mib=1)), log_file=str(log))
     web = Workload(
-        pod=Pod(namespace="_", name="web", uid=str(uuid5(NAMESPACE_URL, "web"))), whereabouts=paths
+        pod=Pod(namespace="_", name="web", uid=str(uuid5(NAMESPACE_URL, "web"))), paths=paths
     )
     job = Pod(namespace="_", name="job", uid="1", runtime_name=name, lacks_restart_policy=True)
     runtime.workloads = (web, Workload(pod=job))

@@ -148,7 +148,7 @@ def test_report_uid_message_and_expected_completion_are_validated() -> None:
     report = Report(
         eviction_uid="x",
         message="y" * 4001,
-        setback=RetryableFailure(cause="Failed", cause_detail="y" * 501),
+        retryable_failure=RetryableFailure(cause="Failed", cause_detail="y" * 501),
         expected_completion_time=UTC_NOW + timedelta(days=4000),
     )
     assert codes_and_fields(report_problems(report, NOW)) == {

@@ -35,9 +35,11 @@ async def find_retained(sequence: str, seed: int) -> bytes | None:
         if queue is main:
             request = json.decode(payload, type=EvictionRequest)
             decoded = DecodedMessage(
-                parsed_topic=topics.parse(TOPIC), message=request, listed=False
+                parsed_topic=topics.parse(TOPIC), message=request, is_retained=False
             )
-            assert retention.admit(Delivery(topic=TOPIC, payload=payload, listed=False), decoded)
+            assert retention.admit(
+                Delivery(topic=TOPIC, payload=payload, is_retained=False), decoded
+            )
         elif queue is side:
             retention.observe(TOPIC, payload, is_retained=has_flag)
         else:
@@ -66,14 +68,16 @@ async def test_request_in_a_snapshot_renews_a_withdrawal_only_if_no_data_was_los
     active = json.decode(PAYLOADS["E"], type=EvictionRequest)
     retention = RequestRetention(context, Mock(), lambda _: active)
 
-    def admit(payload, *, listed):
+    def admit(payload, *, is_retained):
         request = json.decode(payload, type=EvictionRequest)
-        decoded = DecodedMessage(parsed_topic=topics.parse(TOPIC), message=request, listed=listed)
-        delivery = Delivery(topic=TOPIC, payload=payload, listed=listed)
+        decoded = DecodedMessage(
+            parsed_topic=topics.parse(TOPIC), message=request, is_retained=is_retained
+        )
+        delivery = Delivery(topic=TOPIC, payload=payload, is_retained=is_retained)
         return retention.admit(delivery, decoded, is_broker_current=is_authoritative)
 
     for payload in PAYLOADS.values():
-        assert admit(payload, listed=False)
+        assert admit(payload, is_retained=False)
         retention.observe(TOPIC, payload, is_retained=True)
-    assert admit(PAYLOADS["E"], listed=True) == is_authoritative
+    assert admit(PAYLOADS["E"], is_retained=True) == is_authoritative
     assert (TOPIC in retention.withdrawals) != is_authoritative

@@ -67,7 +67,7 @@ class Node:
         self,
         after: float = 10,
         *,
-        listed: bool = False,
+        is_retained: bool = False,
         layout: Layout | None = None,
         interval: float | None = None,
         readings: dict[str, SignalReading] | None = None,
@@ -87,7 +87,7 @@ class Node:
             layout=layout,
             signals=signals | (readings or {}),
         )
-        return self.feed(ObservationUpdate(observation=observation, listed=listed))
+        return self.feed(ObservationUpdate(observation=observation, is_retained=is_retained))
 
     def feed(self, update: Any) -> Pressure | None:
         self.state, self.effects = evaluate(self.rules, self.state, update, self.now)

@@ -83,8 +83,8 @@ def test_evaluated_reading_is_not_fresh_after_restart() -> None:
     before = node.observe(readings={MEMORY: reading})
     assert threshold_status(before).fresh
     restart(node, before)
-    assert node.state.judged is not None
-    assert node.state.judged.signals == {MEMORY: reading}
+    assert node.state.evaluated is not None
+    assert node.state.evaluated.signals == {MEMORY: reading}
     again = threshold_status(node.observe(readings={MEMORY: reading}))
     assert (again.due, again.fresh) == (True, False)
 
@@ -92,8 +92,8 @@ def test_evaluated_reading_is_not_fresh_after_restart() -> None:
 def test_previously_missing_reading_is_fresh_regardless_of_age() -> None:
     node = Node(make_threshold(MEMORY, 1), make_threshold(NODEFS, 1))
     restart(node, node.observe(memory=4))
-    assert node.state.judged is not None
-    assert set(node.state.judged.signals) == {MEMORY}
+    assert node.state.evaluated is not None
+    assert set(node.state.evaluated.signals) == {MEMORY}
     old = SignalReading(available=GI // 2, capacity=8 * GI, time=START - timedelta(days=1))
     assert threshold_status(node.observe(memory=4, readings={NODEFS: old}), 1).fresh
 
@@ -121,7 +121,7 @@ def test_gap_detection_ignores_retained_message_order() -> None:
         node.state = EvaluatorState()
         if not listed_first:
             node.feed(RecoveredPressure(pressure=before))
-        node.observe(20, listed=True, memory=0.5, interval=10)
+        node.observe(20, is_retained=True, memory=0.5, interval=10)
         if listed_first:
             node.feed(RecoveredPressure(pressure=before))
         assert threshold_status(node.observe(20, memory=0.5, interval=10)).due
@@ -132,7 +132,7 @@ def test_older_retained_observation_does_not_replace_recovered_one() -> None:
     before = node.observe(40, memory=0.5, interval=10)
     assert before is not None
     node.state = EvaluatorState()
-    node.observe(-20, listed=True, memory=0.5, interval=10)
+    node.observe(-20, is_retained=True, memory=0.5, interval=10)
     node.feed(RecoveredPressure(pressure=before))
     assert node.state.last is not None
     assert node.state.last.uptime_seconds == 40
@@ -144,9 +144,9 @@ def test_pressure_without_observed_time_keeps_retained_observation() -> None:
     before = node.observe(memory=0.5)
     assert before is not None
     node.state = EvaluatorState()
-    node.observe(listed=True, memory=0.5)
+    node.observe(is_retained=True, memory=0.5)
     node.feed(RecoveredPressure(pressure=msgspec.structs.replace(before, observed=None)))
-    assert node.state.judged is None
+    assert node.state.evaluated is None
     assert node.state.last is not None
     assert condition_statuses(node.observe(memory=4))[0] == "True"
 
@@ -217,7 +217,7 @@ def test_recovery_does_not_postpone_node_expiry() -> None:
         uptime_seconds=node.seconds,
         signals={},
     )
-    node.feed(ObservationUpdate(observation=retained, listed=True))
+    node.feed(ObservationUpdate(observation=retained, is_retained=True))
     received_seconds = node.seconds
     node.seconds += 5
     assert before is not None

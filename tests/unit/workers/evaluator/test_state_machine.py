@@ -199,12 +199,12 @@ class EvaluatorModel(RuleBasedStateMachine):
             return
         decoded = msgspec.json.decode(msgspec.json.encode(node.state.pressure), type=Pressure)
         node.state = EvaluatorState()
-        listed = ObservationUpdate(observation=self.last, listed=True)
+        is_retained = ObservationUpdate(observation=self.last, is_retained=True)
         if order == "first":
-            node.feed(listed)
+            node.feed(is_retained)
         node.feed(RecoveredPressure(pressure=decoded))
         if order == "then":
-            node.feed(listed)
+            node.feed(is_retained)
 
     @rule()
     def redeliver_observation(self) -> None:

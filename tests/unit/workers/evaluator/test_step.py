@@ -99,7 +99,7 @@ def test_the_last_transition_is_kept_while_the_status_stays() -> None:
 
 def test_retained_observation_is_not_evaluated() -> None:
     node = Node(make_threshold(MEMORY, 1))
-    assert node.observe(listed=True, memory=0.5) is None
+    assert node.observe(is_retained=True, memory=0.5) is None
     assert node.events == []
     assert node.observe(memory=0.5) is not None
 

@@ -113,7 +113,7 @@ def test_stop_counts_are_limited_only_for_workloads_that_are_no_longer_stopped()
     harness.observe_healthy()
     harness.record_stop("web")
     restores = harness.state.restores
-    workload, record = restores.absent["shop/web"], restores.records["shop/web"]
+    workload, record = restores.stopped["shop/web"], restores.records["shop/web"]
     names = [f"shop/job-{number}" for number in range(2 * PAST_NAMES_MAX)]
     for name in names:
         restores = restores.with_stopped(name, workload).with_record(name, record).without(name)
@@ -318,8 +318,8 @@ def test_clearing_one_hold_keeps_others() -> None:
     harness.pods = [pod_of("a", uses="3Gi"), pod_of("b", uses="2Gi"), pod_of("c", uses="1Gi")]
     for name in ("a", "b"):
         command = OperatorCommand(verb="Hold", target=f"shop/{name}", include_hard=True)
-        harness.deliver(CommandUpdate(topic=f"wishes/{name}", wish=command))
-    harness.deliver(CommandUpdate(topic="wishes/a", wish=None))
+        harness.deliver(CommandUpdate(topic=f"wishes/{name}", command=command))
+    harness.deliver(CommandUpdate(topic="wishes/a", command=None))
     assert harness.observe("900Mi").verdicts() == {"a": "Victim", "b": "Held", "c": "Candidate"}
 
 

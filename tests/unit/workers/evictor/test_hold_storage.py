@@ -53,7 +53,7 @@ class Broker(Router):
         if warning := msgspec.json.decode(delivery.payload)["data"].get("warning"):
             self.warnings.append(warning)
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Ignore the end of the snapshot."""
 
     def put(self, topic: str, message: object) -> None:
@@ -224,7 +224,10 @@ async def test_decision_lists_a_hold_without_another_sample(path: Path) -> None:
             broker.put(TOPIC, hold)
             await asyncio.sleep(0.01)
             decision = broker.read_decision()
-            assert (decision.sequence, [item.wish for item in decision.wishes]) == (2, expected)
+            assert (decision.sequence, [item.command for item in decision.commands]) == (
+                2,
+                expected,
+            )
 
 
 async def test_hold_does_not_repeat_the_decision_of_an_earlier_process(path: Path) -> None:
@@ -244,7 +247,9 @@ async def test_interrupted_snapshot_is_not_taken_for_the_next_one(path: Path) ->
         broker.put(TOPIC, HARD)
         lost = frozenset((TOPIC, topics.HOLDS.at("edge")))
         for topic in lost:
-            worker.deliver(Delivery(topic=topic, payload=broker.retained.pop(topic), listed=True))
-        worker.listed(RetainedSnapshot(authoritative=False, unconfirmed=lost))
+            worker.deliver(
+                Delivery(topic=topic, payload=broker.retained.pop(topic), is_retained=True)
+            )
+        worker.on_snapshot(RetainedSnapshot(authoritative=False, unconfirmed=lost))
         assert lost <= broker.retained.keys()
         assert not await broker.does_breach_evict()

@@ -1,4 +1,4 @@
-"""Tests of the field validation for Pressure, Stopped, OrderStatus and Wish messages."""
+"""Tests of the field validation for Pressure, Stopped, OrderStatus and OperatorCommand."""
 
 from datetime import UTC, datetime
 from typing import Any

@@ -150,7 +150,7 @@ class Node(RestoreHarness):
         for name, record in self.records.items():
             self.deliver(StoppedUpdate(namespace="shop", name=name, stopped=record))
         for topic, command in wishes.items():
-            self.deliver(CommandUpdate(topic=topic, wish=command))
+            self.deliver(CommandUpdate(topic=topic, command=command))
         requests = tuple(
             RetainedRequest(topic=topic, request=request)
             for topic, request in self.retained.items()

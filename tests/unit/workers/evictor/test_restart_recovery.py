@@ -244,8 +244,8 @@ def test_recovered_decision_entries_are_identical() -> None:
     assert before is not None
     assert now is not None
     assert before.evictions
-    assert before.passed_over
-    assert (now.evictions, now.passed_over) == (before.evictions, before.passed_over)
+    assert before.skipped_workloads
+    assert (now.evictions, now.skipped_workloads) == (before.evictions, before.skipped_workloads)
 
 
 def test_decision_that_arrives_after_the_first_pass_is_merged():
@@ -266,4 +266,4 @@ def test_decision_that_arrives_after_the_first_pass_is_merged():
     result = harness.observe("500Mi")
     assert result.victims == ["next"]
     assert result.decision.evictions == earlier.evictions != ()
-    assert result.decision.passed_over == earlier.passed_over != ()
+    assert result.decision.skipped_workloads == earlier.skipped_workloads != ()

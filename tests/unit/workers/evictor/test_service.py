@@ -330,7 +330,7 @@ async def test_history_is_recovered_from_a_broker_that_answers_after_the_first_p
         await settle()
         first = msgspec.json.decode(router.retained[topic], type=Decision)
         earlier = msgspec.structs.replace(first, evictions=(past,), epoch=0, rev=7)
-        intake.take(topic, msgspec.json.encode(earlier), listed=True)
+        intake.take(topic, msgspec.json.encode(earlier), is_retained=True)
         intake.finish_snapshot([topic])
         router.publish(topics.OBSERVATION.at("edge"), observation(2), retain=True)
         await settle()

@@ -117,7 +117,7 @@ class FakeNode:
             entry = msgspec.structs.replace(entry, point_of_no_return=report.point_of_no_return)
             self.publish(with_responder_status(current, entry), eviction_topic)
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Ignore the end of the retained snapshot."""
 
     def publish(self, message: Any, where: str = "") -> None:

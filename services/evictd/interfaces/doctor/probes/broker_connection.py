@@ -76,7 +76,7 @@ class _Receiver:
     def take(self, message: Delivery) -> None:
         if message.topic == self.test_topic:
             self.echoed.set()
-        elif message.listed:
+        elif message.is_retained:
             self.last_seconds = anyio.current_time()
             self.timeout.deadline = self.last_seconds + TRIAL_SECONDS
             self.retained.add(message.topic)

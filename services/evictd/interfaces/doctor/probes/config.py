@@ -134,7 +134,7 @@ def probe_config(resolved: ResolvedConfig, node: str) -> ConfigProbe:
         diagnoses=dict(sample.diagnoses),
     )
     filesystems = host.probe_filesystems(loaded.configuration.sources, sample.observation, rows)
-    paths = {item.pod.uid: item.whereabouts for item in sample.workloads}
+    paths = {item.pod.uid: item.paths for item in sample.workloads}
     return ConfigProbe(
         facts=facts,
         thresholds=resolve_hard_thresholds(rules, sample),

@@ -50,7 +50,7 @@ def find_lost_signals(
     by_age = sorted(nodes.values(), key=lambda node: (node.start_ticks, node.process.pid))
     first_children = {node.parent: node for node in reversed(by_age)}
     for workload in workloads:
-        pod, main = workload.pod, nodes.get(workload.whereabouts.main_process_id or 0)
+        pod, main = workload.pod, nodes.get(workload.paths.main_process_id or 0)
         container = by_id.get(pod.runtime_id or "")
         if main is None or container is None or is_stop_forbidden(pod) or is_build(pod):
             continue

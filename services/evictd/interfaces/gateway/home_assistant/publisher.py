@@ -74,10 +74,10 @@ class Publisher:
                     await client.publish(status, b"offline", qos=1, retain=True)
 
     def _handle_change(self, change: Change) -> None:
-        if self._is_shown(change.place.node) and change.place.kind is topics.EVENT:
+        if self._is_shown(change.parsed_topic.node) and change.parsed_topic.kind is topics.EVENT:
             payload = change.found and device.build_event(change.found.message)
-            if payload and not change.listed:
-                self._events.append((change.place.node, payload))
+            if payload and not change.is_retained:
+                self._events.append((change.parsed_topic.node, payload))
         self._changed.set()
 
     def _is_shown(self, node: str) -> bool:

@@ -64,8 +64,8 @@ class ReactionTimer:
     def add(self, message: Decision | Event) -> float | None:
         """Return the reaction time in seconds if this message completes a measurement."""
         if isinstance(message, Decision):
-            if message.action == Action.EVICT and message.signal in message.judged:
-                sampled = message.judged[message.signal]
+            if message.action == Action.EVICT and message.signal in message.evaluated:
+                sampled = message.evaluated[message.signal]
                 self._sampled = {name.split("/")[-1]: sampled for name in message.eviction_requests}
         else:
             self._add_event(message)

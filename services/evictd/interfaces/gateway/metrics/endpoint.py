@@ -67,11 +67,11 @@ class Metrics:
         return metrics.values()
 
     def _handle_change(self, change: Change) -> None:
-        node, message = change.place.node, change.found and change.found.message
+        node, message = change.parsed_topic.node, change.found and change.found.message
         if node not in self._state.nodes:
             self._counts.pop(node, None)
             self._timers.pop(node, None)
-        elif isinstance(message, Decision | Event) and not change.listed:
+        elif isinstance(message, Decision | Event) and not change.is_retained:
             if isinstance(message, Event):
                 self._counts[node].add(message)
             if (seconds := self._timers[node].add(message)) is not None:

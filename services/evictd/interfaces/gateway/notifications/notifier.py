@@ -65,12 +65,16 @@ class Notifier:
     def _handle_change(self, change: Change) -> None:
         if not self.deliveries:
             return
-        self._problems.mark_changed(change.place.node)
-        if change.place.kind is topics.OBSERVATION and change.found is not None:
-            self._selector.observe(change.place.node, change.found.message.pods or ())
-        if change.place.kind is not topics.EVENT or change.found is None or change.listed:
+        self._problems.mark_changed(change.parsed_topic.node)
+        if change.parsed_topic.kind is topics.OBSERVATION and change.found is not None:
+            self._selector.observe(change.parsed_topic.node, change.found.message.pods or ())
+        if (
+            change.parsed_topic.kind is not topics.EVENT
+            or change.found is None
+            or change.is_retained
+        ):
             return
-        node = change.place.node
+        node = change.parsed_topic.node
         event = change.found.message
         now_seconds = anyio.current_time()
         if self._drains.collect(node, event, self._situation.now, now_seconds):
@@ -111,7 +115,7 @@ class Notifier:
 
     def _list_drained(self, node: str) -> list[str]:
         entries = self._state.cache.objects(topics.STOPPED, node)
-        return [entry.place.namespaced_name for entry in entries if entry.message.drain]
+        return [entry.parsed_topic.namespaced_name for entry in entries if entry.message.drain]
 
     def _add(self, notice: Notice) -> None:
         self._problems.overhear(notice)

@@ -133,7 +133,7 @@ def host_warnings(
     notes += warn_about_uncovered(configuration, rules, observation)
     notes += tie_warnings(configuration, rules, observation.pods or ())
     notes += warn_about_omitted_responders(configuration, observation.pods or ())
-    return tuple(locate_problem(note, loaded.places) for note in notes)
+    return tuple(locate_problem(note, loaded.locations) for note in notes)
 
 
 def _check_node_settings(
@@ -383,7 +383,7 @@ def _find_origin(loaded: Loaded, entry: NodeOverride | None, path: KeyPath) -> s
     paths = [path]
     if entry is not None and path[0] in msgspec.to_builtins(entry):
         paths.insert(0, ("nodes", loaded.configuration.nodes.index(entry), *path))
-    location = next((loaded.places[item] for item in paths if item in loaded.places), None)
+    location = next((loaded.locations[item] for item in paths if item in loaded.locations), None)
     return None if location is None else str(location)
 
 

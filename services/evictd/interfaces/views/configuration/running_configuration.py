@@ -66,8 +66,10 @@ def describe_missed_workloads(
         notes += protection_warnings(configuration, observation, stopped)
         notes += container_name_warnings(configuration, (*pods, *stopped))
     for path, text in notes:
-        place = f"the entry {path[-1]!r}" if path[:-1] == ("workloads",) else f"{path_text(path)}:"
-        yield sanitize_text(f"{place} {text}")
+        location = (
+            f"the entry {path[-1]!r}" if path[:-1] == ("workloads",) else f"{path_text(path)}:"
+        )
+        yield sanitize_text(f"{location} {text}")
 
 
 def describe_inactive_settings(

@@ -73,7 +73,9 @@ WORKLOADS_COMMENT = """\
 def with_new_file_defaults(base: Loaded) -> Loaded:
     """Turn `evictProcesses` on, unless `base` sets it or it would have no effect."""
     configuration = base.configuration
-    if ("evictProcesses",) in base.places or not supports_last_resort(configuration, configuration):
+    if ("evictProcesses",) in base.locations or not supports_last_resort(
+        configuration, configuration
+    ):
         return base
     return replace(base, configuration=structs.replace(configuration, evict_processes=True))
 
@@ -81,7 +83,7 @@ def with_new_file_defaults(base: Loaded) -> Loaded:
 def with_auto_candidates(base: Loaded) -> Loaded:
     """Set `candidates: auto`, unless `base` has that key or it would have no effect."""
     configuration = base.configuration
-    if ("candidates",) in base.places or not supports_last_resort(configuration, configuration):
+    if ("candidates",) in base.locations or not supports_last_resort(configuration, configuration):
         return base
     return replace(base, configuration=structs.replace(configuration, candidates="auto"))
 
@@ -137,9 +139,9 @@ def _format_setting(key: str, value: Any) -> list[str]:
 
 def add_new_workloads(text: str, base: Loaded, entries: Sequence[SuggestedEntry]) -> str:
     """Return the text of `base` with entries for new workloads."""
-    if base.configuration.candidates == "auto" and ("candidates",) not in base.places:
+    if base.configuration.candidates == "auto" and ("candidates",) not in base.locations:
         text = append_settings(text, AUTO_CANDIDATES)
-    if base.configuration.evict_processes and ("evictProcesses",) not in base.places:
+    if base.configuration.evict_processes and ("evictProcesses",) not in base.locations:
         text = append_settings(text, EVICT_PROCESSES)
     return _add(text, entries)
 
@@ -164,7 +166,7 @@ def _keep_explicit(value: Any, base: Loaded, path: KeyPath) -> Any:
         return {
             key: _keep_explicit(item, base, (*path, key))
             for key, item in value.items()
-            if (*path, key) in base.places
+            if (*path, key) in base.locations
         }
     if isinstance(value, list | tuple):
         return [_keep_explicit(item, base, (*path, index)) for index, item in enumerate(value)]

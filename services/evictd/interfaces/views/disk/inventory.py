@@ -133,7 +133,7 @@ def format_excerpt(excerpt: DiskExcerpt, indent: int = 0) -> Iterator[str]:
 def describe_disks(cache: Cache, now: datetime) -> Iterator[str]:
     """Yield each file system's usage, and what the inventories could not measure."""
     for cached in cache.objects(topics.DISK):
-        node, inventory = cached.place.node, cached.message
+        node, inventory = cached.parsed_topic.node, cached.message
         for system in inventory.file_systems:
             usage = _describe_usage(system, NODEFS_AVAILABLE)
             free = format_rounded(NODEFS_AVAILABLE, system.available_bytes)
@@ -153,7 +153,7 @@ def _list_items(cache: Cache, now: datetime) -> Iterator[Item]:
     for cached in cache.objects(topics.DISK):
         for system in cached.message.file_systems:
             for item in system.items:
-                yield _build_row(cached.place.node, system, item, now)
+                yield _build_row(cached.parsed_topic.node, system, item, now)
 
 
 def _build_row(node: str, system: FileSystemInventory, item: DiskItem, now: datetime) -> Item:

@@ -44,7 +44,7 @@ def observation_age_seconds(cache: Cache, node: str, now: datetime) -> float | N
     """
     for entry in cache.objects(topics.OBSERVATION, node):
         cached_seconds = time.monotonic() - entry.received_seconds
-        stamped_seconds = (now - entry.message.time).total_seconds() if entry.listed else 0.0
+        stamped_seconds = (now - entry.message.time).total_seconds() if entry.is_retained else 0.0
         return max(cached_seconds, stamped_seconds)
     return None
 

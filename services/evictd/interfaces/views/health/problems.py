@@ -61,7 +61,7 @@ def read_node_state(
         decision=cache.get(topics.DECISION, node),
         forecasts=tuple(describe_forecasts(cache, node, now)),
         low_data_disks=tuple(low_disks),
-        stopped={entry.place.namespaced_name: entry.message for entry in stopped},
+        stopped={entry.parsed_topic.namespaced_name: entry.message for entry in stopped},
         holds=tuple(list_active_holds(cache, node, now)) if stopped else (),
         outages=responder.outages if responder else (),
         unready_restarts=responder.unready_restarts if responder else (),

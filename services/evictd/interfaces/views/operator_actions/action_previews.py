@@ -188,7 +188,7 @@ class Previewer:
 
     def _list_stopped(self) -> Iterator[tuple[str, Stopped]]:
         for entry in self.cache.objects(topics.STOPPED, self.rules.node):
-            yield entry.place.namespaced_name, entry.message
+            yield entry.parsed_topic.namespaced_name, entry.message
 
     def _list_automatic_restores(self) -> Iterator[tuple[str, Stopped]]:
         for name, record in self._list_stopped():

@@ -16,9 +16,9 @@ def explain_restore_holds(
 ) -> Iterator[str]:
     """Yield a sentence for each hold on the stopped `namespace/name`, or with None on any."""
     stopped = [
-        identify_stopped(entry.place.namespaced_name, entry.message)
+        identify_stopped(entry.parsed_topic.namespaced_name, entry.message)
         for entry in cache.objects(topics.STOPPED, node)
-        if name in (None, entry.place.namespaced_name)
+        if name in (None, entry.parsed_topic.namespaced_name)
     ]
     for hold, release in list_active_holds(cache, node, now):
         if any(find_hold([hold], pod, hard=False, utc=now) for pod in stopped):

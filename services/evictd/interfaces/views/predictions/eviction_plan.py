@@ -78,7 +78,7 @@ def list_node_workloads(cache: Cache, node: str) -> NodeWorkloads:
     )
     return NodeWorkloads(
         pods=() if observation is None else observation.pods or (),
-        away=tuple(stopped_pod(entry.place.names, entry.message) for entry in stopped),
+        away=tuple(stopped_pod(entry.parsed_topic.names, entry.message) for entry in stopped),
         problem=None if complete else "the latest observation has an incomplete workload list",
     )
 
@@ -86,7 +86,8 @@ def list_node_workloads(cache: Cache, node: str) -> NodeWorkloads:
 def _index_registrations(cache: Cache, node: str) -> dict[str, Registration]:
     """Return a node's responder registrations by name."""
     return {
-        entry.place.participant: entry.message for entry in cache.objects(topics.REGISTRATION, node)
+        entry.parsed_topic.participant: entry.message
+        for entry in cache.objects(topics.REGISTRATION, node)
     }
 
 

@@ -62,28 +62,28 @@ def _build_recovery_inputs(cache: Cache, node: str) -> list[EvictorInput]:
     requests = tuple(
         RetainedRequest(topic=entry.topic, request=entry.message)
         for entry in cache.objects(topics.REQUEST, node)
-        if entry.place.participant in PRESSURE_REQUESTERS
+        if entry.parsed_topic.participant in PRESSURE_REQUESTERS
     )
     return [
         RecoveredState(decision=cache.get(topics.DECISION, node), requests=requests),
         *(
             EvictionUpdate(
-                namespace=entry.place.names["namespace"],
-                name=entry.place.names["name"],
+                namespace=entry.parsed_topic.names["namespace"],
+                name=entry.parsed_topic.names["name"],
                 eviction=entry.message,
             )
             for entry in cache.objects(topics.EVICTION, node)
         ),
         *(
             StoppedUpdate(
-                namespace=entry.place.names["namespace"],
-                name=entry.place.names["name"],
+                namespace=entry.parsed_topic.names["namespace"],
+                name=entry.parsed_topic.names["name"],
                 stopped=entry.message,
             )
             for entry in cache.objects(topics.STOPPED, node)
         ),
         *(
-            CommandUpdate(topic=entry.topic, wish=entry.message)
+            CommandUpdate(topic=entry.topic, command=entry.message)
             for entry in cache.objects(topics.OPERATOR_COMMAND, node)
         ),
     ]

@@ -36,7 +36,7 @@ def find_simulated_stops(cache: Cache, node: str) -> frozenset[str]:
 
     # A Decision outlasts the Eviction of its victim.
     decision, requests = cache.get(topics.DECISION, node), cache.objects(topics.REQUEST, node)
-    is_pending = any(entry.place.participant in PRESSURE_REQUESTERS for entry in requests)
+    is_pending = any(entry.parsed_topic.participant in PRESSURE_REQUESTERS for entry in requests)
     if (
         decision
         and decision.mode == Mode.ACT

@@ -76,8 +76,8 @@ def describe_eviction(eviction: CacheEntry[Eviction], now: datetime) -> Iterator
     """Yield an Eviction's target, requesters, conditions and responder chain."""
     status, metadata = eviction.message.status, eviction.message.metadata
     pod = eviction.message.spec.target.pod
-    yield format_field("Eviction", eviction.place.namespaced_name)
-    yield format_field("Node", eviction.place.node)
+    yield format_field("Eviction", eviction.parsed_topic.namespaced_name)
+    yield format_field("Node", eviction.parsed_topic.node)
     target = target_of(eviction)
     yield format_field("Target", f"{target} ({pod.uid})" if pod is not None else target)
     yield format_field("State", describe_state(status.conditions, dry_run=status.dry_run))
@@ -147,9 +147,9 @@ def describe_request(
     """Yield an eviction request's spec, its status and the resulting Eviction."""
     spec, status = request.message.spec, get_request_status(cache, request)
     pod = spec.target.pod
-    yield format_field("Request", request.place.namespaced_name)
-    yield format_field("Node", request.place.node)
-    yield format_field("Requester", request.place.participant)
+    yield format_field("Request", request.parsed_topic.namespaced_name)
+    yield format_field("Node", request.parsed_topic.node)
+    yield format_field("Requester", request.parsed_topic.participant)
     target = target_of(request)
     yield format_field("Target", f"{target} ({pod.uid})" if pod is not None else target)
     yield format_field("Intent", spec.intent or EMPTY_CELL)
@@ -179,7 +179,7 @@ def _describe_resulting_eviction(
     status = get_request_status(cache, request)
     if status is None or status.eviction is None:
         return
-    for eviction in cache.objects(topics.EVICTION, request.place.node):
+    for eviction in cache.objects(topics.EVICTION, request.parsed_topic.node):
         if eviction.message.metadata.uid == status.eviction.uid:
             yield ""
             yield from describe_eviction(eviction, now)

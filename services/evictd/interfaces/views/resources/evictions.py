@@ -47,12 +47,12 @@ RESTARTED = "Restarted"
 def build_message_document(cached: CacheEntry[Any], **extra: Any) -> dict[str, Any]:
     """Convert a bus message to a dictionary, adding its node, topic and `extra` fields."""
     fields = msgspec.to_builtins(cached.message)
-    return {"node": cached.place.node, "topic": cached.topic, **fields, **extra}
+    return {"node": cached.parsed_topic.node, "topic": cached.topic, **fields, **extra}
 
 
 def target_of(cached: CacheEntry[Eviction] | CacheEntry[EvictionRequest]) -> str:
     """Return the `namespace/name` of the workload that a cached Eviction or request targets."""
-    return format_target(cached.place.names["namespace"], cached.message)
+    return format_target(cached.parsed_topic.names["namespace"], cached.message)
 
 
 def format_target(namespace: str, message: Eviction | EvictionRequest) -> str:
@@ -132,7 +132,7 @@ def next_deadline(status: EvictionStatus) -> datetime | None:
 
 def get_request_status(cache: Cache, cached: CacheEntry[EvictionRequest]) -> RequestStatus | None:
     """Return a request's status, or None if the controller has not published one yet."""
-    return cache.get(topics.REQUEST_STATUS, cached.place.node, **cached.place.names)
+    return cache.get(topics.REQUEST_STATUS, cached.parsed_topic.node, **cached.parsed_topic.names)
 
 
 def format_request_state(intent: str, status: RequestStatus | None) -> str:
@@ -158,10 +158,10 @@ def build_eviction_item(cached: CacheEntry[Eviction], now: datetime) -> Item:
     status, metadata = cached.message.status, cached.message.metadata
     entry = active_responder_status(status)
     return Item(
-        name=cached.place.namespaced_name,
+        name=cached.parsed_topic.namespaced_name,
         cells=(
-            cached.place.node,
-            cached.place.namespaced_name,
+            cached.parsed_topic.node,
+            cached.parsed_topic.namespaced_name,
             target_of(cached),
             format_type(status),
             describe_outcome(cached.message),
@@ -195,11 +195,11 @@ def build_request_item(
     extra = {} if status is None else {"status": msgspec.to_builtins(status)}
     grace = spec.grace_period_seconds
     return Item(
-        name=cached.place.namespaced_name,
+        name=cached.parsed_topic.namespaced_name,
         cells=(
-            cached.place.node,
-            cached.place.namespaced_name,
-            cached.place.participant,
+            cached.parsed_topic.node,
+            cached.parsed_topic.namespaced_name,
+            cached.parsed_topic.participant,
             target_of(cached),
             f"{spec.type} (dry run)" if spec.dry_run else spec.type,
             format_request_state(spec.intent, status),

@@ -33,8 +33,8 @@ class Hold:
 def list_holds_in_force(cache: Cache, node: str) -> Iterator[Hold]:
     """Yield the holds that the node's last Decision lists as in force, wherever they were made."""
     decision = cache.get(topics.DECISION, node)
-    for answer in () if decision is None else decision.wishes:
-        sender, _, name = answer.wish.rpartition("/")
+    for answer in () if decision is None else decision.commands:
+        sender, _, name = answer.command.rpartition("/")
         if answer.state == CommandState.IN_FORCE and not topics.segment_problem(name):
             command = OperatorCommand(
                 verb=CommandVerb.HOLD, target=answer.target, until=answer.until
@@ -58,10 +58,14 @@ def list_holds(cache: Cache, node: str, now: datetime) -> Iterator[Hold]:
         if is_reporting or is_hold_active(hold.message, now):
             yield hold
     decision = cache.get(topics.DECISION, node)
-    answers = () if decision is None else decision.wishes
-    answered = {answer.wish: answer for answer in answers}
+    answers = () if decision is None else decision.commands
+    answered = {answer.command: answer for answer in answers}
     for entry in cache.objects(topics.OPERATOR_COMMAND, node):
-        command, sender, name = entry.message, entry.place.participant, entry.place.names["name"]
+        command, sender, name = (
+            entry.message,
+            entry.parsed_topic.participant,
+            entry.parsed_topic.names["name"],
+        )
         answer = answered.get(f"{sender}/{name}")
         if is_hold_active(command, now) and not (answer and is_answer_to(answer, command)):
             yield Hold(

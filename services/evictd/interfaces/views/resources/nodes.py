@@ -41,7 +41,7 @@ from evictd_schemas.topics import Role, Topic
 def list_signals(cache: Cache, now: datetime) -> Iterator[Item]:
     """Yield a row for each observed signal, with built-in signals before custom ones."""
     for cached in cache.objects(topics.OBSERVATION):
-        pressure = cache.get(topics.PRESSURE, cached.place.node)
+        pressure = cache.get(topics.PRESSURE, cached.parsed_topic.node)
         known = [name for name in KNOWN_SIGNALS if name in cached.message.signals]
         others = sorted(cached.message.signals.keys() - KNOWN_SIGNALS.keys())
         for name in (*known, *others):
@@ -56,7 +56,7 @@ def _build_signal_item(
     return Item(
         name=name,
         cells=(
-            cached.place.node,
+            cached.parsed_topic.node,
             name,
             format_optional_reading(name, reading.available),
             format_optional_reading(name, reading.capacity),
@@ -70,7 +70,7 @@ def _build_signal_item(
                 for view, amount in reading.views.items()
             ),
         ),
-        document={"node": cached.place.node, "signal": name, **msgspec.to_builtins(reading)},
+        document={"node": cached.parsed_topic.node, "signal": name, **msgspec.to_builtins(reading)},
     )
 
 
@@ -107,19 +107,19 @@ def format_threshold(threshold: ThresholdStatus) -> str:
 def list_conditions(cache: Cache, now: datetime) -> Iterator[Item]:
     """Yield a row for each pressure condition of each evaluated node."""
     for cached in cache.objects(topics.PRESSURE):
-        pressure = get_current_pressure(cache, cached.place.node, now) or cached.message
+        pressure = get_current_pressure(cache, cached.parsed_topic.node, now) or cached.message
         for condition in pressure.conditions:
             yield Item(
                 name=condition.type,
                 cells=(
-                    cached.place.node,
+                    cached.parsed_topic.node,
                     condition.type,
                     condition.status,
                     condition.reason,
                     format_age(condition.last_transition_time, now),
                 ),
                 wide=(condition.message or EMPTY_CELL,),
-                document={"node": cached.place.node, **msgspec.to_builtins(condition)},
+                document={"node": cached.parsed_topic.node, **msgspec.to_builtins(condition)},
             )
 
 
@@ -143,11 +143,11 @@ def list_node_names(cache: Cache) -> Sequence[str]:
     )
     return sorted(
         {
-            cached.place.node
+            cached.parsed_topic.node
             for kind in kinds
             for cached in cache.objects(kind)
             if kind is not topics.EVICTION or end_time(cached.message.status) is None
-            if cached.place.names.get("worker") != Role.GATEWAY
+            if cached.parsed_topic.names.get("worker") != Role.GATEWAY
             or (cached.message.configuration and cached.message.configuration.error)
         }
     )
@@ -155,7 +155,7 @@ def list_node_names(cache: Cache) -> Sequence[str]:
 
 def list_host_names(cache: Cache) -> Sequence[str]:
     """Return the sorted names of the nodes, and of the hosts that run only a gateway."""
-    with_workers = (entry.place.node for entry in cache.objects(topics.WORKER))
+    with_workers = (entry.parsed_topic.node for entry in cache.objects(topics.WORKER))
     return sorted({*list_node_names(cache), *with_workers})
 
 
@@ -181,7 +181,7 @@ def _build_node_item(cache: Cache, node: str, now: datetime) -> Item:
     pods = () if observation is None else observation.pods or ()
     workers = cache.objects(topics.WORKER, node)
     running = find_evicting_uids(cache, node)
-    stopped = [entry.place.namespaced_name for entry in cache.objects(topics.STOPPED, node)]
+    stopped = [entry.parsed_topic.namespaced_name for entry in cache.objects(topics.STOPPED, node)]
     stopped += list_simulated_stops(cache, node)
     summary: dict[str, Any] = {
         "node": node,
@@ -223,7 +223,7 @@ def list_workers(cache: Cache, now: datetime) -> Iterator[Item]:
         yield Item(
             name=message.worker,
             cells=(
-                cached.place.node,
+                cached.parsed_topic.node,
                 message.worker,
                 message.status,
                 message.version or EMPTY_CELL,

@@ -91,7 +91,7 @@ def _format_report(entry: ResponderStatus, now: datetime) -> str:
     parts = [entry.message] if entry.message else []
     if entry.point_of_no_return:
         parts.append("[point of no return]")
-    failure = entry.setback
+    failure = entry.retryable_failure
     if failure is not None and failure.next_try_time is not None:
         parts.append(f"[retry {format_deadline(failure.next_try_time, now)}]")
     return " ".join(parts) or EMPTY_CELL
@@ -111,7 +111,7 @@ def responder_warnings(
         if not _is_running(cache, node, entry.name)
     }
     for entry in cache.objects(topics.REGISTRATION, node):
-        name, status = entry.place.participant, entry.message.status
+        name, status = entry.parsed_topic.participant, entry.message.status
         evictions = format_active_evictions(cache, node, name)
         if status == PresenceStatus.DISCONNECTED and evictions != format_list(()):
             warnings[name] = Diagnosis(
@@ -136,13 +136,13 @@ def _is_running(cache: Cache, node: str, name: str) -> bool:
 def list_responders(cache: Cache, now: datetime) -> Iterator[Item]:
     """Yield rows for built-in responders, registered ones and those only declared by workloads."""
     del now
-    nodes = sorted({cached.place.node for cached in cache.objects(topics.WORKER)})
+    nodes = sorted({cached.parsed_topic.node for cached in cache.objects(topics.WORKER)})
     for node in nodes:
         yield from _list_builtin(cache, node)
     registered = {}
     for cached in cache.objects(topics.REGISTRATION):
-        name = cached.place.participant
-        registered[cached.place.node, name] = cached
+        name = cached.parsed_topic.participant
+        registered[cached.parsed_topic.node, name] = cached
         yield _build_registered_item(cache, cached, name)
     for (node, name), pods in sorted(_group_pods_by_responder(cache).items()):
         if (node, name) not in registered:
@@ -184,7 +184,7 @@ def _list_builtin(cache: Cache, node: str) -> Iterator[Item]:
 
 
 def _build_registered_item(cache: Cache, cached: CacheEntry[Registration], name: str) -> Item:
-    message, node = cached.message, cached.place.node
+    message, node = cached.message, cached.parsed_topic.node
     start, heartbeat = message.start_deadline_seconds, message.heartbeat_deadline_seconds
     return Item(
         name=name,
@@ -217,7 +217,7 @@ def _group_pods_by_responder(cache: Cache) -> dict[tuple[str, str], list[Pod]]:
     for observed in cache.objects(topics.OBSERVATION):
         for pod in observed.message.pods or ():
             for responder in pod.eviction_responders:
-                pods.setdefault((observed.place.node, responder.name), []).append(pod)
+                pods.setdefault((observed.parsed_topic.node, responder.name), []).append(pod)
     return pods
 
 

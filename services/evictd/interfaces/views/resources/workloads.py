@@ -66,7 +66,11 @@ def describe_restore(stopped: Stopped, state: PendingRestore | None, now: dateti
         (time for time in (stopped.next_try_time, state and state.next_try_time) if time),
         default=None,
     )
-    suffix = f", after {state.falls} evictions" if state is not None and state.falls > 1 else ""
+    suffix = (
+        f", after {state.stop_count} evictions"
+        if state is not None and state.stop_count > 1
+        else ""
+    )
     if retry_time is not None and retry_time > now:
         why = f" ({state.obstacle or state.why})" if state is not None and state.why else ""
         return f"{format_deadline(retry_time, now)} at the earliest{suffix}{why}"
@@ -87,7 +91,7 @@ def read_file_holds(state_directory: Path, now: datetime) -> tuple[OperatorComma
 def list_workloads(cache: Cache, now: datetime) -> Iterator[Item]:
     """Yield a row for each observed workload and each workload stopped by evictd."""
     for cached in cache.objects(topics.OBSERVATION):
-        node = cached.place.node
+        node = cached.parsed_topic.node
         decision = cache.get(topics.DECISION, node)
         evicting = find_evicting_uids(cache, node)
         simulated = find_simulated_stops(cache, node)
@@ -100,7 +104,7 @@ def list_workloads(cache: Cache, now: datetime) -> Iterator[Item]:
             item = _build_workload_item(node, pod, decision, evicting, now)
             yield _mark_simulated_stop(item) if pod.uid in simulated else item
         for stopped in cache.objects(topics.STOPPED, node):
-            if stopped.place.namespaced_name not in seen:
+            if stopped.parsed_topic.namespaced_name not in seen:
                 yield _build_stopped_item(stopped, now)
 
 
@@ -176,11 +180,11 @@ def format_verdict(pod: Pod, row: RankedPod | None) -> str:
 
 
 def _build_stopped_item(cached: CacheEntry[Stopped], now: datetime) -> Item:
-    message, name = cached.message, cached.place.namespaced_name
+    message, name = cached.message, cached.parsed_topic.namespaced_name
     return Item(
         name=name,
         cells=(
-            cached.place.node,
+            cached.parsed_topic.node,
             name,
             "Stopped by evictd",
             EMPTY_CELL,

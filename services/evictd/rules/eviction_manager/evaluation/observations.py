@@ -68,7 +68,7 @@ def _store_evaluation(
     """Save the readings, grace period timers and trends needed to evaluate the next observation."""
     return structs.replace(
         state,
-        judged=structs.replace(observation, pods=None, signals=evaluation.readings),
+        evaluated=structs.replace(observation, pods=None, signals=evaluation.readings),
         first_observed=evaluation.first_observed,
         last_observed=evaluation.last_observed,
         unresolved=evaluation.due,

@@ -81,7 +81,7 @@ def _elevated_interval(
     state: EvaluatorState, signal: str, available: Number, rate: float | None
 ) -> float:
     """Return the interval near a threshold. A large disk can stay there for months."""
-    has_trend = state.judged is not None and signal in state.judged.signals
+    has_trend = state.evaluated is not None and signal in state.evaluated.signals
     is_steady = has_trend and (rate is None or available > rate * STEADY_DISK_SECONDS)
     if is_steady and resource_of(signal) is Resource.EPHEMERAL_STORAGE:
         return max(ELEVATED_INTERVAL_SECONDS, available / WRITE_BYTES_PER_SECOND)
@@ -124,8 +124,8 @@ def _decline_since_last_pass(
     state: EvaluatorState, signal: str, available: Number, now: Moment
 ) -> float | None:
     """Return the signal's decline per second, or None if it did not decline or is unknown."""
-    last = None if state.judged is None else state.judged.signals.get(signal)
-    if state.judged is None or last is None or last.available <= available:
+    last = None if state.evaluated is None else state.evaluated.signals.get(signal)
+    if state.evaluated is None or last is None or last.available <= available:
         return None
-    seconds = elapsed_seconds(observation_moment(state.judged), now)
+    seconds = elapsed_seconds(observation_moment(state.evaluated), now)
     return float(last.available - available) / seconds if seconds > 0 else None

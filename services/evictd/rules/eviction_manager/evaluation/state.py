@@ -35,7 +35,7 @@ class EvaluatorState(Struct, frozen=True, kw_only=True):
     """The evaluator's state for one node. It stores no pods.
 
     - `last`: the newest observation received.
-    - `judged`: the newest observation evaluated, with the profile's memory view applied.
+    - `evaluated`: the newest observation evaluated, with the profile's memory view applied.
     - `received_boot_seconds`: when `last` arrived by the evaluator's clock, to detect staleness.
     - `first_observed`: when each met threshold became met, by threshold key.
     - `last_observed`: when each node condition last had a met threshold.
@@ -46,7 +46,7 @@ class EvaluatorState(Struct, frozen=True, kw_only=True):
     """
 
     last: Observation | None = None
-    judged: Observation | None = None
+    evaluated: Observation | None = None
     received_boot_seconds: float | None = None
     layout: Layout | None = None
     derived: bool = False
@@ -68,10 +68,10 @@ class EvaluatorState(Struct, frozen=True, kw_only=True):
 
 
 class ObservationUpdate(Struct, frozen=True, kw_only=True, tag=True):
-    """A received observation. If `listed`, it was a retained message and is not evaluated."""
+    """A received observation. If `is_retained`, it was a retained message and is not evaluated."""
 
     observation: Observation
-    listed: bool = False
+    is_retained: bool = False
 
 
 class RecoveredPressure(Struct, frozen=True, kw_only=True, tag=True):

@@ -195,7 +195,7 @@ def recheck_thresholds(rules: Rules, state: EvaluatorState, observation: Observa
     reported = find_recent_conditions(
         state.last_observed,
         rules.transition_seconds,
-        observation_moment(state.judged or observation),
+        observation_moment(state.evaluated or observation),
     )
 
     return Evaluation(
@@ -270,7 +270,7 @@ def _was_deferred_by_gap(state: EvaluatorState, thresholds: tuple[Threshold, ...
 
 
 def _find_fresh_signals(readings: Readings, state: EvaluatorState) -> frozenset[str]:
-    last = {} if state.judged is None else state.judged.signals
+    last = {} if state.evaluated is None else state.evaluated.signals
     return frozenset(
         signal
         for signal, reading in readings.items()

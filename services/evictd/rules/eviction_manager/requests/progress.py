@@ -372,9 +372,11 @@ def skip_blocked_victim[State: ManagerState](
 
     target = eviction.spec.target.pod
     causes = (
-        entry.setback.cause
+        entry.retryable_failure.cause
         for entry in eviction.status.responders
-        if entry.name == DEFAULT_RESPONDER and entry.setback and not entry.point_of_no_return
+        if entry.name == DEFAULT_RESPONDER
+        and entry.retryable_failure
+        and not entry.point_of_no_return
     )
     if target is None or (why := BLOCKING_CAUSES.get(next(causes, ""))) is None:
         return state, ()

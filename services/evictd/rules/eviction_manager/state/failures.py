@@ -45,7 +45,7 @@ def find_failure(failures: Failures, pod: Pod, now: Now, *, hard: bool) -> Failu
     failure = failures.get(qualified_name(pod))
     if failure is None or failure.until_boot_seconds <= now.boot_seconds:
         return None
-    applies = failure.told.every_life or failure.told.pod.uid == pod.uid
+    applies = failure.told.all_instances or failure.told.pod.uid == pod.uid
     if not applies or _can_bypass_webhook(failure, pod, hard=hard):
         return None
     return failure
@@ -120,14 +120,14 @@ def prune_failures(failures: Failures, now: Now) -> dict[str, Failure]:
 
 
 def build_failure(
-    pod: PodReference, now: Now, *, why: str, soft: bool = False, every_life: bool = False
+    pod: PodReference, now: Now, *, why: str, soft: bool = False, all_instances: bool = False
 ) -> Failure:
     published = SkippedWorkload(
         pod=pod,
         why=why,
         until=add_seconds(now.utc, SKIP_SECONDS),
         last_resort_time=now.utc,
-        every_life=every_life,
+        all_instances=all_instances,
         soft=soft,
     )
 

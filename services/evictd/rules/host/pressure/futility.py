@@ -127,7 +127,7 @@ def _keep_watching(context: PassContext, state: EvictorState, entry: Beneficiary
     until = entry.until
     if entry.cause is None:
         stops = state.restores.record_of(qualified_name(entry.victims[-1])).stops
-        is_back = stops and stops.published.returned and stops.published.pod == entry.victims[-1]
+        is_back = stops and stops.published.is_restored and stops.published.pod == entry.victims[-1]
         until = until if _has_time(context, entry) and not is_back else context.now.utc
     elif has_cause_ended(state, entry.signal, entry.cause):  # A kill is reported with a delay.
         until = min(until, add_seconds(context.now.utc, KILL_SECONDS))

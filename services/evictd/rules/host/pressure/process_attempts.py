@@ -104,7 +104,7 @@ def _is_being_stopped(state: EvictorState, uid: str) -> bool:
     return (
         uid in (*evictions.target_uids.values(), *evictions.evicted_uids)
         or any(item.pod.uid == uid and not item.withdrawn for item in evictions.requests)
-        or any(item.stopped.uid == uid for item in state.restores.absent.values())
+        or any(item.stopped.uid == uid for item in state.restores.stopped.values())
     )
 
 

@@ -38,7 +38,7 @@ def detect_loop(
         pod = stops.published.pod
         first = stops.first_boot_seconds
         count = stops.published.count - stops.published.requested
-        is_requested = restores.absent[key].stopped.signal is None
+        is_requested = restores.stopped[key].stopped.signal is None
         if is_requested or now.boot_seconds - first > EVICTION_WINDOW_SECONDS:
             return restores, ()
     else:

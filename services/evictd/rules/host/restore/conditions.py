@@ -63,7 +63,7 @@ def check_restores(context: RestoreContext) -> dict[str, list[Blocker]]:
     Workloads requested by an operator come first. The rest follow in reverse eviction order,
     because the least important were evicted first.
     """
-    stopped = context.restores.absent
+    stopped = context.restores.stopped
 
     def sort_key(name: str) -> tuple[bool, datetime, str]:
         return context.overrides.is_requested(name), stopped[name].stopped.time, name
@@ -112,7 +112,7 @@ def _find_blockers(context: RestoreContext, name: str, waiting: Sequence[str]) -
 
     `waiting` names the workloads that could start but for an address, if this is an owner of one.
     """
-    workload = context.restores.absent[name]
+    workload = context.restores.stopped[name]
     stopped = workload.stopped
     is_automatic = not context.overrides.is_requested(name)
     is_hurried = bool(waiting) or stopped.restart_pending
@@ -158,7 +158,7 @@ def find_node_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
     """Yield the node states that prevent a workload's restore from starting or continuing."""
     if context.rules.mode is not Mode.ACT:
         yield Blocker(BlockerKind.OPERATOR, f"mode is {context.rules.mode}")
-    stopped = context.restores.absent[name].stopped
+    stopped = context.restores.stopped[name].stopped
     met = [item for item in _list_met(context) if _is_relevant(item.signal, stopped)]
     if context.overrides.is_requested(name):
         for item in () if context.overrides.is_forced(name) else filter(is_hard_threshold, met):
@@ -185,7 +185,7 @@ def _list_met(context: RestoreContext) -> Iterator[ThresholdStatus]:
 
 def _find_condition(context: RestoreContext, name: str) -> NodeCondition | None:
     """Return the node condition of the resource that a workload was stopped for."""
-    kind = _condition_type(context.restores.absent[name].stopped)
+    kind = _condition_type(context.restores.stopped[name].stopped)
     return next((item for item in context.update.pressure.conditions if item.type == kind), None)
 
 
@@ -225,7 +225,7 @@ def _list_waits(
 ) -> Iterator[tuple[float, str]]:
     """Yield when each wait of an automatic restore ends, and its reason."""
     rules, restores = context.rules, context.restores
-    workload = restores.absent[name]
+    workload = restores.stopped[name]
     plan = restores.plan_of(name)
     since = workload.since_boot_seconds
     fits = workload.fits_boot_seconds
@@ -276,17 +276,17 @@ def back_off_of(rules: Rules, restores: RestoreState, name: str) -> float:
 
     Where restores wait for the transition period, every repeated stop doubles it.
     """
-    if not rules.restores_early(restores.absent[name].stopped.signal):
+    if not rules.restores_early(restores.stopped[name].stopped.signal):
         return back_off_seconds(restores.history_of(name).count - 1)
     plan = restores.plan_of(name)
-    is_disk = is_disk_stop(restores.absent[name].stopped)
+    is_disk = is_disk_stop(restores.stopped[name].stopped)
     return plan.wait_seconds if plan and plan.is_cause and not is_disk else 0.0
 
 
 def is_cause(rules: Rules, restores: RestoreState, name: str) -> bool:
     """Return whether the restore rule treats the workload as a cause, which waits for no other."""
     plan = restores.plan_of(name)
-    signal = restores.absent[name].stopped.signal
+    signal = restores.stopped[name].stopped.signal
     return plan is not None and plan.is_cause and rules.restores_early(signal)
 
 
@@ -299,8 +299,8 @@ def _find_pacing_blockers(
     pause = f"pausing for {PAUSE_SECONDS:g} s"
     if (pending := restores.returning) is not None:
         yield Blocker(BlockerKind.PACING, f"{pending.name} is being started")
-    retry = restores.absent[name].retry_boot_seconds
-    error = restores.absent[name].stopped.start_error
+    retry = restores.stopped[name].retry_boot_seconds
+    error = restores.stopped[name].stopped.start_error
     attempt = f"a failed start: {error}" if error else "an unsuccessful attempt to restore it"
     yield Blocker(BlockerKind.PACING, f"{pause} after {attempt}", retry)
     is_urgent = context.overrides.is_requested(name) or is_cause(context.rules, restores, name)
@@ -318,7 +318,7 @@ def _follows_directly(context: RestoreContext, name: str) -> bool:
     """Return whether a restore needs room for the previous ones, instead of a pause after them."""
     restores = context.restores
     last = context.restores.last
-    seconds = context.now.boot_seconds - restores.absent[name].overtaken_boot_seconds
+    seconds = context.now.boot_seconds - restores.stopped[name].overtaken_boot_seconds
     is_same_incident = bool(last and last.incident and last.incident == restores.incident_of(name))
     return is_same_incident or seconds < PAUSE_SECONDS or _is_released(restores.plan_of(name))
 
@@ -326,7 +326,7 @@ def _follows_directly(context: RestoreContext, name: str) -> bool:
 def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
     """Yield the reasons why the resource that a workload was stopped for may not suffice."""
     pressure = context.update.pressure
-    stopped = context.restores.absent[name].stopped
+    stopped = context.restores.stopped[name].stopped
     if is_disk_stop(stopped):
         yield from find_space_blockers(context.restores, name, pressure)
         return
@@ -377,9 +377,9 @@ def list_starting(restores: RestoreState, now: Now) -> dict[tuple[str, Resource]
 
 def expected_usage(restores: RestoreState, name: str, resource: Resource, now: Now) -> Number:
     """Return the memory or PIDs that a stopped workload is expected to use once it runs again."""
-    stopped = restores.absent[name].stopped
+    stopped = restores.stopped[name].stopped
     plan = restores.plan_of(name)
-    seconds = now.boot_seconds - restores.absent[name].since_boot_seconds
+    seconds = now.boot_seconds - restores.stopped[name].since_boot_seconds
     if resource is relevant_resource(stopped):
         return estimate_usage(stopped, plan, restores.history_of(name).normal_usage, seconds)
     return estimate_memory(stopped, plan, seconds) if resource is Resource.MEMORY else 0
@@ -390,7 +390,7 @@ def _restorable_group(context: RestoreContext, name: str) -> tuple[str, ...]:
 
     Headroom is required for all of them, because a partial group is useless.
     """
-    stopped = context.restores.absent[name].stopped
+    stopped = context.restores.stopped[name].stopped
     namespace = name.partition("/")[0]
 
     def is_restored_too(other: str, record: Stopped) -> bool:
@@ -407,7 +407,7 @@ def _restorable_group(context: RestoreContext, name: str) -> tuple[str, ...]:
         return (name,)
     return tuple(
         other
-        for other, member in context.restores.absent.items()
+        for other, member in context.restores.stopped.items()
         if other == name or is_restored_too(other, member.stopped)
     )
 

@@ -36,7 +36,7 @@ class RestoreOverrides(Struct, frozen=True, kw_only=True):
 
     def hold_for(self, restores: RestoreState, name: str, utc: datetime) -> OperatorCommand | None:
         """Find the operator's pause command (Hold) that blocks this workload's restore, if any."""
-        record = restores.absent.get(name)
+        record = restores.stopped.get(name)
         workload = name if record is None else identify_stopped(name, record.stopped)
         return find_hold(self.holds, workload, hard=False, utc=utc)
 
@@ -66,7 +66,7 @@ class RestoreContext(Struct, frozen=True, kw_only=True, dict=True):
     @cached_property
     def address_conflicts(self) -> dict[str, list[AddressConflict]]:
         """The conflicts of each stopped workload, except those that an operator has restored."""
-        records = {name: workload.stopped for name, workload in self.restores.absent.items()}
+        records = {name: workload.stopped for name, workload in self.restores.stopped.items()}
         pods = list(filter(is_active, self.update.observation.pods or ()))
         return {
             name: conflicts

@@ -34,7 +34,7 @@ def find_dependency_blockers(context: RestoreContext, name: str) -> Iterator[Blo
     """
     restores = context.restores
     is_requested = context.overrides.is_requested
-    workload = restores.absent[name]
+    workload = restores.stopped[name]
     plan = restores.plan_of(name)
     optional = plan.optional_dependencies if plan else ()
     until = min(workload.awaiting_boot_seconds, context.now.boot_seconds) + READY_SECONDS
@@ -52,17 +52,17 @@ def find_dependency_blockers(context: RestoreContext, name: str) -> Iterator[Blo
         if other in context.pods:
             if plan is None or other not in plan.unready_dependencies:
                 yield Blocker(BlockerKind.READINESS, reason, until)
-        elif other in restores.absent and not depends_on(restores, other, name):
+        elif other in restores.stopped and not depends_on(restores, other, name):
             if other not in optional:
                 yield Blocker(BlockerKind.DEPENDENCY, reason)
-            elif restores.absent[other].fits_boot_seconds is not None:
+            elif restores.stopped[other].fits_boot_seconds is not None:
                 yield Blocker(BlockerKind.READINESS, reason, until)
 
 
 def _list_unmet(context: RestoreContext, stopped: Stopped) -> Iterator[str]:
     """Yield the dependencies that are not ready, unless another replica can take their place."""
     pods = context.pods
-    absent = context.restores.absent
+    absent = context.restores.stopped
     # A late list can still have an instance that has stopped.
     running = {
         name
@@ -94,7 +94,7 @@ def depends_on(restores: RestoreState, name: str, other: str) -> bool:
     remaining = [name]
     visited = {name}
     while remaining:
-        workload = restores.absent.get(remaining.pop())
+        workload = restores.stopped.get(remaining.pop())
         for dependency in () if workload is None else workload.stopped.depends_on:
             if dependency == other:
                 return True

@@ -33,7 +33,7 @@ def has_left_files(restores: RestoreState, name: str) -> bool:
 
 def find_space_blockers(restores: RestoreState, name: str, pressure: Pressure) -> Iterator[Blocker]:
     """Yield how much must be freed. A writer that left its files needs a margin to write into."""
-    signal = restores.absent[name].stopped.signal or ""
+    signal = restores.stopped[name].stopped.signal or ""
     available, level = _read_level(pressure, signal)
     needed = level * (1 + HEADROOM_MARGIN * has_left_files(restores, name))
     if available is None and any(item.signal == signal for item in pressure.thresholds):
@@ -46,7 +46,7 @@ def find_space_blockers(restores: RestoreState, name: str, pressure: Pressure) -
 
 def track_space(restores: RestoreState, name: str, pressure: Pressure, now: Now) -> RestoreState:
     """Note whether the stop has freed enough, and restart the wait while free space changes."""
-    workload = restores.absent[name]
+    workload = restores.stopped[name]
     available, level = _read_level(pressure, workload.stopped.signal or "")
     if available is None:
         return restores

@@ -80,11 +80,11 @@ def forget_workloads(rules: Rules, restores: RestoreState, names: Collection[str
     A record that the responder republishes after a restart is deleted again. The same order ends
     an outage, or the warning about a stale proxy.
     """
-    for name in restores.absent.keys() & names:
+    for name in restores.stopped.keys() & names:
         restores = restores.with_history(name, forgotten=True)
     remaining = [
         name
-        for name, workload in restores.absent.items()
+        for name, workload in restores.stopped.items()
         if restores.is_forgotten(name) and not workload.record_cleared
     ]
     remaining += (name for name in restores.reported if name in names)
@@ -119,7 +119,9 @@ def retract_stale_forget_order(
 
 
 def _build_forget_order(rules: Rules, restores: RestoreState, name: str) -> Order:
-    uid = restores.absent[name].stopped.uid if name in restores.absent else restores.reported[name]
+    uid = (
+        restores.stopped[name].stopped.uid if name in restores.stopped else restores.reported[name]
+    )
     return Order(
         uid=str(uuid5(NAMESPACE_URL, f"{rules.node}|{FORGET_ORDER_NAME}|{name}|{uid}")),
         kind=OrderKind.FORGET,
@@ -136,7 +138,7 @@ def handle_stopped_record(
 ) -> RestoreStep:
     """Update the list of workloads awaiting restore from a `Stopped` record (None if deleted)."""
     name = "/".join(pod)
-    existing = restores.absent.get(name)
+    existing = restores.stopped.get(name)
     if stopped is None:
         return (restores if existing is None else restores.changed(name, record_cleared=True)), ()
     earliest = next_try_boot_seconds(stopped, now)
@@ -181,7 +183,7 @@ def handle_order_status(
         return structs.replace(restores, returning=structs.replace(pending, has_begun=True)), ()
     if status.deferred:  # The record has the reason, and blocks the next order.
         return _finish_order(rules, restores)
-    if status.unstartable and pending.name in restores.absent:
+    if status.unstartable and pending.name in restores.stopped:
         restores = restores.changed(pending.name, refusal=status.message or "the runtime refused")
     if status.state == OrderState.REFUSED:  # no start was attempted, so no back-off
         return _finish_order(rules, _delay_retry(restores, pending.name, now))
@@ -207,14 +209,14 @@ def reconcile_restores(rules: Rules, context: RestoreContext) -> RestoreStep:
     blockers = check_restores(context)
     absent = {
         name: _note_blockers(workload, blockers[name], now)
-        for name, workload in context.restores.absent.items()
+        for name, workload in context.restores.stopped.items()
     }
-    restores = structs.replace(context.restores, absent=absent)
+    restores = structs.replace(context.restores, stopped=absent)
     restores, reports = _report_still_stopped(rules, restores, now)
     effects = (*swept, *seen, *reports)
     if (pending := restores.returning) is not None:
         # Once a start has begun, new pressure may be the workload's own, and is left to evictions.
-        is_waiting = pending.name in restores.absent and not pending.has_begun
+        is_waiting = pending.name in restores.stopped and not pending.has_begun
         blocked = is_waiting and any(find_node_blockers(context, pending.name))
         allowed = not blocked and not _is_overridden(restores, pending, context.overrides, now)
         restores, more = _check_pending_order(rules, restores, pending, now, allowed=allowed)
@@ -234,7 +236,7 @@ def start_requested(context: RestoreContext) -> RestoreStep:
     requested = {
         name: blockers
         for name, blockers in check_restores(context).items()
-        if context.overrides.is_requested(name) and not restores.absent[name].record_cleared
+        if context.overrides.is_requested(name) and not restores.stopped[name].record_cleared
     }
     return _start_next(context, requested)
 
@@ -288,7 +290,7 @@ def _note_blockers(workload: StoppedWorkload, blockers: list[Blocker], now: Now)
 def _track_room(context: RestoreContext) -> RestoreContext:
     """Record since when the node has had room for each stopped workload."""
     restores = context.restores
-    for name, workload in restores.absent.items():
+    for name, workload in restores.stopped.items():
         if (fits := has_room(context, name)) != (workload.fits_boot_seconds is not None):
             since = context.now.boot_seconds if fits else None
             restores = restores.changed(name, fits_boot_seconds=since)
@@ -303,7 +305,7 @@ def _report_still_stopped(rules: Rules, restores: RestoreState, now: Now) -> Res
     A requested stop is reported only after a failed start, and then at once, as no retry follows.
     """
     effects = []
-    for name, workload in restores.absent.items():
+    for name, workload in restores.stopped.items():
         history = restores.history_of(name)
         resumed = workload.stopped.wait_end_time
         since = past_boot_seconds(resumed, now) if resumed else workload.since_boot_seconds
@@ -346,11 +348,11 @@ def _detect_started_or_removed(rules: Rules, context: RestoreContext) -> Restore
         return restores, ()
     effects: list[BusEffect] = []
     awaited = None if restores.returning is None else restores.returning.name
-    running = index_by_name(context.pods.values() if restores.absent else ())
-    for name, workload in restores.absent.items():
+    running = index_by_name(context.pods.values() if restores.stopped else ())
+    for name, workload in restores.stopped.items():
         started = (p for p in running.get(name, ()) if is_started_again(name, workload.stopped, p))
         if (pod := next(started, None)) is not None:
-            records = {key: item.stopped for key, item in context.restores.absent.items()}
+            records = {key: item.stopped for key, item in context.restores.stopped.items()}
             changes = compare_with_records(name, pod, records, context.pods.values())
             restores, emitted = _mark_restored(rules, restores, name, changes, now)
             effects.extend(emitted)
@@ -367,12 +369,12 @@ def _mark_restored(
     rules: Rules, restores: RestoreState, name: str, changes: AddressChanges, now: Now
 ) -> RestoreStep:
     """Record that a stopped workload is running again, and emit `Restored` once."""
-    workload = restores.absent.get(name)
+    workload = restores.stopped.get(name)
     if workload is None:
         return restores, ()
     ordered = restores.returning is not None and restores.returning.name == name
     if ordered:
-        restores = restores.with_history(name, returned=True)
+        restores = restores.with_history(name, is_restored=True)
     if ordered and not is_cause(rules, restores, name):
         own = {(name, kind): expected_usage(restores, name, kind, now) for kind in HEADROOM_SIGNALS}
         incident = restores.incident_of(name)
@@ -399,7 +401,7 @@ def _start_next(context: RestoreContext, blockers: dict[str, list[Blocker]]) -> 
     for other in overtaken:
         restores = restores.changed(other, overtaken_boot_seconds=now.boot_seconds)
     restores = restores.changed(name, blocker=None, why="")
-    stopped = restores.absent[name].stopped
+    stopped = restores.stopped[name].stopped
     pressure = context.update.pressure
     identity = f"{rules.node}|{name}|{stopped.uid}|{pressure.epoch}|{pressure.sequence}"
     order = Order(
@@ -422,13 +424,13 @@ def _finish_order(rules: Rules, restores: RestoreState) -> RestoreStep:
 
 
 def _delay_retry(restores: RestoreState, name: str, now: Now) -> RestoreState:
-    if name not in restores.absent:
+    if name not in restores.stopped:
         return restores
     return restores.changed(name, retry_boot_seconds=now.boot_seconds + PAUSE_SECONDS)
 
 
 def _record_failed_start(restores: RestoreState, name: str, now: Now) -> RestoreState:
-    workload = restores.absent.get(name)
+    workload = restores.stopped.get(name)
     if workload is None:
         return restores
     return _delay_retry(restores, name, now).changed(

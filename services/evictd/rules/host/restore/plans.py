@@ -64,7 +64,7 @@ def _update_earlier_yields(restores: RestoreState, cause: Cause, signal: str) ->
     They then all return at the same usage. Otherwise, a partial release would start the latest
     victim first, which could take another's address.
     """
-    for name, workload in restores.absent.items():
+    for name, workload in restores.stopped.items():
         plan = restores.plan_of(name)
         if plan is None or plan.yielded_to is None or plan.yielded_to.cause.pod != cause.pod:
             continue
@@ -80,7 +80,7 @@ def age_plans(state: EvictorState, now: Now) -> EvictorState:
     requested = _list_requested(state)
     for name, plan in restores.plans.items():
         if plan.pod.uid in requested or restores.plan_of(name) or plan.last_down_time is None:
-            if (yielded_to := plan.yielded_to) and (workload := restores.absent.get(name)):
+            if (yielded_to := plan.yielded_to) and (workload := restores.stopped.get(name)):
                 has_ended = has_cause_ended(state, workload.stopped.signal or "", yielded_to.cause)
                 yielded_to = structs.replace(yielded_to, has_ended=has_ended)
             updated = structs.replace(plan, last_down_time=now.utc, yielded_to=yielded_to)

@@ -25,9 +25,9 @@ def choose_starts(context: RestoreContext, blockers: Mapping[str, Sequence[Block
         return []
     restores = context.restores
     incident = context.restores.incident_of(first)
-    until = restores.absent[first].due_boot_seconds + ORDER_SECONDS
+    until = restores.stopped[first].due_boot_seconds + ORDER_SECONDS
     may_wait = context.now.boot_seconds < until and not context.overrides.is_requested(first)
-    has_addresses = bool(restores.absent[first].stopped.addresses)
+    has_addresses = bool(restores.stopped[first].stopped.addresses)
     if may_wait and has_addresses and context.list_unrecorded(ORDER_SECONDS):
         return []
 
@@ -52,7 +52,7 @@ def choose_starts(context: RestoreContext, blockers: Mapping[str, Sequence[Block
 
 def _list_lower(context: RestoreContext, name: str, others: Iterable[str]) -> list[str]:
     """Return those with a lower address than a workload on one of its networks, lowest first."""
-    absent = context.restores.absent
+    absent = context.restores.stopped
     lower = {
         other: key
         for other in others

@@ -22,7 +22,7 @@ def select(subject: Subject) -> VictimChoice:
     # No other workload can be stopped in a writer's place, so a restarted one is not skipped, and
     # a failed stop is retried.
     failures = subject.state.evictions.failures
-    lasting = {name: item for name, item in failures.items() if not item.told.every_life}
+    lasting = {name: item for name, item in failures.items() if not item.told.all_instances}
     subject = structs.replace(subject, state=subject.state.with_evictions(failures=lasting))
     context, state, threshold = subject.context, subject.state, subject.threshold
     signal = threshold.rank_by or threshold.signal

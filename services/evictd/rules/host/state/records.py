@@ -169,7 +169,7 @@ def export_records(
         decision,
         beneficiaries=keep_newest(helped, limit),
         restore_plans=tuple(item.plan for item in records.values() if item.plan)[-limit:],
-        falls=tuple(item.published for item in stops[-limit:]),
+        stop_histories=tuple(item.published for item in stops[-limit:]),
         evictions=tuple(
             PastEvictions(
                 pod=item.pod,
@@ -187,8 +187,8 @@ def import_records(decision: Decision, now: Now) -> Iterator[tuple[str, ReplicaR
         yield qualified_name(plan.pod), ReplicaRecord(plan=plan)
     for key, beneficiary in decision.beneficiaries.items():
         yield key, ReplicaRecord(beneficiary=beneficiary)
-    stopped = {entry.pod for entry in decision.absent}
-    for entry in decision.falls:
+    stopped = {entry.pod for entry in decision.pending_restores}
+    for entry in decision.stop_histories:
         first, last = (past_boot_seconds(time, now) for time in (entry.first_time, entry.time))
         if now.boot_seconds - last <= EXPIRY_SECONDS or entry.pod in stopped:
             stops = RecentStops(published=entry, first_boot_seconds=first, boot_seconds=last)

@@ -178,13 +178,13 @@ class HistoryChanges(TypedDict, total=False):
     normal_usage: Number | None
     forgotten: bool
     reported: bool
-    returned: bool
+    is_restored: bool
 
 
 class RestoreState(Struct, frozen=True, kw_only=True):
     """A node's stopped workloads and the progress of restoring them.
 
-    - `absent`: the stopped workloads, by `namespace/name`.
+    - `stopped`: the stopped workloads, by `namespace/name`.
     - `records`: the past evictions of each replica, by `record_key`.
     - `returning`: the restore order in progress.
     - `last`: the last workload restored; the next restore waits for it to be ready.
@@ -197,7 +197,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
       between samples. None outside `act` mode, and once an order has been based on it.
     """
 
-    absent: dict[str, StoppedWorkload] = {}
+    stopped: dict[str, StoppedWorkload] = {}
     records: dict[str, ReplicaRecord] = {}
     returning: RestoreInFlight | None = None
     last: LastRestore | None = None
@@ -216,7 +216,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
         """Return a copy with this record, dropping the oldest of running workloads if necessary."""
         records = {**self.records, key: record}
         if len(records) > max(len(self.records), PAST_NAMES_MAX):
-            past = [name for name in records if name not in self.absent]
+            past = [name for name in records if name not in self.stopped]
             past.sort(key=lambda name: records[name].last_boot_seconds)
             for name in past[:-PAST_NAMES_MAX]:
                 del records[name]
@@ -229,7 +229,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
     def follow_renames(self, pods: Sequence[Pod], now: Now) -> RestoreState:
         """Move the record of each replica that scaling has renamed to its present name."""
         records = dict(self.records)
-        taken = {*map(qualified_name, pods), *self.absent}
+        taken = {*map(qualified_name, pods), *self.stopped}
         for pod in pods:
             if (former := find_former_name(pod)) in records and former not in taken:
                 name = qualified_name(pod)
@@ -238,18 +238,18 @@ class RestoreState(Struct, frozen=True, kw_only=True):
 
     def with_stopped(self, name: str, workload: StoppedWorkload) -> RestoreState:
         """Return a copy with a newly stopped workload, dropping the oldest beyond the limit."""
-        absent = keep_newest({**self.without(name).absent, name: workload}, NAMES_MAX)
-        return structs.replace(self, absent=absent)
+        absent = keep_newest({**self.without(name).stopped, name: workload}, NAMES_MAX)
+        return structs.replace(self, stopped=absent)
 
     def changed(self, name: str, **changes: Unpack[StoppedChanges]) -> RestoreState:
         """Return a copy with the given fields of one stopped workload replaced."""
-        changed = structs.replace(self.absent[name], **changes)
-        return structs.replace(self, absent={**self.absent, name: changed})
+        changed = structs.replace(self.stopped[name], **changes)
+        return structs.replace(self, stopped={**self.stopped, name: changed})
 
     def without(self, name: str) -> RestoreState:
         """Return a copy in which the workload is no longer listed as stopped."""
-        absent = {key: item for key, item in self.absent.items() if key != name}
-        return structs.replace(self, absent=absent)
+        absent = {key: item for key, item in self.stopped.items() if key != name}
+        return structs.replace(self, stopped=absent)
 
     def history_of(self, name: str) -> StopHistory:
         """Return the stop history of a stopped workload."""
@@ -272,7 +272,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
     def plan_of(self, name: str) -> RestorePlan | None:
         """Return the plan of a stopped workload's instance, if it has one."""
         plan = self.record_of(name).plan
-        workload = self.absent.get(name)
+        workload = self.stopped.get(name)
         return plan if plan and workload and plan.pod.uid == workload.stopped.uid else None
 
     def incident_of(self, name: str) -> PodReference | None:
@@ -283,7 +283,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
 
     def is_forgotten(self, name: str) -> bool:
         """Return whether an operator asked evictd never to restore this stopped workload."""
-        return name in self.absent and self.history_of(name).forgotten
+        return name in self.stopped and self.history_of(name).forgotten
 
 
 def instance_reference(name: str, uid: str) -> PodReference:

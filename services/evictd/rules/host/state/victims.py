@@ -48,7 +48,7 @@ def recover_victims(restores: RestoreState, now: Now) -> dict[str, Victim]:
         name: Victim(pod=stops.published.pod, boot_seconds=stops.boot_seconds, for_good=True)
         for name, record in restores.records.items()
         if (stops := record.stops)
-        and not stops.published.returned
+        and not stops.published.is_restored
         and now.boot_seconds - stops.boot_seconds <= EXTERNAL_RESTART_SECONDS
     }
 
@@ -90,7 +90,7 @@ def detect_external_restarts(
 def _build_restart_failure(victim: Victim, now: Now) -> Failure:
     seconds = now.boot_seconds - victim.boot_seconds
     why = f"it was restarted externally within {seconds:.0f} s of its eviction"
-    return build_failure(victim.pod, now, why=why, every_life=True)
+    return build_failure(victim.pod, now, why=why, all_instances=True)
 
 
 def _was_restored(restores: RestoreState, name: str, victim: Victim) -> bool:
@@ -99,7 +99,9 @@ def _was_restored(restores: RestoreState, name: str, victim: Victim) -> bool:
         return True
     stops = restores.record_of(name).stops
     return (
-        stops is not None and stops.published.returned and stops.published.pod.uid == victim.pod.uid
+        stops is not None
+        and stops.published.is_restored
+        and stops.published.pod.uid == victim.pod.uid
     )
 
 

@@ -68,7 +68,7 @@ def update_reliefs(before: EvictorState, state: EvictorState) -> EvictorState:
 def _has_expired(state: EvictorState, relief: Relief, moment: Moment) -> bool:
     """Keep a relief for an hour, and for as long as its victim waits to be restored."""
     is_old = elapsed_seconds(relief.observed, moment) > RETENTION_SECONDS
-    stopped = state.restores.absent.get(qualified_name(relief.pod))
+    stopped = state.restores.stopped.get(qualified_name(relief.pod))
     is_waiting = stopped is not None and stopped.stopped.uid == relief.pod.uid
     return has_rebooted(relief.observed, moment) or (is_old and not is_waiting)
 

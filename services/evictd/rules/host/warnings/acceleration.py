@@ -25,7 +25,7 @@ RATE_FACTOR_MIN = 2.0
 def check_acceleration(context: PassContext, state: EvictorState) -> Step:
     """Emit one `GrowthAccelerated` for each cause, however many workloads have yielded to it."""
     by_cause: dict[PodReference, list[GrowthAccelerated]] = {}
-    for name in state.restores.absent:
+    for name in state.restores.stopped:
         if (data := _find_acceleration(context, state, name)) and data.pod:
             by_cause.setdefault(data.pod, []).append(data)
     if not by_cause:
@@ -43,7 +43,7 @@ def _find_acceleration(
 ) -> GrowthAccelerated | None:
     """Compare the rate before one workload's stop with the slowest of the intervals since."""
     plan = state.restores.plan_of(name)
-    workload = state.restores.absent[name]
+    workload = state.restores.stopped[name]
     if not (plan and (before := plan.cause_rate) and (pod := before.cause.pod)):
         return None
     signal = workload.stopped.signal or ""

@@ -33,7 +33,7 @@ def list_coverage_gaps(context: PassContext, state: EvictorState) -> Iterator[Co
     now = context.now.utc
     services = [pod for pod in context.active_pods if _could_have_entry(rules, pod)]
     unlisted = [pod for pod in services if not _is_covered(rules, pod)]
-    if services and not state.restores.absent and _lacks_candidates(context, unlisted):
+    if services and not state.restores.stopped and _lacks_candidates(context, unlisted):
         yield Concern(kind=ConcernKind.NO_CANDIDATES, since=now)
     stores = [
         name_entry(pod)
@@ -74,7 +74,9 @@ def _can_stop(rules: Rules, pod: Pod) -> bool:
 
 
 def _list_unmatched_protections(context: PassContext, state: EvictorState) -> Iterator[str]:
-    stopped = (identify_stopped(name, item.stopped) for name, item in state.restores.absent.items())
+    stopped = (
+        identify_stopped(name, item.stopped) for name, item in state.restores.stopped.items()
+    )
     pods = (*context.active_pods, *stopped)
     for entry in context.rules.protecting_entries:
         matchers = (matches_workload, is_container_name, is_deployment_name)

@@ -399,7 +399,7 @@ def _list_owners(
     others = {} if storage is None else {one.workload: one for one in storage.containers}
     names = {one.id: name for name, one in others.items()}
     for workload in scan.workloads:
-        pod, paths, name = workload.pod, workload.whereabouts, qualified_name(workload.pod)
+        pod, paths, name = workload.pod, workload.paths, qualified_name(workload.pod)
         listed = others.pop(names.get(pod.runtime_id, name), None)
         mounts = tuple(StoredMount(source=mount.source) for mount in paths.mounts)
         has_stopped = name in stopped and stopped[name].uid == pod.uid

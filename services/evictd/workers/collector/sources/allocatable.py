@@ -68,6 +68,6 @@ class AllocatableMeter:
 
 def _find_parent(workloads: Sequence[Workload]) -> Path | None:
     """Return the deepest directory above the workloads' memory cgroups; None if none has one."""
-    cgroups = filter(None, (workload.whereabouts.memory_cgroup for workload in workloads))
+    cgroups = filter(None, (workload.paths.memory_cgroup for workload in workloads))
     parents = {cgroup.rpartition("/")[0] for cgroup in cgroups}
     return Path(os.path.commonpath(list(parents))) if parents else None

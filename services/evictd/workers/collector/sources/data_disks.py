@@ -48,7 +48,7 @@ def build_query(
     data_root: str | None,
 ) -> DiskQuery:
     """Collect the host paths that the workloads write to."""
-    locations = [workload.whereabouts for workload in workloads]
+    locations = [workload.paths for workload in workloads]
     layer = next((one.writable_layer for one in locations if one.writable_layer), None)
     log_file = next((one.log_file for one in locations if one.log_file), None)
 

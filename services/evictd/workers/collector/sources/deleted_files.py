@@ -44,7 +44,7 @@ def find_deleted_files(workload: Workload, proc: Path, host: HostPaths) -> list[
     """Return a workload's deleted files, or None if its descriptors may not be read. Blocking."""
     files: dict[tuple[tuple[int, int], bool], DeletedFile] = {}
     mounts: dict[str, str | None] = {}
-    pids = list(islice(list_pids(workload.whereabouts), PROCESSES_MAX))
+    pids = list(islice(list_pids(workload.paths), PROCESSES_MAX))
     denied: list[str] = []
     for process, number in islice(_list_descriptors(proc, pids, denied), DESCRIPTORS_MAX):
         link = f"{process}/fd/{number}"
@@ -54,7 +54,7 @@ def find_deleted_files(workload: Workload, proc: Path, host: HostPaths) -> list[
             text = try_read_text(Path(process, "fdinfo", number)) or ""
             details = dict(line.partition(":\t")[::2] for line in split_lines(text))
             if (mount := details["mnt_id"]) not in mounts:
-                mounts[mount] = _find_file_system(process, mount, workload.whereabouts, host)
+                mounts[mount] = _find_file_system(process, mount, workload.paths, host)
             if (file_system := mounts[mount]) is None:
                 continue
             stats = os.stat(link)

@@ -104,13 +104,13 @@ class WorkloadMeter:
     def _update(
         self, workload: Workload, first: Collection[str]
     ) -> tuple[object, MeasuredWorkload | None]:
-        counters = _read_counters(workload.whereabouts)
+        counters = _read_counters(workload.paths)
         activity = None if counters is None else hash(counters)
         key, result = self._known.get(workload.pod.uid, (None, None))
         refusals = self._refusals.setdefault(workload.pod.uid, RefusalMeter(self._seconds))
         is_idle = activity is not None and key == (workload, activity)
         if is_idle and workload.pod.uid in first:
-            is_idle = _has_same_usage(workload.whereabouts, result)
+            is_idle = _has_same_usage(workload.paths, result)
         if not (is_idle and _is_reusable(result)) or refusals.is_following:
             result = _measure(workload, self._proc, refusals, counters)
             refaults = None if counters is None else count_refaults(counters.memory_stat)
@@ -121,7 +121,7 @@ class WorkloadMeter:
     def _add_starvation(
         self, workload: Workload, result: MeasuredWorkload, refaults: int
     ) -> MeasuredWorkload:
-        cgroup, statistics = workload.whereabouts.unified_cgroup, result.pod.stats
+        cgroup, statistics = workload.paths.unified_cgroup, result.pod.stats
         if cgroup is None or statistics is None or statistics.memory is None:
             return result
         meter = self._meters.setdefault(workload.pod.uid, StarvationMeter(cgroup))
@@ -307,7 +307,7 @@ def _read_pids(file: Path | str) -> list[int]:
 def _measure(
     workload: Workload, proc: Path, refusals: RefusalMeter, counters: _Counters | None
 ) -> MeasuredWorkload | None:
-    paths = workload.whereabouts
+    paths = workload.paths
     pod, group = workload.pod, paths.memory_cgroup
     try:
         memory = read_memory_statistics(paths, proc, counters.memory_stat if counters else None)

@@ -148,7 +148,7 @@ class WorkloadProcessScanner:
         # Measuring from the lowest sample ignores the drop that an eviction has just caused.
         lowest, since = min((usage[uid], time) for time, usage in self._samples if uid in usage)
         return WorkloadSample(
-            paths=workload.whereabouts,
+            paths=workload.paths,
             scope=scope,
             usage=latest[uid],
             per_second=(latest[uid] - lowest) / (seconds - since) if seconds > since else 0,

@@ -180,7 +180,7 @@ class _RegistrationWatch:
         self.registration = _decode(delivery.payload)
         self.updated.set()
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Do nothing: the registration has already been delivered."""
 
 

@@ -73,7 +73,7 @@ class Undo:
         async with connect(self.broker, work.node) as cache:
             while work.cancel_reason is not CancelReason.STOPPING:
                 for entry in cache.objects(topics.OBSERVATION):
-                    if not entry.listed and (pods := entry.message.pods) is not None:
+                    if not entry.is_retained and (pods := entry.message.pods) is not None:
                         is_running = any(pod.uid == work.pod.uid and is_active(pod) for pod in pods)
                         if is_running or entry.message.pods_complete:
                             return is_running

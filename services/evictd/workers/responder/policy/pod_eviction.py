@@ -53,7 +53,9 @@ def awaits_controller(state: StopState) -> bool:
     if entry is None or not entry.point_of_no_return:
         return True
     # The cached Eviction may still show a point of no return that a refused call has retracted.
-    return _count_attempts(entry.setback) < _count_attempts(state.report.setback)
+    return _count_attempts(entry.retryable_failure) < _count_attempts(
+        state.report.retryable_failure
+    )
 
 
 def _count_attempts(failure: RetryableFailure | None) -> int:
@@ -132,7 +134,7 @@ def _apply(
         message=entry.message,
         point_of_no_return=terminating,
         target_gone=is_gone,
-        setback=failure,
+        retryable_failure=failure,
     )
     phase = Phase.DONE if is_gone else state.phase
     return structs.replace(

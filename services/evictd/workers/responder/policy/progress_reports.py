@@ -89,7 +89,7 @@ def renew_heartbeat(state: StopState, now: Now) -> StopState:
 
 def wake_boot_seconds(state: StopState, now: Now) -> float | None:
     """Return the time of the next retry or heartbeat, or None if no timer is needed."""
-    if state.doubtful and state.phase is Phase.PAUSING:
+    if state.has_unconfirmed_stop and state.phase is Phase.PAUSING:
         return state.next_boot_seconds
     if not state.active:
         return None
@@ -205,7 +205,7 @@ def _set_report(
         expected_completion_time=expected,
         message=topics.truncate(message, MESSAGE_LENGTH_MAX),
         point_of_no_return=state.signalled or state.phase is Phase.STOPPING,
-        setback=failure,
+        retryable_failure=failure,
     )
     return structs.replace(state, report=report, heartbeat_boot_seconds=now.boot_seconds)
 

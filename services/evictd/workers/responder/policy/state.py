@@ -128,7 +128,7 @@ class StopState(Struct, frozen=True, kw_only=True):
         return self.ended or begun or self.is_rejoining
 
     @property
-    def doubtful(self) -> bool:
+    def has_unconfirmed_stop(self) -> bool:
         """Whether a failed stop may still take effect after the responder's activation."""
         in_progress = self.phase in (Phase.STOPPING, Phase.STARTING)
         settled = self.active or self.ended or self.eviction is None

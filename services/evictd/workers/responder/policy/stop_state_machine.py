@@ -146,7 +146,7 @@ def _on_eviction(rules: Rules, state: StopState, eviction: Eviction | None, now:
     """React to an Eviction update by looking up its workload, hurrying its stop or going idle."""
     if eviction is None:
         return _on_eviction_deleted(rules, state, now)
-    was_unconfirmed = state.doubtful
+    was_unconfirmed = state.has_unconfirmed_stop
     if state.eviction is None or state.eviction.metadata.uid != eviction.metadata.uid:
         state = _replace_eviction(state, eviction, now)
     is_extended = _has_expired(state.eviction, now) and not _has_expired(eviction, now)
@@ -160,9 +160,11 @@ def _on_eviction(rules: Rules, state: StopState, eviction: Eviction | None, now:
         return _reconcile(rules, _shorten_grace_period(rules, state, now), now)
     if state.phase is Phase.STARTING:
         return _reconcile(rules, state, now)
-    if not state.active and (state.phase is not Phase.DONE or state.doubtful):
+    if not state.active and (state.phase is not Phase.DONE or state.has_unconfirmed_stop):
         idle = structs.replace(state, phase=Phase.IDLE)
-        return _track_unconfirmed_stop(rules, idle, now) if idle.doubtful else (idle, ())
+        return (
+            _track_unconfirmed_stop(rules, idle, now) if idle.has_unconfirmed_stop else (idle, ())
+        )
     if (
         was_unconfirmed
         or state.phase is Phase.IDLE
@@ -191,7 +193,7 @@ def _on_eviction_deleted(rules: Rules, state: StopState, now: Now) -> Step:
     if state.phase in (Phase.STOPPING, Phase.STARTING) and not commitment.awaits_controller(state):
         return _reconcile(rules, structs.replace(state, dismissed=True), now)
     deleted = structs.replace(state, dismissed=True)
-    if deleted.doubtful:
+    if deleted.has_unconfirmed_stop:
         return _track_unconfirmed_stop(rules, deleted, now)
     return _release(rules, deleted, now)
 
@@ -213,7 +215,7 @@ def _on_lookup(rules: Rules, state: StopState, lookup: LookupResult, now: Now) -
     uid, target = lookup.uid, state.target
     if state.phase is not Phase.LOOKING or target is None or target.uid != uid:
         return _reconcile(rules, state, now)
-    if state.doubtful:
+    if state.has_unconfirmed_stop:
         return _resolve_unconfirmed_stop(rules, state, lookup, now)
     if not state.active:
         return _reconcile(rules, state, now)
@@ -382,7 +384,7 @@ def _on_stop_failure(
     if not state.signalled:
         state = commitment.without_agreement(state)
     state = progress_reports.report_failure(state, cause, name, outcome.why, now)
-    if state.doubtful:
+    if state.has_unconfirmed_stop:
         return _track_unconfirmed_stop(rules, state, now)
     if state.dismissed:
         return StopState(), progress_reports.retract_report(rules, state)
@@ -459,7 +461,7 @@ def _reconcile(rules: Rules, state: StopState, now: Now) -> Step:
     """
     if state.dismissed and state.phase is Phase.DONE:
         return _release(rules, state, now)
-    waits = state.active or state.doubtful
+    waits = state.active or state.has_unconfirmed_stop
     if state.phase is Phase.PAUSING and waits and progress_reports.is_retry_due(state, now):
         state = structs.replace(state, phase=Phase.LOOKING)
     state = progress_reports.renew_heartbeat(progress_reports.adjust_for_reboot(state, now), now)
@@ -470,7 +472,9 @@ def _reconcile(rules: Rules, state: StopState, now: Now) -> Step:
             Publish(topic=progress_reports.report_topic_of(rules, state), message=state.report)
         )
     if state.phase is Phase.LOOKING and target is not None:
-        list_all = state.doubtful or disruption_budgets.are_enforced(rules, state.eviction)
+        list_all = state.has_unconfirmed_stop or disruption_budgets.are_enforced(
+            rules, state.eviction
+        )
         effects.append(LookUpWorkload(pod=target, everyone=list_all))
     if state.phase is Phase.STOPPING and target and not commitment.awaits_controller(state):
         remaining = state.rest_seconds(now.boot_seconds)

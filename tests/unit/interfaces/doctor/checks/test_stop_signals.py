@@ -33,7 +33,7 @@ def diagnose(proc, chain, *, protected=False, stop_signal=None, **process):
     for pid, command in enumerate(chain, start=10):
         write_process(proc, pid, pid - 1, command, **process)
     pod = Pod(namespace="shop", name="web", uid="web", runtime_id=ID, protected=protected)
-    workload = Workload(pod=pod, whereabouts=WorkloadPaths(main_process_id=10))
+    workload = Workload(pod=pod, paths=WorkloadPaths(main_process_id=10))
     container = Container(id=ID, config=ProbedConfig(stop_signal=stop_signal))
     lost = find_lost_signals([workload], [container], list_processes(proc), proc)
     return list(check_stop_signals(list(lost)))

@@ -44,10 +44,10 @@ def restore_state(why: str = "", *, uid: str = UID, **fields: Any) -> PendingRes
         (stopped(next_try_time=SOON), None, "in 60s at the earliest"),
         (
             stopped(),
-            restore_state(next_try_time=SOON, falls=3),
+            restore_state(next_try_time=SOON, stop_count=3),
             "in 60s at the earliest, after 3 evictions",
         ),
-        (stopped(next_try_time=NOW), restore_state(falls=2), "immediately, after 2 evictions"),
+        (stopped(next_try_time=NOW), restore_state(stop_count=2), "immediately, after 2 evictions"),
     ],
 )
 def test_restore_description_uses_evictor_state_for_the_same_uid(

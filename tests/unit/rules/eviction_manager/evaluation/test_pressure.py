@@ -106,7 +106,7 @@ def test_tick_before_first_observation_has_no_effect() -> None:
 
 def test_staleness_before_first_evaluation_publishes_nothing() -> None:
     node = Node(make_threshold(MEMORY, 1))
-    node.observe(listed=True, memory=0.5, interval=10)
+    node.observe(is_retained=True, memory=0.5, interval=10)
     node.seconds += 30
     node.feed(Tick())
     assert node.state.stale

@@ -109,7 +109,7 @@ def test_reclaim_without_steps_triggers_no_recheck() -> None:
 
 def test_reclaim_before_first_pass_triggers_no_recheck() -> None:
     node = Node(make_threshold(NODEFS, 1))
-    node.observe(nodefs=0.5, listed=True)
+    node.observe(nodefs=0.5, is_retained=True)
     node.reclaimed()
     assert node.state.reclaimed is None
 

@@ -155,7 +155,9 @@ def test_held_cause_costs_no_bystander_and_is_evicted_at_the_hard_threshold():
     curves = {"batch": DB, "app": leak(100, 20, 0, 1)}
     host = DefaultHost(2500, curves, {"batch": {"priority": -1}, "app": {"priority": -1}}, settings)
     hold = OperatorCommand(verb="Hold", target="shop/app")
-    host.harness.deliver(CommandUpdate(topic="evictd/v1/edge/wishes/acme.io/ann/hold", wish=hold))
+    host.harness.deliver(
+        CommandUpdate(topic="evictd/v1/edge/wishes/acme.io/ann/hold", command=hold)
+    )
     assert host.run(60, step=1) == []
     assert host.harness.state.decision.shortfall.rule == "HeldCause"
     assert host.run(120, step=1) == ["app"]

@@ -113,7 +113,7 @@ def stop_worker(*, inodes=False, settings="", **fields):
 
 
 def waiting_reason(host):
-    return host.harness.state.decision.absent[0].why
+    return host.harness.state.decision.pending_restores[0].why
 
 
 @pytest.mark.parametrize("inodes", [False, True])

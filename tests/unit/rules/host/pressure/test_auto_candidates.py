@@ -61,7 +61,7 @@ def test_other_causes_keep_running_and_no_covered_service_yields(fields, setting
 def test_hold_covers_it():
     host = build_host()
     topic = "evictd/v1/edge/wishes/acme.io/operator/hold"
-    host.harness.deliver(CommandUpdate(topic=topic, wish=OperatorCommand(verb="Hold")))
+    host.harness.deliver(CommandUpdate(topic=topic, command=OperatorCommand(verb="Hold")))
     assert host.run(340, 5) == []
 
 

@@ -58,7 +58,7 @@ def test_fast_leak_is_steered_before_memory_is_low():
 def test_held_cause_is_left_alone(setting, target):
     host = host_with({"app": LEAK}, f"lastResort: {setting}")
     host.harness.deliver(
-        CommandUpdate(topic="wishes/one", wish=OperatorCommand(verb="Hold", target=target))
+        CommandUpdate(topic="wishes/one", command=OperatorCommand(verb="Hold", target=target))
     )
     assert (host.run(350, 1), steered(host)) == ([], [])
 
@@ -246,7 +246,7 @@ def test_remedy_does_not_suggest_the_setting_that_is_in_force():
 def test_only_a_hold_on_hard_evictions_covers_a_host_process(include_hard, victims):
     host = host_with(settings="lastResort: evict", processes={"script": LEAK})
     hold = OperatorCommand(verb="Hold", include_hard=include_hard)
-    host.harness.deliver(CommandUpdate(topic="wishes/one", wish=hold))
+    host.harness.deliver(CommandUpdate(topic="wishes/one", command=hold))
     host.run(270, 1)
     assert (steered(host), host.run(350, 1)) == (victims, victims)
 

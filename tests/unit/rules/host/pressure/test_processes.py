@@ -276,9 +276,13 @@ def test_refusal_stops_the_workload_without_another_sample():
     host = PoolHost(ONE_GROWS)
     host.obeys = False
     host.run(104)
-    setback = {"cause": "Refused", "attempts": 1, "nextTryTime": "2026-01-01T00:02:00Z"}
-    setback["causeDetail"] = "no rights"
-    entry = {"name": DEFAULT_RESPONDER, "message": f"shop/{WORKER}: no rights", "setback": setback}
+    retryable_failure = {"cause": "Refused", "attempts": 1, "nextTryTime": "2026-01-01T00:02:00Z"}
+    retryable_failure["causeDetail"] = "no rights"
+    entry = {
+        "name": DEFAULT_RESPONDER,
+        "message": f"shop/{WORKER}: no rights",
+        "setback": retryable_failure,
+    }
     result = deliver_eviction(
         host, WORKER, host.requests[0].spec.target.pod.uid, responders=[entry]
     )
@@ -291,7 +295,7 @@ def test_refusal_stops_the_workload_without_another_sample():
 def test_hold_on_the_workload_covers_its_processes(fields, include_hard):
     host = PoolHost(ONE_GROWS, fields=fields)
     hold = OperatorCommand(verb="Hold", target="shop/web", include_hard=include_hard)
-    host.harness.deliver(CommandUpdate(topic="wishes/one", wish=hold))
+    host.harness.deliver(CommandUpdate(topic="wishes/one", command=hold))
     assert (WORKER in host.run(110)) is not include_hard
 
 

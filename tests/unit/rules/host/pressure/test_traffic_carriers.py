@@ -198,7 +198,7 @@ def test_hold_keeps_the_remaining_dependents_running_with_their_owner():
     host = build_host({"image": "gluetun"}, curves, {"one": sharer, "two": sharer})
     assert host.run(340, 5) == ["one"]
     hold = OperatorCommand(verb="Hold", target="shop/proxy")
-    host.harness.deliver(CommandUpdate(topic="evictd/v1/edge/wishes/acme.io/me/hold", wish=hold))
+    host.harness.deliver(CommandUpdate(topic="evictd/v1/edge/wishes/acme.io/me/hold", command=hold))
     assert host.run(340, 5) == ["one"]
 
 

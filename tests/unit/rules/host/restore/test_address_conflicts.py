@@ -38,7 +38,7 @@ def run_restores(harness):
 
 
 def list_urgent(harness):
-    stopped = {name: item.stopped for name, item in harness.state.restores.absent.items()}
+    stopped = {name: item.stopped for name, item in harness.state.restores.stopped.items()}
     decision = harness.state.decision
     state = NodeState(node=decision.node, time=harness.now.utc, decision=decision, stopped=stopped)
     return [item for item in find_problems(state) if item.severity is Severity.URGENT]

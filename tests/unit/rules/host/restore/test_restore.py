@@ -120,7 +120,7 @@ def test_small_workload_is_said_to_wait_for_the_margin_of_the_highest_threshold(
     harness = restore_harness("memory.available<600Mi", "allocatableMemory.available<100Mi")
     harness.record_stop("web", used="432Ki")
     assert not harness.observe("650Mi", signals={"allocatableMemory.available": "650Mi"}).orders
-    (absent,) = harness.state.decision.absent
+    (absent,) = harness.state.decision.pending_restores
     assert absent.why.endswith("is expected to use, since 660Mi must remain available")
 
 
@@ -128,7 +128,7 @@ def test_restore_requires_pid_headroom() -> None:
     harness = restore_harness(HARD, "pid.available<1000")
     harness.record_stop("web", signal="pid.available", last_processes=1000)
     assert not harness.observe("8Gi", signals={"pid.available": "1600"}).orders
-    (absent,) = harness.state.decision.absent if harness.state.decision else ()
+    (absent,) = harness.state.decision.pending_restores if harness.state.decision else ()
     assert absent.why == (
         "not enough headroom for the 500 processes that it is expected to use, "
         "since 1,100 must remain available"

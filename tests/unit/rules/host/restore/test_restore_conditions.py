@@ -34,7 +34,7 @@ def started(*, ready: bool) -> RestoreHarness:
 def why(harness: RestoreHarness) -> str:
     """Return why the remaining workload has not been restored."""
     assert harness.state.decision is not None
-    (absent,) = harness.state.decision.absent
+    (absent,) = harness.state.decision.pending_restores
     return absent.why
 
 
@@ -80,7 +80,7 @@ def stopped_group(**fields: Any) -> RestoreHarness:
 def reasons(harness: RestoreHarness) -> dict[str, str]:
     """Return why each stopped workload has not been restored."""
     assert harness.state.decision is not None
-    return {one.pod.name: one.why for one in harness.state.decision.absent}
+    return {one.pod.name: one.why for one in harness.state.decision.pending_restores}
 
 
 def test_group_restore_requires_headroom_for_all_members() -> None:
@@ -132,7 +132,7 @@ def test_restore_command_starts_single_group_member() -> None:
 def test_restore_groups_are_scoped_to_namespace() -> None:
     harness = restore_harness()
     harness.record_stop("web", group="blog")
-    stopped = harness.state.restores.absent["shop/web"].stopped
+    stopped = harness.state.restores.stopped["shop/web"].stopped
     harness.deliver(StoppedUpdate(namespace="shed", name="web", stopped=stopped))
     assert restored_names(harness.observe_healthy("2200Mi")) == ["web"]
 
@@ -150,7 +150,7 @@ def test_workload_stopped_for_another_resource_must_fit_in_memory(signal, memory
     signals = {"nodefs.available": "9Gi", "pid.available": "9000"}
     harness.record_stop("recorder", signal=signal, last_usage=2 << 30, last_processes=4)
     assert not any(harness.observe(memory, after=100, signals=signals).orders for _ in range(6))
-    assert harness.state.decision.absent[0].code == "Memory"
+    assert harness.state.decision.pending_restores[0].code == "Memory"
     assert restored_names(harness.observe("3300Mi", signals=signals)) == ["recorder"]
 
 
@@ -210,7 +210,7 @@ def test_back_off_does_not_hide_a_shortage(memory: str, *, is_short: bool) -> No
     harness = restore_harness()
     harness.record_stop("web", attempts=5)
     harness.observe(memory)
-    (row,) = harness.state.decision.absent
+    (row,) = harness.state.decision.pending_restores
     assert (row.code, "not enough headroom" in row.shortage) == ("Wait", is_short)
 
 
@@ -221,4 +221,6 @@ def test_requested_restore_shows_the_error_of_its_last_start() -> None:
     harness.record_stop("web", restore="manual", attempts=1, start_error="the port is in use")
     harness.status(orders[0], "Failed")
     harness.observe_healthy(after=1)
-    assert harness.state.decision.absent[0].why.endswith("a failed start: the port is in use")
+    assert harness.state.decision.pending_restores[0].why.endswith(
+        "a failed start: the port is in use"
+    )

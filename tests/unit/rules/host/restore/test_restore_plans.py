@@ -71,7 +71,7 @@ class RestoringHost:
         return dict(self.starts)[name] - dict(self.stops)[name]
 
     def why(self):
-        return self.harness.state.decision.absent[-1].why
+        return self.harness.state.decision.pending_restores[-1].why
 
     def _sample(self):
         harness = self.harness

@@ -11,7 +11,7 @@ def test_wait_is_explained_and_never_overdue():
     harness = restore_harness()
     harness.record_stop("worker", wait=PROJECT_STOPPED)
     assert not harness.observe_healthy(after=4_000).orders
-    (row,) = harness.state.decision.absent
+    (row,) = harness.state.decision.pending_restores
     assert (row.code, row.why) == ("Unwanted", PROJECT_STOPPED.message)
     assert not harness.state.restores.history_of("shop/worker").reported
     assert not only_order(harness.command("Restore", "shop/worker")).automatic

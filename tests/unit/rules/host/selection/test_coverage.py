@@ -41,8 +41,8 @@ def breach(harness: EvictorHarness, memory: str = "710Mi", **fields: Any) -> Ste
 def block(harness: EvictorHarness, name: str) -> None:
     """Have a PodDisruptionBudget refuse the pod's eviction."""
     (pod,) = (item for item in harness.pods if item.name == name)
-    plain, setback = eviction(), RetryableFailure(cause="DisruptionBudget", attempts=1)
-    entry = ResponderStatus(name=DEFAULT_RESPONDER, setback=setback)
+    plain, retryable_failure = eviction(), RetryableFailure(cause="DisruptionBudget", attempts=1)
+    entry = ResponderStatus(name=DEFAULT_RESPONDER, retryable_failure=retryable_failure)
     blocked = structs.replace(
         plain,
         spec=structs.replace(plain.spec, target=Target(pod=PodTarget(name=name, uid=pod.uid))),

@@ -178,9 +178,9 @@ def test_held_member_protects_group() -> None:
     harness.pod("web", uses="3Gi", group="app")
     harness.pod("db", uses="1Gi", group="app")
     command = OperatorCommand(verb="Hold", target="shop/db", include_hard=True)
-    harness.deliver(CommandUpdate(topic="wishes/one", wish=command))
+    harness.deliver(CommandUpdate(topic="wishes/one", command=command))
     assert harness.observe("900Mi").verdicts() == {"web": "Held", "db": "Held"}
-    harness.deliver(CommandUpdate(topic="wishes/one", wish=None))
+    harness.deliver(CommandUpdate(topic="wishes/one", command=None))
     assert harness.observe("900Mi").victims == ["web"]
 
 
@@ -213,7 +213,7 @@ def test_member_that_became_ineligible_is_skipped(how: str) -> None:
     if how == "held":
         harness.pod("db", uses="1Gi", group="app")
         command = OperatorCommand(verb="Hold", target="shop/db", include_hard=True)
-        harness.deliver(CommandUpdate(topic="wishes/one", wish=command))
+        harness.deliver(CommandUpdate(topic="wishes/one", command=command))
     assert harness.observe("8Gi", after=0.1).victims == ["cache"]
 
 
@@ -432,7 +432,7 @@ def test_restart_finishes_disk_group_before_later_writer() -> None:
     observe_db_growth(harness, "3Gi", "1Gi")
     harness.restart()
     complete_stop(harness, "web")
-    down = harness.state.restores.absent["shop/web"].stopped
+    down = harness.state.restores.stopped["shop/web"].stopped
     harness.restart()
     harness.deliver(StoppedUpdate(namespace="shop", name="web", stopped=down))
     harness.answer("web", uid="one")

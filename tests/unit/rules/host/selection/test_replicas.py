@@ -104,7 +104,7 @@ def test_heaviest_replica_of_a_shared_leak_is_evicted_and_not_the_database(field
 
 def hold(host, target):
     command = OperatorCommand(verb="Hold", target=target, include_hard=True)
-    host.harness.deliver(CommandUpdate(topic="wishes/one", wish=command))
+    host.harness.deliver(CommandUpdate(topic="wishes/one", command=command))
 
 
 @pytest.mark.parametrize(
@@ -298,6 +298,6 @@ def test_replacement_pod_that_needs_more_than_the_level_is_left_running():
 def test_request_for_a_held_victim_says_that_it_returns_after_the_hold():
     host = DefaultHost(HARD + 900, {"web": leak(100, 1000, HOUR, HOUR)})
     command = OperatorCommand(verb="Hold", target="shop/web")
-    host.harness.deliver(CommandUpdate(topic="wishes/one", wish=command))
+    host.harness.deliver(CommandUpdate(topic="wishes/one", command=command))
     assert host.run(3 * HOUR) == ["web"]
     assert host.requests[0].spec.reason.annotations["restore"].startswith("after its hold")

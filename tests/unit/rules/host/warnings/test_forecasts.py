@@ -177,7 +177,7 @@ def test_hold_counts_if_it_covers_the_eviction(include_hard, until, victims):
     )
     if not victims:
         assert summaries(host.harness, [hold])[0].endswith("but a hold delays that.")
-    host.harness.deliver(CommandUpdate(topic="evictd/v1/n/wishes/acme.io/me/hold", wish=hold))
+    host.harness.deliver(CommandUpdate(topic="evictd/v1/n/wishes/acme.io/me/hold", command=hold))
     host.run(END - 20, step=10)
     verb = "stop" if until > END else "restart"  # A hold delays the restore.
     ending = f"will {verb} it in about 20 s." if victims else "will not stop it because it is held."

@@ -110,7 +110,7 @@ class EventRecorder:
     def deliver(self, delivery: Delivery) -> None:
         self.events.append(msgspec.json.decode(delivery.payload))
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Ignore the snapshot; events are not retained."""
 
 

@@ -405,8 +405,10 @@ async def test_withdrawal_during_a_stop_takes_effect_if_the_stop_is_refused(
     await harness.report(responder, pointOfNoReturn=True)
     await harness.request(intent="Withdrawn")
     assert harness.states()[responder] == "Active"
-    setback = {"cause": "DisruptionBudget", "attempts": 1, "nextTryTime": harness.time()}
-    await harness.report(responder, pointOfNoReturn=is_irreversible, setback=setback)
+    retryable_failure = {"cause": "DisruptionBudget", "attempts": 1, "nextTryTime": harness.time()}
+    await harness.report(
+        responder, pointOfNoReturn=is_irreversible, retryable_failure=retryable_failure
+    )
     assert harness.states()[responder] == state
 
 

@@ -203,11 +203,11 @@ async def test_spec_change_reopens_final_request(harness: ControllerHarness) -> 
 async def test_retryable_failure_is_published_until_resolved(harness: ControllerHarness) -> None:
     await harness.begin()
     await harness.request()
-    setback = {"cause": "Budget", "attempts": 3, "nextTryTime": harness.time(20)}
-    await harness.report(message="kept", setback=setback)
+    retryable_failure = {"cause": "Budget", "attempts": 3, "nextTryTime": harness.time(20)}
+    await harness.report(message="kept", retryable_failure=retryable_failure)
     eviction = harness.eviction()
     assert eviction is not None
-    published = eviction.status.responders[0].setback
+    published = eviction.status.responders[0].retryable_failure
     assert published is not None
     assert (published.cause, published.attempts) == ("Budget", 3)
     await harness.advance(20)
@@ -215,16 +215,16 @@ async def test_retryable_failure_is_published_until_resolved(harness: Controller
     await harness.advance(1)
     eviction = harness.eviction()
     assert eviction is not None
-    assert eviction.status.responders[0].setback is None
+    assert eviction.status.responders[0].retryable_failure is None
 
 
 @pytest.mark.parametrize("setback", [{"cause": "x" * 101}, {"cause": "x", "attempts": -1}])
 async def test_invalid_retryable_failure_is_rejected(
-    harness: ControllerHarness, setback: dict[str, Any]
+    harness: ControllerHarness, retryable_failure: dict[str, Any]
 ) -> None:
     await harness.begin()
     await harness.request()
-    await harness.report(message="kept", setback=setback)
+    await harness.report(message="kept", retryable_failure=retryable_failure)
     assert harness.reasons()[-1] == "MessageRejected"
 
 

@@ -227,13 +227,18 @@ class EvictorHarness:
         self.pods = [pod for pod in self.pods if pod.name != name]
 
     def observe(
-        self, memory: str | None = None, *, after: float = 10, listed: bool = False, **fields: Any
+        self,
+        memory: str | None = None,
+        *,
+        after: float = 10,
+        is_retained: bool = False,
+        **fields: Any,
     ) -> StepResult:
         """Run an observation through the evaluator and the evictor. `memory` is the free memory."""
         update = self.evaluate(memory, after=after, **fields)
         if update is None:
             return StepResult(())
-        return self.deliver(structs.replace(update, listed=listed))
+        return self.deliver(structs.replace(update, is_retained=is_retained))
 
     def evaluate(
         self,
@@ -287,7 +292,7 @@ class EvictorHarness:
                 self.retained.pop(effect.topic, None)
             elif isinstance(effect, Publish) and isinstance(effect.message, Decision):
                 stops = [item for item in self.state.restores.records.values() if item.stops]
-                assert len(effect.message.falls) == min(len(stops), ROWS_MAX)
+                assert len(effect.message.stop_histories) == min(len(stops), ROWS_MAX)
         return StepResult(effects)
 
     def tick(self, *, after: float) -> StepResult:

@@ -61,17 +61,17 @@ class RestoreHarness(EvictorHarness):
     def command(self, verb: str | None, target: str | None = None, **fields: Any) -> StepResult:
         """Deliver an operator command, or clear it if `verb` is None."""
         command = None if verb is None else OperatorCommand(verb=verb, target=target, **fields)
-        return self.deliver(CommandUpdate(topic=COMMAND_TOPIC, wish=command))
+        return self.deliver(CommandUpdate(topic=COMMAND_TOPIC, command=command))
 
     def restart_with_records(self) -> StepResult:
         """Restart the evictor and redeliver the retained records, commands and Decision."""
         before = self.state
         self.state = EvictorState()
-        for name, absent in before.restores.absent.items():
+        for name, absent in before.restores.stopped.items():
             namespace, _, own_name = name.partition("/")
             self.deliver(StoppedUpdate(namespace=namespace, name=own_name, stopped=absent.stopped))
         for topic, command in before.commands.received.items():
-            self.deliver(CommandUpdate(topic=topic, wish=command))
+            self.deliver(CommandUpdate(topic=topic, command=command))
         return self.deliver(
             RecoveredState(decision=before.decision and round_trip(before.decision))
         )

@@ -34,7 +34,7 @@ class Workload:
     def deliver(self, delivery: Delivery) -> None:
         self.notices.append(msgspec.json.decode(delivery.payload))
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Ignore the end of the retained snapshot."""
 
     @property

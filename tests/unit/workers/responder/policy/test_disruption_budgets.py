@@ -212,9 +212,9 @@ def test_budget_refusal_is_reported_and_retried_with_backoff() -> None:
         )
         assert not report(effects).point_of_no_return
         assert report(effects).completion_time is None
-        setback = report(effects).setback
-        assert setback is not None
-        assert (setback.cause, setback.attempts) == ("Budget", attempt)
+        retryable_failure = report(effects).retryable_failure
+        assert retryable_failure is not None
+        assert (retryable_failure.cause, retryable_failure.attempts) == ("Budget", attempt)
         pauses.append(responder.state.next_boot_seconds - responder.seconds)
         beats = []
         while responder.state.phase is Phase.PAUSING:

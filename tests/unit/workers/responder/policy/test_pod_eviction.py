@@ -39,7 +39,9 @@ def acknowledge(responder: StepDriver) -> tuple[ResponderEffect, ...]:
     assert current is not None
     assert latest is not None
     entry = ResponderStatus(
-        name=DEFAULT_RESPONDER, point_of_no_return=latest.point_of_no_return, setback=latest.setback
+        name=DEFAULT_RESPONDER,
+        point_of_no_return=latest.point_of_no_return,
+        retryable_failure=latest.retryable_failure,
     )
     status = structs.replace(current.status, responders=(entry,))
     return responder(Assigned(eviction=structs.replace(current, status=status)))

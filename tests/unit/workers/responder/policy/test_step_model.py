@@ -233,7 +233,7 @@ class NodeModel(RuleBasedStateMachine):
     @rule()
     def finish_next_task(self) -> None:
         if self.lookups:
-            self.finish_lookup(listed=True, held=None)
+            self.finish_lookup(is_listed=True, held=None)
         elif self.stops:
             self.finish_stop(0, "")
         else:
@@ -241,12 +241,12 @@ class NodeModel(RuleBasedStateMachine):
 
     @precondition(lambda self: self.lookups)
     @rule(
-        listed=st.sampled_from([True, True, True, False]),
+        is_listed=st.sampled_from([True, True, True, False]),
         held=st.sampled_from([None, None, None, "held"]),
     )
-    def finish_lookup(self, *, listed: bool, held: str | None) -> None:
+    def finish_lookup(self, *, is_listed: bool, held: str | None) -> None:
         lookup = self.lookups.pop(0)
-        pod = self.pod if listed and self.exists(lookup.pod.uid) else None
+        pod = self.pod if is_listed and self.exists(lookup.pod.uid) else None
         everyone = NodeWorkloads(pods=(self.pod,) if self.running else ())
         neighbours = everyone if lookup.everyone else None
         self.feed(LookupResult(uid=lookup.pod.uid, pod=pod, held=held, neighbours=neighbours))
@@ -382,7 +382,7 @@ class NodeModel(RuleBasedStateMachine):
             if self.stops:
                 self.finish_stop(0, "")
             if self.lookups:
-                self.finish_lookup(listed=True, held=None)
+                self.finish_lookup(is_listed=True, held=None)
             if self.starts:
                 self.finish_start(StartResult.FAILED)
         else:

@@ -140,9 +140,9 @@ def test_critical_or_protected_workload_is_refused(pod: Pod, why: str) -> None:
     assert report(effects).message == f"stop failed (attempts=1): {why}"
     assert not report(effects).point_of_no_return
     assert report(effects).completion_time is None
-    setback = report(effects).setback
-    assert setback is not None
-    assert (setback.cause, setback.attempts) == ("Refused", 1)
+    retryable_failure = report(effects).retryable_failure
+    assert retryable_failure is not None
+    assert (retryable_failure.cause, retryable_failure.attempts) == ("Refused", 1)
 
 
 def test_failed_stop_backs_off_up_to_ten_minutes() -> None:
@@ -156,17 +156,20 @@ def test_failed_stop_backs_off_up_to_ten_minutes() -> None:
             f"stop failed (attempts={attempt}): shop/web: engine does not answer"
         )
         pauses.append(responder.state.next_boot_seconds - responder.seconds)
-        setback, reported_time = report(effects).setback, report(effects).heartbeat_time
-        assert setback is not None
-        assert setback.next_try_time is not None
+        retryable_failure, reported_time = (
+            report(effects).retryable_failure,
+            report(effects).heartbeat_time,
+        )
+        assert retryable_failure is not None
+        assert retryable_failure.next_try_time is not None
         assert reported_time is not None
-        assert (setback.cause, setback.attempts) == ("Failed", attempt)
-        assert report(effects).message.endswith(f": {setback.cause_detail}")
-        assert (setback.next_try_time - reported_time).total_seconds() == pauses[-1]
+        assert (retryable_failure.cause, retryable_failure.attempts) == ("Failed", attempt)
+        assert report(effects).message.endswith(f": {retryable_failure.cause_detail}")
+        assert (retryable_failure.next_try_time - reported_time).total_seconds() == pauses[-1]
         responder(Tick(), after=pauses[-1])
         again = responder(LookupResult(uid=UID, pod=POD))
         assert only(again, Stop)
-        assert report(again).setback is None
+        assert report(again).retryable_failure is None
     assert pauses == [5, 10, 20, 40, 80, 160, 320, 600, 600]
 
 

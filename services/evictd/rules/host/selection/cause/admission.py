@@ -165,7 +165,7 @@ class Admission:
         return ""
 
     def _find_address_conflicts(self, pod: Pod) -> list[AddressConflict]:
-        records = {name: item.stopped for name, item in self._state.restores.absent.items()}
+        records = {name: item.stopped for name, item in self._state.restores.stopped.items()}
         own = Stopped(
             uid=pod.uid,
             time=self._context.now.utc,
@@ -211,7 +211,7 @@ class Admission:
         ]
         running = {service_key(pod) for pod in neighbors if pod.uid not in stopping}
         stopped = {service_key(pod) for pod in neighbors if pod.uid in stopping}
-        for name, workload in self._state.restores.absent.items():
+        for name, workload in self._state.restores.stopped.items():
             if not networks.isdisjoint(workload.stopped.addresses):
                 stopped.add(service_key(identify_stopped(name, workload.stopped)))
         return sorted((stopped - running).union(proxy.stopped_upstreams))

@@ -124,7 +124,9 @@ def _retry_restarted_causes(subject: Subject, breach: Breach | None) -> Subject:
     causes = (pod for pod in context.active_pods if pod.uid in uids)
     names = {qualified_name(pod) for pod in causes if pod.restore == RestorePolicy.AUTO}
     failures = {
-        name: delay_retry(item, context.now, 0) if item.told.every_life and name in names else item
+        name: delay_retry(item, context.now, 0)
+        if item.told.all_instances and name in names
+        else item
         for name, item in subject.state.evictions.failures.items()
     }
     return structs.replace(subject, state=subject.state.with_evictions(failures=failures))

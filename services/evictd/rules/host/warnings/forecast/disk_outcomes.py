@@ -105,7 +105,7 @@ def _list_writers(
     rates = measure_writers(history, trend, shares)
     pods = {qualified_name(pod): pod for pod in context.active_pods} | {TOTAL: UNATTRIBUTED}
     ended = {name: rates.pop(name) for name in rates.keys() - pods}
-    for name in ended.keys() - state.restores.absent if trend.steps else ():
+    for name in ended.keys() - state.restores.stopped if trend.steps else ():
         rates[TOTAL] = rates.get(TOTAL, 0) + ended.pop(name)
     pending = rates.pop(TOTAL) if _awaits_scan(context, state, disk, trend, rates) else 0
     if pending + sum(ended.values()) >= sum(rates.values()):

@@ -46,7 +46,7 @@ from evictd.rules.host.warnings.forecast.disks import (
 )
 from evictd_schemas import GrowthForecast
 from evictd_schemas.concerns import Concern
-from evictd_schemas.disk import Growth
+from evictd_schemas.disk import DiskGrowth
 
 EVIDENCE_ABOVE_THRESHOLD = 3.0
 """Recent growth is reported once it has used three quarters of the room above the threshold."""
@@ -199,7 +199,7 @@ def _report_filling(
     return build_event(context.rules, context.now, data, transition=transition, subject=subject)
 
 
-def _find_writer(context: PassContext, state: EvictorState, disk: Disk) -> Growth | None:
+def _find_writer(context: PassContext, state: EvictorState, disk: Disk) -> DiskGrowth | None:
     loss = find_loss(context.layout, state, disk.signal)
     if loss and loss.growing and loss.unattributed <= EXPLAINED_SHARE * loss.lost:
         return loss.growing[0]
