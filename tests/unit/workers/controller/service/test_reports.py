@@ -406,9 +406,7 @@ async def test_withdrawal_during_a_stop_takes_effect_if_the_stop_is_refused(
     await harness.request(intent="Withdrawn")
     assert harness.states()[responder] == "Active"
     retryable_failure = {"cause": "DisruptionBudget", "attempts": 1, "nextTryTime": harness.time()}
-    await harness.report(
-        responder, pointOfNoReturn=is_irreversible, retryable_failure=retryable_failure
-    )
+    await harness.report(responder, pointOfNoReturn=is_irreversible, setback=retryable_failure)
     assert harness.states()[responder] == state
 
 

@@ -204,7 +204,7 @@ async def test_retryable_failure_is_published_until_resolved(harness: Controller
     await harness.begin()
     await harness.request()
     retryable_failure = {"cause": "Budget", "attempts": 3, "nextTryTime": harness.time(20)}
-    await harness.report(message="kept", retryable_failure=retryable_failure)
+    await harness.report(message="kept", setback=retryable_failure)
     eviction = harness.eviction()
     assert eviction is not None
     published = eviction.status.responders[0].retryable_failure
@@ -218,13 +218,15 @@ async def test_retryable_failure_is_published_until_resolved(harness: Controller
     assert eviction.status.responders[0].retryable_failure is None
 
 
-@pytest.mark.parametrize("setback", [{"cause": "x" * 101}, {"cause": "x", "attempts": -1}])
+@pytest.mark.parametrize(
+    "retryable_failure", [{"cause": "x" * 101}, {"cause": "x", "attempts": -1}]
+)
 async def test_invalid_retryable_failure_is_rejected(
     harness: ControllerHarness, retryable_failure: dict[str, Any]
 ) -> None:
     await harness.begin()
     await harness.request()
-    await harness.report(message="kept", retryable_failure=retryable_failure)
+    await harness.report(message="kept", setback=retryable_failure)
     assert harness.reasons()[-1] == "MessageRejected"
 
 
