@@ -9,7 +9,7 @@ from evictd.config.errors import Note
 from evictd.config.profiles import bytes_of
 from evictd.config.validation.commands import command_problems
 from evictd.config.validation.reclaim import size_problem
-from evictd.core.signals.quantities import MEBIBYTE
+from evictd.core.signals.quantities import MIB
 from evictd.core.workloads.policy import (
     PRIORITIES,
     UNLESS_CAUSE,
@@ -72,7 +72,7 @@ def warn_about_workloads(configuration: Configuration) -> Iterator[Note]:
                 "has no effect because enable: false already protects this workload",
             )
         for name, size in msgspec.to_builtins(workload.request or {}).items():
-            if not size[-1:].isalpha() and 0 < (bytes_of(size) or 0) < MEBIBYTE:
+            if not size[-1:].isalpha() and 0 < (bytes_of(size) or 0) < MIB:
                 yield (*path, "request", name), f"is {size} bytes; did you mean {size}Mi?"
 
 

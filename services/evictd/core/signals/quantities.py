@@ -86,7 +86,6 @@ _DECIMAL_LITERAL = re.compile(
 _HEX_LITERAL = re.compile(rf"[+-]?0[xX](?:_?{_HEX}(?:\.(?:{_HEX})?)?|\.{_HEX})[pP][+-]?{_DIGITS}")
 _NON_FINITE_LITERAL = re.compile(r"[+-]?inf(?:inity)?|nan", re.IGNORECASE | re.ASCII)
 
-MEBIBYTE = 1 << 20
 _FRACTIONAL_SUFFIXES = {"m": "thousandth", "u": "millionth", "n": "billionth"}
 
 
@@ -418,7 +417,7 @@ def fractional_bytes_problem(text: str) -> str | None:
     except QuantityError:
         return None
     suffix = text[-1]
-    if suffix in _FRACTIONAL_SUFFIXES and 0 < amount < MEBIBYTE:
+    if suffix in _FRACTIONAL_SUFFIXES and 0 < amount < MIB:
         return f"{suffix} is a {_FRACTIONAL_SUFFIXES[suffix]}; did you mean {text[:-1]}Mi?"
     if 0 < amount < 1:
         return f"{text} is less than one byte; add a unit, as in 512Mi"

@@ -11,7 +11,7 @@ from evictd.core import structs
 from evictd.core.protocol.offender import Excess, Offender
 from evictd.core.signals.data_disks import mount_point_of
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE, PID_AVAILABLE
-from evictd.core.signals.quantities import MEBIBYTE
+from evictd.core.signals.quantities import MIB
 from evictd.core.text.causes import format_amount
 from evictd.core.text.log_advice import ROTATION_LINE
 from evictd.core.workloads.host_processes import PROCESS_RUNTIME
@@ -73,9 +73,7 @@ def build_offender(
     ceiling: int | None = None,
 ) -> Offender:
     """Describe a workload or host process as the cause of an incident."""
-    advised = structs.replace(
-        pod, restart_above=f"{RESTART_PERCENTS[0]}%", limits={MEMORY: MEBIBYTE}
-    )
+    advised = structs.replace(pod, restart_above=f"{RESTART_PERCENTS[0]}%", limits={MEMORY: MIB})
     name = service_key(pod)  # That of a host process ends in its PID.
     returns = pod.restore != RestorePolicy.NEVER or pod.kind == Kind.SWARM_TASK or bool(pod.owner)
     return Offender(
@@ -190,7 +188,7 @@ def _fit_doubled(reached: int, ceiling: int, unit: int) -> int:
 
 def _get_unit(offender: Offender) -> int:
     """Return the unit in which a limit is written: a mebibyte or one PID."""
-    return MEBIBYTE if offender.excess is Excess.MEMORY else 1
+    return MIB if offender.excess is Excess.MEMORY else 1
 
 
 def _suggest_capacity(offender: Offender) -> str:
@@ -209,7 +207,7 @@ def _suggest_restart(offender: Offender, limit: int) -> str:
     is_process = offender.runtime == PROCESS_RUNTIME
     if offender.excess is not Excess.MEMORY or not offender.restartable or is_process:
         return ""
-    least = MARGIN_FACTOR * (offender.normal or 0) / MEBIBYTE
+    least = MARGIN_FACTOR * (offender.normal or 0) / MIB
     for percent in RESTART_PERCENTS:
         if (size := limit * percent // 100) > least:
             level = f"{size}Mi" if offender.runtime == KUBERNETES_RUNTIME else f"{percent}%"

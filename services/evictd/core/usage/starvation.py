@@ -8,11 +8,11 @@ that. docs/benchmarks/thrashing-benchmark.md has the measurements behind these c
 from collections.abc import Iterable
 
 from evictd.core.signals.names import PSI_STARVED
-from evictd.core.signals.quantities import MEBIBYTE
+from evictd.core.signals.quantities import MIB
 from evictd.core.workloads.pods import MEMORY, is_active
 from evictd_schemas import Pod, SignalReading, ThresholdStatus
 
-REFAULT_BYTES_PER_SECOND_MIN = 8 * MEBIBYTE
+REFAULT_BYTES_PER_SECOND_MIN = 8 * MIB
 """With fewer rereads, a workload waits because the disk is busy, as during a backup."""
 MEMORY_STALL_PERCENT_MIN = 5.0
 """The kernel counts a memory stall only for a page that was in use, so not in a sequential read."""

@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from evictd.core.errors import InputError
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.signals.quantities import MEBIBYTE, QuantityError, parse_quantity
+from evictd.core.signals.quantities import MIB, QuantityError, parse_quantity
 from evictd.core.workloads.pods import (
     MEMORY,
     PROTECTED_ANNOTATION,
@@ -23,7 +23,7 @@ from evictd_schemas import Pod, PodStatistics
 
 RESTART_SIGNAL = "memory.restartAbove"
 """The signal in the reason of a request that `restartAbove` caused. It has no node condition."""
-LEAK_BYTES_PER_SECOND = 200 * MEBIBYTE
+LEAK_BYTES_PER_SECOND = 200 * MIB
 """A workload with a limit is measured before a leak at this rate would reach that limit."""
 POLL_SECONDS_MIN = 1.0
 APPROACH_SECONDS = 30.0
@@ -87,7 +87,7 @@ def parse_restart_level(text: str) -> RestartLevel | None:
         amount = parse_quantity(text).value or 0  # None if it overflows
     except QuantityError:
         amount = 0
-    if amount < MEBIBYTE:
+    if amount < MIB:
         problem = "is neither a size of at least 1Mi nor a percentage"
         raise RestartLevelError(f"{text[:80]!r} {problem}; {_suggest_value(text)}")
     return RestartLevel(amount)

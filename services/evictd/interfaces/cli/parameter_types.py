@@ -10,7 +10,7 @@ from click.shell_completion import CompletionItem
 from evictd.core.signals.quantities import (
     AMOUNT_MAX,
     DURATION_OUT_OF_RANGE,
-    MEBIBYTE,
+    MIB,
     NANOS,
     NANOSECONDS_MAX,
     DurationError,
@@ -119,7 +119,7 @@ class Size(click.ParamType):  # type: ignore[type-arg]  # not generic in click 8
             self.fail(f"{value!r} is not a size such as 512Mi, 2Gi or 1.5G.", param, ctx)
         if problem := fractional_bytes_problem(text):
             self.fail(problem, param, ctx)
-        if 0 < amount < MEBIBYTE and not text[-1].isalpha():
+        if 0 < amount < MIB and not text[-1].isalpha():
             number = f"{float(amount):.7g}"
             self.fail(f"{text} is {number} bytes; did you mean {number}Mi?", param, ctx)
         return math.ceil(amount)

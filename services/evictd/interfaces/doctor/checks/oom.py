@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from msgspec import Struct
 
 from evictd.core import structs
+from evictd.core.signals.quantities import MIB
 from evictd.core.signals.threshold_settings import parse_threshold_value
 from evictd.core.signals.thresholds import Amount, Share
 from evictd.core.text.formatting import abbreviate
@@ -26,7 +27,6 @@ KUBELET_VALUE = "100Mi"
 PSI_MONITOR_PERCENT = 40.0
 """The share of stalled time at which psi-monitor triggers by default."""
 KIB_PER_MIB = 1024
-BYTES_PER_MIB = 1 << 20
 KUBELET_THRESHOLD = re.compile(r"""memory\.available["']?\s*[:<]\s*["']?([^\s"',;}]+)""")
 """Matches a kubelet memory threshold in a flag or file. The first match is usually the hard one."""
 
@@ -213,7 +213,7 @@ def _kubelet_threshold_percent(text: str, thresholds: HardThresholds) -> float |
         case Share(fraction=fraction):
             return 100 * fraction
         case Amount(quantity=quantity) if thresholds.memory_total_mib:
-            return float(100 * quantity) / BYTES_PER_MIB / thresholds.memory_total_mib
+            return float(100 * quantity) / MIB / thresholds.memory_total_mib
     return None
 
 

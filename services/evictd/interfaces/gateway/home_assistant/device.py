@@ -13,7 +13,7 @@ from typing import Any
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals import names
 from evictd.core.signals.names import ConditionType
-from evictd.core.signals.quantities import MEBIBYTE
+from evictd.core.signals.quantities import MIB
 from evictd.interfaces.gateway.models import NodeSummary, Signal
 from evictd.interfaces.problems import Health
 from evictd.messages.events.definition import DEFINITIONS
@@ -142,7 +142,7 @@ def build_event(event: Event) -> Json | None:
 def _convert(reading: Signal) -> float:
     if reading.signal in names.STALL_SIGNALS:
         return round(100 - reading.available, 1)
-    return reading.available // (MEBIBYTE if names.is_byte_signal(reading.signal) else 1)
+    return reading.available // (MIB if names.is_byte_signal(reading.signal) else 1)
 
 
 def _build_sensor(signal: str) -> Json:

@@ -12,7 +12,7 @@ from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.signals.quantities import MEBIBYTE
+from evictd.core.signals.quantities import MIB
 from evictd.core.time import Now, add_seconds
 from evictd.core.usage.baseline import WINDOW_SECONDS
 from evictd.core.usage.history import DAY_SECONDS
@@ -144,7 +144,7 @@ def _advise(leak: SuspectedLeak, update: PressureUpdate) -> str:
 
 def _round_down(size: int) -> str:
     """Return a size with two significant digits, as an operator would write it."""
-    mebibytes = max(1, size // MEBIBYTE)
+    mebibytes = max(1, size // MIB)
     amount, unit = (mebibytes // 1024, "Gi") if mebibytes >= 10 * 1024 else (mebibytes, "Mi")
     return f"{amount - amount % 10 ** max(0, len(str(amount)) - 2)}{unit}"
 
