@@ -18,6 +18,7 @@ from structlog.typing import EventDict, Processor
 
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.redaction import redact
+from evictd.core.time import format_time
 from evictd.messages.events.definition import event_title
 from evictd.messages.events.envelope import read_data
 
@@ -176,7 +177,7 @@ def _describe_event(
     if (event := getattr(record, "evictd_event", None)) is not None:
         place = "" if record.evictd_node == own_node else f" on {record.evictd_node}"
         if event.time < start_time:
-            place += f" at {event.time.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}, before evictd started"
+            place += f" at {format_time(event.time)}, before evictd started"
         data = read_data(event)
         title = event_title(data.reason, is_restart=data.is_restart)
         line["event"] = f"{title}{place}: {data.message.removeprefix(f'{title} ')}"

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from datetime import datetime
 from enum import StrEnum
 
-from evictd.core.time import in_utc
+from evictd.core.time import format_time
 from evictd.core.workloads.identity import matches_name, matches_workload
 from evictd.core.workloads.names import qualified_name
 from evictd_schemas import OperatorCommand, Pod
@@ -55,4 +55,4 @@ def format_hold_expiry(command: OperatorCommand) -> str:
     """Describe when a hold expires, as a phrase starting with "until"."""
     if command.until is None:
         return "until released"
-    return f"until {in_utc(command.until):%Y-%m-%dT%H:%M:%SZ}"
+    return f"until {format_time(command.until)}"

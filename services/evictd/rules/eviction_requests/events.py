@@ -33,7 +33,7 @@ from evictd.core.text.plain_words import (
     name_participants,
 )
 from evictd.core.text.restore_outlook import Outlook, describe_outlook, describe_own_exit
-from evictd.core.time import Now
+from evictd.core.time import Now, format_time
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
@@ -578,7 +578,7 @@ def _stale_events(rules: ControllerRules, state: TargetState, now: Now) -> Itera
 
     name, last = state.run.stale
     data = ResponderStale(
-        message=f"{name_participant(name)} has sent no heartbeat since {last:%Y-%m-%dT%H:%M:%SZ}",
+        message=f"{name_participant(name)} has sent no heartbeat since {format_time(last)}",
         responder=name,
         last_sign_time=last,
     )

@@ -19,6 +19,7 @@ from evictd.core.errors import HostError, NotFoundError
 from evictd.core.protocol.annotations import read_annotations
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
 from evictd.core.text.plain_words import describe_reason, name_participant, name_participants
+from evictd.core.time import format_time
 from evictd.core.workloads.processes import find_process_workload
 from evictd.framework.journal.store import read_events as read_journal_events
 from evictd.framework.journal.store import read_history, read_states
@@ -36,12 +37,7 @@ from evictd.interfaces.views.resources.evictions import (
     format_state,
     format_target,
 )
-from evictd.interfaces.views.text.formatting import (
-    EMPTY_CELL,
-    Item,
-    format_duration,
-    format_timestamp,
-)
+from evictd.interfaces.views.text.formatting import EMPTY_CELL, Item, format_duration
 from evictd.messages.events.definition import event_title
 from evictd.messages.events.envelope import read_data
 from evictd.messages.events.evictions import EvictionResult, ProcessEvicted, ResponderEvent
@@ -66,7 +62,7 @@ def build_event_item(topic: str, parsed_topic: ParsedTopic[Event], event: Event)
     return Item(
         name=parsed_topic.names["reason"],
         cells=(
-            format_timestamp(event.time),
+            format_time(event.time),
             parsed_topic.node,
             parsed_topic.names["worker"],
             event_title(parsed_topic.names["reason"], is_restart=read_data(event).is_restart),
@@ -241,7 +237,7 @@ def build_history_item(eviction: Eviction, restart_failure: str | None = None) -
     return Item(
         name=f"{metadata.namespace}/{metadata.name}",
         cells=(
-            EMPTY_CELL if ended is None else format_timestamp(ended),
+            EMPTY_CELL if ended is None else format_time(ended),
             status.node or EMPTY_CELL,
             qualified_target(eviction),
             outcome + summarize_warnings(status) + (" (simulated)" if is_simulated else ""),

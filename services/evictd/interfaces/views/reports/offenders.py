@@ -10,7 +10,7 @@ from evictd.app.pressure_log import Activity
 from evictd.core.protocol.offender import Offender
 from evictd.core.text.advice import advise
 from evictd.core.text.formatting import sanitize_text
-from evictd.interfaces.views.text.formatting import format_timestamp
+from evictd.core.time import format_time
 from evictd.messages.events.definition import find_definition
 
 
@@ -79,6 +79,6 @@ def format_offenders(summaries: Sequence[OffenderSummary], *, names_node: bool) 
             f"containers of {item.image} such as {item.workload}" if item.image else item.workload
         )
         name = name or f"unattributed writes{f' to {item.disk}' if item.disk else ''}"
-        last = format_timestamp(item.last_time)
+        last = format_time(item.last_time)
         yield sanitize_text(f"  {name}{place} caused {counts} (last at {last}): {item.advice}")
     yield ""

@@ -10,6 +10,7 @@ from msgspec import Struct
 from evictd.app.pressure_log import REMOVED, Activity, ConditionChange, Record
 from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.text.formatting import sanitize_text
+from evictd.core.time import format_time
 from evictd.interfaces.views.reports.eviction_counts import EvictionCounts, describe_counts
 from evictd.interfaces.views.reports.offenders import (
     OffenderSummary,
@@ -21,7 +22,6 @@ from evictd.interfaces.views.text.formatting import (
     format_duration,
     format_list,
     format_table,
-    format_timestamp,
 )
 from evictd.messages.events.definition import ReportRole, event_title
 from evictd.messages.events.evictions import (
@@ -202,7 +202,7 @@ def _format_sections(report: PressureReport) -> Iterator[str]:
     has_several = len(nodes | {event.node for event in report.outside_episodes}) > 1
     yield from format_offenders(report.offenders, names_node=has_several)
     summary = report.summary
-    yield f"Pressure episodes since {format_timestamp(report.since)}: {summary.episodes}"
+    yield f"Pressure episodes since {format_time(report.since)}: {summary.episodes}"
     counts = EvictionCounts(
         automatic=summary.evicted,
         processes_ended=summary.processes_ended,
@@ -215,7 +215,7 @@ def _format_sections(report: PressureReport) -> Iterator[str]:
         f"{summary.restored}; processes killed by the kernel: {summary.oom_kills}"
     )
     if report.recorded_since > report.since:
-        yield f"Complete records begin at {format_timestamp(report.recorded_since)}."
+        yield f"Complete records begin at {format_time(report.recorded_since)}."
     for episode in report.episodes:
         yield ""
         yield from map(sanitize_text, _format_episode(episode))
@@ -231,8 +231,8 @@ def _format_episode(episode: Episode) -> Iterator[str]:
         duration = format_duration((episode.end - episode.start).total_seconds())
         state = f"{'the node was removed' if episode.removed else 'cleared'} after {duration}"
     elif episode.unknown_since is not None:
-        state = f"the node stopped reporting at {format_timestamp(episode.unknown_since)}"
-    yield f"{episode.condition} on {episode.node} at {format_timestamp(episode.start)}, {state}"
+        state = f"the node stopped reporting at {format_time(episode.unknown_since)}"
+    yield f"{episode.condition} on {episode.node} at {format_time(episode.start)}, {state}"
     yield f"  {episode.cause}"
     if episode.interrupted:
         yield "  Monitoring was interrupted; events may be missing and the duration too long."
@@ -253,8 +253,8 @@ def _format_events(events: Iterable[Activity]) -> Iterator[str]:
     for first, *repeats in groups.values():
         message = first.message
         if repeats:
-            message += f" ({len(repeats) + 1} times until {format_timestamp(repeats[-1].time)})"
-        time = format_timestamp(first.time)
+            message += f" ({len(repeats) + 1} times until {format_time(repeats[-1].time)})"
+        time = format_time(first.time)
         title = event_title(first.reason, is_restart=first.restarting)
         rows.append((time, title, format_list(first.workloads), message))
     return format_table(COLUMNS, rows, indent=2)

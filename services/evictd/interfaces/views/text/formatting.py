@@ -146,11 +146,6 @@ def format_duration(seconds: float) -> str:
     return f"{first}{UNITS[larger]}" + (f"{second}{UNITS[smaller]}" if second else "")
 
 
-def format_timestamp(time: datetime) -> str:
-    """Format a UTC time as RFC 3339 with whole seconds."""
-    return f"{time:%Y-%m-%dT%H:%M:%SZ}"
-
-
 def format_age(time: datetime | None, now: datetime) -> str:
     """Format the time elapsed since `time`, or `-` for None."""
     return EMPTY_CELL if time is None else format_duration((now - time).total_seconds())
