@@ -9,12 +9,13 @@ import anyio
 
 from evictd.app.host_discovery import engine_address
 from evictd.config import ConfigProblem, Loaded
-from evictd.config.errors import Note, did_you_mean
+from evictd.config.errors import Note
 from evictd.config.keep_lists import get_keep_sections, validate_keep_lists
 from evictd.config.validation.settings import locate_problem
 from evictd.core.disk.keep_entries import can_match, keeps_container
 from evictd.core.errors import EvictdError
 from evictd.core.protocol.orders import DEAD_CONTAINERS, UNUSED_IMAGES
+from evictd.core.text.spelling import did_you_mean
 
 # These are large, and most configurations have no entry to check.
 lazy from evictd.runtimes.docker import Engine, container_to_pod

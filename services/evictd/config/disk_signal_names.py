@@ -3,8 +3,8 @@
 import re
 from urllib.parse import unquote
 
-from evictd.config.errors import did_you_mean
 from evictd.core.signals.data_disks import AVAILABLE, INODES_FREE, mount_point_of, name_disk
+from evictd.core.text.spelling import did_you_mean
 
 DISK_NAME = re.compile(r"disks?(?:[:.=_ -]+|(?=/)|$)|(?=/)", re.IGNORECASE)
 """Matches the prefix of a name that is meant for a data disk, or the start of a bare path."""

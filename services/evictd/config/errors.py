@@ -1,8 +1,7 @@
-"""Configuration errors and warnings, with source locations and spelling suggestions."""
+"""Configuration errors and warnings, with their source locations."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from difflib import get_close_matches
 
 from evictd.core.errors import InputError
 from evictd.core.text.redaction import redact, redact_quoted_urls
@@ -12,9 +11,6 @@ KeyPath = tuple[str | int, ...]
 
 Note = tuple[KeyPath, str]
 """A key path and an error or warning message about its value."""
-
-SIMILARITY = 0.6
-"""Minimum similarity ratio for suggesting a spelling. This is difflib's default."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -121,10 +117,3 @@ def path_text(path: KeyPath) -> str:
         else:
             text += f".{step}" if text else step
     return text
-
-
-def did_you_mean(word: str, words: Iterable[str], similarity: float = SIMILARITY) -> str:
-    """Return `; did you mean X?` for the most similar word, or an empty string if none is close."""
-    by_folded = {known.casefold(): known for known in words}
-    near = get_close_matches(word.casefold(), by_folded, n=1, cutoff=similarity)
-    return f"; did you mean {by_folded[near[0]]}?" if near else ""

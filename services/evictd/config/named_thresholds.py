@@ -4,11 +4,12 @@ import re
 from collections.abc import Iterator, Sequence
 
 from evictd.config.disk_signal_names import suggest_disk_signal
-from evictd.config.errors import KeyPath, Note, did_you_mean
+from evictd.config.errors import KeyPath, Note
 from evictd.config.validation.quantities import describe_fault
 from evictd.core.signals.names import SIGNALS, find_signal
 from evictd.core.signals.threshold_settings import Fault, parse_grace_period, parse_host_threshold
 from evictd.core.signals.thresholds import Part, Threshold, Value
+from evictd.core.text.spelling import did_you_mean
 from evictd_schemas.configuration import NamedThreshold, ThresholdTerm
 
 KEY = "thresholds"

@@ -14,11 +14,12 @@ from pathlib import Path
 
 from msgspec import inspect
 
-from evictd.config.errors import ConfigProblem, ConfigurationError, SourceLocation, did_you_mean
+from evictd.config.errors import ConfigProblem, ConfigurationError, SourceLocation
 from evictd.config.kubelet.flags import SEPARATORS, signal_map
 from evictd.config.parser import Items, Mapping, Node, Scalar, is_blank, parse_document
 from evictd.config.referenced_files import ReferencedFiles
 from evictd.core.errors import HostError
+from evictd.core.text.spelling import did_you_mean
 from evictd.core.type_info import type_info
 from evictd_schemas.configuration import Configuration
 

@@ -24,13 +24,13 @@ from evictd.config.errors import (
     ConfigurationError,
     KeyPath,
     SourceLocation,
-    did_you_mean,
     path_text,
 )
 from evictd.config.yaml_loader import Loader
 from evictd.core import structs
 from evictd.core.errors import Bug, InputError
 from evictd.core.signals import data_disks
+from evictd.core.text.spelling import did_you_mean
 from evictd.core.type_info import type_info
 from evictd_schemas.configuration import Configuration, Signals, Workload
 

@@ -1,9 +1,9 @@
 """Find misspelt names among a workload's labels or annotations, and bound the reports."""
 
 from collections.abc import Collection, Iterable, Mapping
-from difflib import get_close_matches
 
 from evictd.core.text.formatting import sanitize_text
+from evictd.core.text.spelling import find_closest
 from evictd.core.workloads.label_values import BOOLEANS, NEAR_PREFIX, unquote
 
 SIMILARITY = 0.75
@@ -24,11 +24,9 @@ def find_misspelt_protection(unknown: Mapping[str, str]) -> dict[str, str]:
             continue
         # Compose reads the list item "evictd.protect: true" as a name without a value.
         switch = BOOLEANS.get(unquote(value or name.partition(":")[2]).lower())
-        matches = get_close_matches(_stem(name), ("protect", "enable", "project"), 1, SIMILARITY)
-        if (matches == ["protect"] and switch is not False) or (
-            matches == ["enable"] and not switch
-        ):
-            intended[name] = matches[0]
+        meant = find_closest(name, ("protect", "enable", "project"), SIMILARITY, _stem)
+        if (meant == "protect" and switch is not False) or (meant == "enable" and not switch):
+            intended[name] = meant
     return intended
 
 
@@ -36,9 +34,7 @@ def suggest_name(name: str, known: Collection[str]) -> str | None:
     """Return the known name that an unknown one with an evictd prefix resembles, or None."""
     if NEAR_PREFIX.match(name) is None:
         return None
-    by_stem = {_stem(item): item for item in known}
-    matches = get_close_matches(_stem(name), by_stem, n=1)
-    return by_stem[matches[0]] if matches else None
+    return find_closest(name, known, fold=_stem)
 
 
 def _stem(name: str) -> str:

@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator, Sequence
 from fnmatch import fnmatchcase
 
-from evictd.config.errors import Note, did_you_mean
+from evictd.config.errors import Note
 from evictd.config.validation.container_names import container_name_warnings, find_meant_workload
 from evictd.config.validation.ineffective import HIDING_MESSAGE, covers
 from evictd.config.workload_entries import (
@@ -23,6 +23,7 @@ from evictd.config.workload_entries import (
 from evictd.core.disk.keep_entries import can_match, keeps_container
 from evictd.core.protocol.orders import TRUNCATE_LOGS
 from evictd.core.text.formatting import abbreviate
+from evictd.core.text.spelling import did_you_mean
 from evictd.core.workloads.identity import (
     group_by_service,
     is_container_name,

@@ -15,14 +15,7 @@ import msgspec
 
 from evictd.bus.address import PORT_MAX
 from evictd.config.connections import validate_connections
-from evictd.config.errors import (
-    ConfigProblem,
-    KeyPath,
-    Note,
-    SourceLocation,
-    did_you_mean,
-    nearest_location,
-)
+from evictd.config.errors import ConfigProblem, KeyPath, Note, SourceLocation, nearest_location
 from evictd.config.image_cleanup import validate_image_cleanup, warn_about_image_cleanup
 from evictd.config.kubernetes import validate_kubernetes
 from evictd.config.named_thresholds import list_values
@@ -57,6 +50,7 @@ from evictd.core.signals.quantities import (
     fractional_bytes_problem,
 )
 from evictd.core.text.redaction import ambiguous_login_problem, redact_url
+from evictd.core.text.spelling import did_you_mean
 from evictd.messages.validation.declared_responders import DEADLINE_SECONDS_MAX
 from evictd.system.files import try_parse_number
 from evictd_schemas.configuration import Configuration, NodeSettings

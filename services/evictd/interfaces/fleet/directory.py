@@ -25,11 +25,11 @@ from msgspec import Struct
 from evictd.bus.address import Address, parse_address
 from evictd.bus.broker.account import find_account
 from evictd.bus.broker.acl import OPERATOR, new_password, password_line
-from evictd.config.errors import did_you_mean
 from evictd.config.file_editing import read_setting, replace_settings
 from evictd.core.errors import HostError, InputError
 from evictd.core.network.certificate_expiry import describe_expiry
 from evictd.core.protocol.constants import CENTRAL_NODE
+from evictd.core.text.spelling import did_you_mean
 from evictd.interfaces.fleet.certificates import create_certificates, renew_certificates
 from evictd.interfaces.fleet.logins import Login, LoginRole
 from evictd.system.concurrency import DECODE_ERRORS

@@ -6,13 +6,13 @@ the evaluator reads a shorthand observation; it publishes the complete form for 
 
 from collections.abc import Collection, Iterator
 from datetime import datetime, timedelta
-from difflib import get_close_matches
 from uuid import NAMESPACE_URL, uuid5
 
 import msgspec
 
 from evictd.core import structs
 from evictd.core.signals.names import SIGNALS, find_signal
+from evictd.core.text.spelling import find_closest
 from evictd.core.time import add_seconds
 from evictd.messages.observations import sequence_of
 from evictd.messages.validation.decoding import Decoded
@@ -75,8 +75,8 @@ def describe_unknown_signals(observation: Observation) -> Iterator[str]:
     """Describe signals that look like mistakes. Custom signals next to known ones are expected."""
     absent = [name for name in SIGNALS if name not in observation.signals]
     for name in sorted(name for name in observation.signals if find_signal(name) is None):
-        similar = [known for known in absent if known.startswith(name.lower())]
-        if similar := similar or get_close_matches(name.lower(), absent, n=1, cutoff=0.85):
-            yield f"unknown signal {name!r} is not evaluated; did you mean {similar[0]}?"
+        completed = next((known for known in absent if known.startswith(name.lower())), None)
+        if similar := completed or find_closest(name, absent, similarity=0.85):
+            yield f"unknown signal {name!r} is not evaluated; did you mean {similar}?"
         elif len(absent) == len(SIGNALS):
             yield f"unknown signal {name!r} is not evaluated; use a name such as {absent[0]}"

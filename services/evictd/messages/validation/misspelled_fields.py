@@ -2,10 +2,10 @@
 
 import re
 from collections.abc import Collection, Iterable, Iterator
-from difflib import get_close_matches
 
 from msgspec import inspect
 
+from evictd.core.text.spelling import find_closest
 from evictd.messages.validation.misspelled_safety_fields import is_within_one_edit, normalize_key
 
 KEY_LENGTH_MAX = 64
@@ -51,8 +51,9 @@ def find_similar(text: str, names: Iterable[str]) -> str | None:
         is_close = len(word) > SHORT_WORD and is_within_one_edit(word, known)
         if is_close or (word and word in (known, _UNIT.sub("", known))):
             return name
-    close = get_close_matches(word, by_word, 1, SIMILARITY) if len(word) >= LONG_WORD else []
-    return by_word[close[0]] if close else None
+    if len(word) < LONG_WORD:
+        return None
+    return find_closest(word, by_word.values(), SIMILARITY, normalize_key)
 
 
 def _list_nested_fields(struct: inspect.StructType) -> Iterator[tuple[str, str]]:

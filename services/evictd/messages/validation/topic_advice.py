@@ -1,10 +1,10 @@
 """Name the topic that a misaddressed message was probably meant for."""
 
 from collections.abc import Mapping
-from difflib import get_close_matches
 from functools import lru_cache
 from typing import Any
 
+from evictd.core.text.spelling import find_closest
 from evictd.messages.validation.misspelled_safety_fields import normalize_key
 from evictd_schemas import topics
 from evictd_schemas.topics import ROOT, ParsedTopic, Topic
@@ -73,4 +73,4 @@ def explain_unknown_topic(topic: str) -> str:
 
 def _find_word(levels: list[str]) -> str | None:
     """Return the known word that a topic level resembles. `levels` has at most one."""
-    return next(iter(get_close_matches("".join(levels), _KIND_BY_WORD, 1, SIMILARITY)), None)
+    return find_closest("".join(levels), _KIND_BY_WORD, SIMILARITY)

@@ -1,12 +1,12 @@
 """Reconstruct the evictor's view of a node from retained messages, to rank its workloads."""
 
 from evictd.client import Cache
-from evictd.config.errors import did_you_mean
 from evictd.core import structs
 from evictd.core.compiled_config import Candidates, Rules
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.signals.names import SIGNALS, resource_of
+from evictd.core.text.spelling import did_you_mean
 from evictd.core.time import Now
 from evictd.interfaces.views.resources.holds import list_all_holds
 from evictd.rules.eviction_manager.inputs import EvictionUpdate, PressureUpdate, RetainedRequest

@@ -1,7 +1,8 @@
 """Suggest the closest known word for a mistyped command, option value or name."""
 
 from collections.abc import Iterable
-from difflib import get_close_matches
+
+from evictd.core.text.spelling import find_closest
 
 
 def normalize_spelling(word: str) -> str:
@@ -11,6 +12,5 @@ def normalize_spelling(word: str) -> str:
 
 def suggest(word: str, known: Iterable[str]) -> str:
     """Return a sentence, with a leading space, that names the closest known word, or ""."""
-    words = {normalize_spelling(one): one for one in known}
-    close = get_close_matches(normalize_spelling(word), words, n=1)
-    return f" Did you mean {words[close[0]]!r}?" if close else ""
+    closest = find_closest(word, known, fold=normalize_spelling)
+    return "" if closest is None else f" Did you mean {closest!r}?"
