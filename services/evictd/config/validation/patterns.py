@@ -22,7 +22,6 @@ from evictd.config.workload_entries import (
 )
 from evictd.core.disk.keep_entries import can_match, keeps_container
 from evictd.core.protocol.orders import TRUNCATE_LOGS
-from evictd.core.text.formatting import abbreviate
 from evictd.core.text.spelling import did_you_mean
 from evictd.core.workloads.identity import (
     group_by_service,
@@ -33,7 +32,7 @@ from evictd.core.workloads.identity import (
     name_entry,
     service_key,
 )
-from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.names import format_pod_names, qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Configuration
@@ -167,7 +166,7 @@ def _check_replica_protection(
 
 
 def _list(pods: Sequence[Pod]) -> str:
-    return abbreviate([qualified_name(pod) for pod in pods], NAMES_MAX)
+    return format_pod_names(pods, NAMES_MAX)
 
 
 def _list_possibly_meant(

@@ -1,15 +1,14 @@
 """Recognize the requests of a drain, and describe the workloads that it has left stopped."""
 
 import shlex
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
 from evictd.core.protocol.annotations import read_annotations
-from evictd.core.text.formatting import abbreviate, sanitize_text
+from evictd.core.text.formatting import format_names, sanitize_text
 from evictd_schemas import Reason, Stopped
 from evictd_schemas.orders import DrainRecord
 
 REASON_LENGTH_MAX = 200
-NAMES_MAX = 10
 
 
 def record_drain(reason: Reason | None) -> DrainRecord | None:
@@ -18,11 +17,6 @@ def record_drain(reason: Reason | None) -> DrainRecord | None:
         return None
     text = sanitize_text(reason.message[:REASON_LENGTH_MAX])
     return DrainRecord(reason=text, boot_id=boot_id[:REASON_LENGTH_MAX])
-
-
-def format_names(names: Iterable[str]) -> str:
-    """List the first few names in order, and count the rest."""
-    return abbreviate(sorted(set(names)), NAMES_MAX)
 
 
 def format_restore_command(node: str) -> str:

@@ -1,7 +1,7 @@
 """Format periods, thresholds and untrusted text consistently across messages."""
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from evictd.core.signals.names import STALL_SIGNALS
 from evictd.core.signals.quantities import (
@@ -15,6 +15,8 @@ from evictd.core.signals.quantities import (
 from evictd_schemas import Number, ThresholdStatus, ThresholdTerm
 
 _UNITS = ((86_400, "days"), (3_600, "h"), (60, "min"))
+NAMES_MAX = 10
+"""The names that a message lists by default. It only counts the others."""
 
 
 def format_period(seconds: float) -> str:
@@ -23,11 +25,24 @@ def format_period(seconds: float) -> str:
     return f"{max(1, round(seconds / size))} {unit}"
 
 
-def abbreviate(names: Sequence[str], limit: int, total: int | None = None) -> str:
+def abbreviate(names: Sequence[str], limit: int = NAMES_MAX, total: int | None = None) -> str:
     """Join the first `limit` names, and count the others. `total` includes any that are omitted."""
     shown = names[:limit]
     rest = (len(names) if total is None else total) - len(shown)
     return ", ".join(shown) + (f" and {rest} more" if rest > 0 else "")
+
+
+def format_names(names: Iterable[str]) -> str:
+    """Abbreviate the distinct names in alphabetical order."""
+    return abbreviate(sorted(set(names)))
+
+
+def join_names(names: Sequence[str], limit: int = 3) -> str:
+    """Join at least one name as a sentence does, in at most `limit` parts: "a, b and 5 more"."""
+    if len(names) > limit:
+        return abbreviate(names, limit - 1)
+    *others, last = names
+    return f"{', '.join(others)} and {last}" if others else last
 
 
 def sanitize_text(text: str) -> str:

@@ -17,8 +17,6 @@ from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd_schemas import Kept, StepOutcome
 
 INSPECT_ADVICE = "`evictd get disk` shows what uses the disk and how to free it"
-NAMES_MAX = 10
-"""Maximum names in a message, per step. The event's data has more."""
 ACTIONS = {
     DANGLING_IMAGES: "deleted the dangling image",
     UNUSED_IMAGES: "deleted the image",
@@ -41,11 +39,6 @@ def describe_freed(signal: str, outcomes: Sequence[StepOutcome]) -> str:
     return "; ".join((*taken, _describe_amounts(signal, outcomes)))
 
 
-def list_names(names: Sequence[str], total: int) -> str:
-    """Join the first names of `total` items, and count the rest."""
-    return abbreviate(names, NAMES_MAX, total)
-
-
 def describe_taken(step: StepOutcome) -> str:
     """Describe what one step has removed, as in "deleted the image app:1"."""
     total = max(step.taken_total, len(step.taken))
@@ -54,7 +47,7 @@ def describe_taken(step: StepOutcome) -> str:
         return f"deleted {total} build cache record{plural}"
     action = ACTIONS.get(step.step, "deleted the item")
     owner = " of" if step.step == TRUNCATE_LOGS else ""
-    return f"{action}{plural}{owner} {list_names(step.taken, total)}"
+    return f"{action}{plural}{owner} {abbreviate(step.taken, total=total)}"
 
 
 def _describe_amounts(signal: str, outcomes: Sequence[StepOutcome]) -> str:

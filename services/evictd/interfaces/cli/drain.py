@@ -23,8 +23,8 @@ from evictd.core.compiled_config import Candidates, Rules
 from evictd.core.errors import EvictdError, HostError, NotFoundError
 from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.constants import CENTRAL_NODE, RequestType
-from evictd.core.protocol.drains import format_names, format_restore_command
-from evictd.core.text.formatting import sanitize_text
+from evictd.core.protocol.drains import format_restore_command
+from evictd.core.text.formatting import format_names, sanitize_text
 from evictd.core.text.redaction import redact
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME, pod_reference
 from evictd.core.workloads.policy import RestorePolicy

@@ -14,9 +14,9 @@ from msgspec import Raw
 from evictd.config.loader import load_kubelet_thresholds
 from evictd.core import structs
 from evictd.core.errors import InputError, NotFoundError, PeerError
-from evictd.core.text.formatting import abbreviate, sanitize_text
+from evictd.core.text.formatting import sanitize_text
 from evictd.core.workloads.kubernetes_pods import PodList, convert_pod, normalize_uid
-from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.names import format_pod_names
 from evictd.core.workloads.pods import is_active, is_critical
 from evictd.interfaces.cli.config_loading import print_warnings
 from evictd.interfaces.cli.output import output_option, print_notice, print_result
@@ -255,15 +255,13 @@ def _list_warnings(dumps: dict[str, Dump], snapshot: NodeSnapshot) -> Iterator[s
             "and critical pods are not recognized"
         )
     elif unknown := [pod for pod in candidates if pod.priority is None]:
-        yield f"priorities are missing for {_abbreviate(unknown)}; priority 0 is assumed"
+        names = format_pod_names(unknown, NAMES_MAX)
+        yield f"priorities are missing for {names}; priority 0 is assumed"
     listed = {pod.runtime_id for pod in pods}
     measured = _infer_pods(dumps[SUMMARY_ENDPOINT].decode(SummaryResponse, SUMMARY_ENDPOINT))
     if unlisted := [pod for pod in measured if pod.runtime_id not in listed]:
+        names = format_pod_names(unlisted, NAMES_MAX)
         yield (
-            f"not in the pod list, so without priorities and not ranked: {_abbreviate(unlisted)}; "
+            f"not in the pod list, so without priorities and not ranked: {names}; "
             "take both dumps from one node at the same time"
         )
-
-
-def _abbreviate(pods: list[Pod]) -> str:
-    return abbreviate([qualified_name(pod) for pod in pods], NAMES_MAX)

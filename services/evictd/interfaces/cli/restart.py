@@ -6,7 +6,7 @@ from dataclasses import dataclass
 import anyio
 
 from evictd.core.errors import HostError, PeerError
-from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.names import format_pod_names, qualified_name
 from evictd.core.workloads.pods import pod_reference
 from evictd.interfaces.cli.connection import BusOptions, utc_now
 from evictd.interfaces.cli.output import print_notice
@@ -56,12 +56,12 @@ class RollingRestart:
             finally:
                 if remaining:
                     print_notice(
-                        f"not restarted: {_format_names([item.old for item in remaining])}"
+                        f"not restarted: {format_pod_names([item.old for item in remaining])}"
                     )
 
     def _announce(self, pods: Sequence[Pod]) -> None:
         if len(pods) > 1:
-            print_notice(f"restarting one replica at a time: {_format_names(pods)}")
+            print_notice(f"restarting one replica at a time: {format_pod_names(pods)}")
         if unchecked := [pod for pod in pods if not pod.has_health_check]:
             pause = format_duration(choose_pause(unchecked[0], self.pause_seconds))
             wait = f"; waiting {pause} between replicas (--pause)" if len(pods) > 1 else ""
@@ -114,7 +114,3 @@ class RollingRestart:
         else:
             print_notice(f"{name} is ready; the next replica follows in {format_duration(pause)}")
             await replica.check_stays_ready(pause)
-
-
-def _format_names(pods: Sequence[Pod]) -> str:
-    return ", ".join(map(qualified_name, pods))

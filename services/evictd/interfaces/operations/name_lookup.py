@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 
 from evictd.client import Cache, CacheEntry
 from evictd.core.errors import NotFoundError
+from evictd.core.text.formatting import join_names
 from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.outages import list_reported
@@ -74,7 +75,7 @@ def _describe_ambiguity(text: str, matches: Sequence[str]) -> str:
     """Explain how to choose among `matches`, each written `NODE NAME` or `NAME`."""
     nodes, _, names = zip(*(match.rpartition(" ") for match in matches), strict=True)
     if len(set(names)) == 1:
-        return f"{names[0]} exists on {', '.join(nodes[:-1])} and {nodes[-1]}; use --node"
+        return f"{names[0]} exists on {join_names(nodes, len(nodes))}; use --node"
     return f"{text!r} matches {', '.join(dict.fromkeys(names))}; use the full name"
 
 

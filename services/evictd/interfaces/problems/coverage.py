@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterator
 
-from evictd.core.protocol.drains import format_names
+from evictd.core.text.formatting import format_names
 from evictd.core.time import add_seconds
 from evictd.interfaces.problems.model import Code, Problem
 from evictd.interfaces.problems.node_state import NodeState

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from enum import StrEnum
 
 from evictd.core import structs
-from evictd.core.protocol.drains import describe_drain, format_names, format_restore_command
+from evictd.core.protocol.drains import describe_drain, format_restore_command
 from evictd.core.protocol.holds import format_hold_expiry, is_covered
 from evictd.core.signals.names import PID_AVAILABLE
-from evictd.core.text.formatting import format_period, quote_for_shell
+from evictd.core.text.formatting import format_names, format_period, quote_for_shell
 from evictd.core.text.reclaim_descriptions import INSPECT_ADVICE
 from evictd.core.text.restore_outlook import UNSTARTABLE_RUNTIMES, suggest_restore
 from evictd.core.workloads.identity import identify_stopped

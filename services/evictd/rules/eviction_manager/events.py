@@ -10,7 +10,7 @@ from evictd.core.protocol.offender import Offender
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import DISK_RESOURCES, PSI_STARVED, resource_of
 from evictd.core.text.causes import describe_cause
-from evictd.core.text.formatting import abbreviate, describe_breach, threshold_kind
+from evictd.core.text.formatting import describe_breach, threshold_kind
 from evictd.core.text.log_advice import AFTER_TRUNCATION
 from evictd.core.text.plain_words import describe_cause_first
 from evictd.core.text.reclaim_descriptions import (
@@ -20,7 +20,7 @@ from evictd.core.text.reclaim_descriptions import (
     has_truncated,
 )
 from evictd.core.time import Now
-from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.names import format_pod_names, qualified_name
 from evictd.core.workloads.pods import pod_reference
 from evictd.messages.events.cleanups import ReclaimFinished
 from evictd.messages.events.definition import EventData
@@ -129,7 +129,7 @@ def would_evict[State: ManagerState](
     if any(pod.uid == state.breaches.announced.get(key) for pod in running):
         return state, ()
 
-    names = abbreviate([qualified_name(pod) for pod in unit], CONSUMERS_MAX)
+    names = format_pod_names(unit, CONSUMERS_MAX)
     began = now.utc if threshold.first_observed is None else threshold.first_observed.time
     message = f"Would evict {names}: {describe_breach(threshold)}"
     if cause := annotations.growth_text:

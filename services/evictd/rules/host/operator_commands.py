@@ -13,6 +13,7 @@ from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Publish
 from evictd.core.protocol.holds import CommandVerb, format_hold_expiry, is_covered
+from evictd.core.text.formatting import abbreviate
 from evictd.core.time import Now, in_utc
 from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.names import qualified_name
@@ -248,8 +249,8 @@ def _explain_unstartable(state: EvictorState, stopped: dict[str, StoppedWorkload
     for name in stopped.keys() - refused:
         if not any(depends_on(state.restores, name, other) for other in refused):
             return ""
-    others = f" and {len(stopped) - 1} more" if len(stopped) > 1 else ""
-    return f"cannot restore {refused[0]}{others}: {stopped[refused[0]].refusal}"
+    target = abbreviate(refused, 1, total=len(stopped))
+    return f"cannot restore {target}: {stopped[refused[0]].refusal}"
 
 
 def describe_hold(command: OperatorCommand) -> str:
@@ -271,8 +272,8 @@ def _describe_waiting(
     """
     if command.verb == CommandVerb.FORGET:
         return f"{command.target} is about to be forgotten"
-    name, workload = next(iter(stopped.items()))
-    target = f"{name} and {len(stopped) - 1} more" if len(stopped) > 1 else name
+    workload = next(iter(stopped.values()))
+    target = abbreviate(list(stopped), 1)
     if not observed:
         return f"restore of {target} queued"
     return (

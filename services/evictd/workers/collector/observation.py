@@ -1,7 +1,7 @@
 """Turn sampled readings into a valid Observation that fits the message size limit."""
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from datetime import datetime
 
 import msgspec
@@ -111,7 +111,7 @@ def drop_invalid_pods(observation: Observation) -> tuple[Observation, tuple[str,
         if not invalid:
             return observation, tuple(warnings)
         for index, problem in invalid.items():
-            name = format_names([pods[index]])
+            name = qualified_name(pods[index])
             warnings.append(
                 f"{name} cannot be evicted; the other workloads are still watched. "
                 f"Its description is invalid: {problem.field}: {problem.reason}"
@@ -137,8 +137,3 @@ def drop_duplicate_names(pods: Iterable[Pod]) -> tuple[tuple[Pod, ...], tuple[st
                 "has a workload of that name, which still is. Rename one of them"
             )
     return tuple(by_name.values()), tuple(problems)
-
-
-def format_names(pods: Sequence[Pod]) -> str:
-    """Return the pods' `namespace/name`, separated by commas."""
-    return ", ".join(qualified_name(pod) for pod in pods)

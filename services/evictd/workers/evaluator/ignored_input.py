@@ -6,8 +6,7 @@ from itertools import islice
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.filesystems import with_containerfs
 from evictd.core.signals.names import DISK_RESOURCES, SIGNALS, Resource, resource_of
-from evictd.core.text.formatting import abbreviate
-from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.names import format_pod_names, qualified_name
 from evictd.core.workloads.pods import (
     CPU,
     FINAL_PHASES,
@@ -158,7 +157,7 @@ def _describe_missing_usage(rules: Rules, observation: Observation) -> Iterator[
         if resource not in reported or not evictable or len(lacking) == len(pods):
             continue
 
-        names = abbreviate([qualified_name(pod) for pod in evictable], EXPLANATIONS_MAX)
+        names = format_pod_names(evictable, EXPLANATIONS_MAX)
         effect = "a missing value counts as no usage"
         if not rules.profile.priority_first and any(pod.stats is None for pod in evictable):
             effect = "as in the kubelet, a pod without stats is ranked before those with stats"

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 
+from evictd.core.text.formatting import abbreviate
 from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
-from evictd.core.text.reclaim_descriptions import list_names
 from evictd.interfaces.doctor.checks.findings import Finding, note, ok, problem
 from evictd.system.capabilities import CAP_SYS_PTRACE
 
@@ -31,7 +31,7 @@ class LogFacts(Struct, frozen=True, kw_only=True):
 
 def describe_unrotated(names: Sequence[str]) -> str:
     """Name the workloads whose logs grow without limit."""
-    return f"no log rotation for {list_names(names, len(names))}"
+    return f"no log rotation for {abbreviate(names)}"
 
 
 def check_logs(facts: LogFacts) -> Iterator[Finding]:

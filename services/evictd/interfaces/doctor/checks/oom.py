@@ -32,7 +32,6 @@ KUBELET_THRESHOLD = re.compile(r"""memory\.available["']?\s*[:<]\s*["']?([^\s"',
 
 SAFE_SCORE = -500
 """Docker's `oom_score_adj`. Processes at or below it are killed after unprotected ones."""
-NAMES_MAX = 10
 CONTAINER_REMEDY = (
     "in a container, the engine must have CAP_SYS_RESOURCE and allow a privileged exec "
     "(`docker logs evictd` or `docker compose logs oom-guard` shows its answer)"
@@ -332,7 +331,7 @@ def check_oom_protection(facts: ProtectionFacts) -> Iterator[Finding]:
 
 def _format_pids(group: list[EssentialProcess]) -> str:
     plural = "es" if len(group) > 1 else ""
-    return f"process{plural} {abbreviate([str(process.pid) for process in group], NAMES_MAX)}"
+    return f"process{plural} {abbreviate([str(process.pid) for process in group])}"
 
 
 def _check_oom_score(part: str, score: int | None, names: str, facts: ProtectionFacts) -> Finding:

@@ -5,7 +5,7 @@ from signal import Signals
 
 from msgspec import Struct
 
-from evictd.core.text.reclaim_descriptions import list_names
+from evictd.core.text.formatting import abbreviate
 from evictd.interfaces.doctor.checks.findings import Finding, note
 
 CHECK = "stop signal"
@@ -36,7 +36,7 @@ def check_stop_signals(lost: Sequence[LostSignal]) -> Iterator[Finding]:
         shell = " under ".join(reversed(programs))
         yield note(
             CHECK,
-            f"{shell} does not pass {signal} on in {list_names(sorted(names), len(names))}",
+            f"{shell} does not pass {signal} on in {abbreviate(sorted(names))}",
             means="a stop kills the program without letting it finish its work",
             remedy=SHELL_REMEDY if SCRIPT_RUNNERS.isdisjoint(programs) else SCRIPT_REMEDY,
         )

@@ -16,7 +16,7 @@ from evictd.interfaces.gateway.notifications.notices import (
     Role,
     Wording,
 )
-from evictd.interfaces.gateway.notifications.wording.sentences import join_names, join_sentences
+from evictd.interfaces.gateway.notifications.wording.sentences import join_sentences, join_sorted
 from evictd.interfaces.problems import Code
 from evictd.messages.events.envelope import read_data
 from evictd.messages.events.evictions import Evicted, EvictionCanceled
@@ -148,11 +148,11 @@ def _describe_stops(node: str, drain: _Drain) -> Wording:
         title=f"Host {'partly ' * bool(running)}drained",
         cause=join_sentences(
             f'{count} stopped for "{drain.reason}"',
-            f"evictd could not stop {join_names(running)}" if running else "",
+            f"evictd could not stop {join_sorted(running)}" if running else "",
         ),
-        loss=join_sentences(f"Check {join_names(warned)}" if warned else ""),
+        loss=join_sentences(f"Check {join_sorted(warned)}" if warned else ""),
         state=join_sentences(_advise(node) * drain.is_restorable),
-        advice=f"The drain stopped {join_names(drain.stopped)}.",
+        advice=f"The drain stopped {join_sorted(drain.stopped)}.",
         past_title=ENDED_TITLE,
         past_state=ENDED_STATE,
         role=Role.STOP,
@@ -164,7 +164,7 @@ def _describe_stops(node: str, drain: _Drain) -> Wording:
 
 
 def _describe_restores(node: str, drain: _Drain, remaining: list[str]) -> Wording:
-    running = f"{join_names(drain.restored)} {_conjugate(drain.restored)} running again"
+    running = f"{join_sorted(drain.restored)} {_conjugate(drain.restored)} running again"
     if not remaining:
         stopped = dict.fromkeys(islice(drain.restored, WATCHED_MAX), "")
         state = join_sentences(running)
@@ -182,7 +182,7 @@ def _describe_restores(node: str, drain: _Drain, remaining: list[str]) -> Wordin
 
 
 def _list_stopped(names: Collection[str]) -> str:
-    return f"{join_names(names)} {_conjugate(names)} stopped"
+    return f"{join_sorted(names)} {_conjugate(names)} stopped"
 
 
 def _conjugate(names: Collection[str]) -> str:

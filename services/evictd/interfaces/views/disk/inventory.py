@@ -38,6 +38,7 @@ from evictd.interfaces.views.text.formatting import (
     format_optional_reading,
     format_table,
 )
+from evictd.rules.host.disk.descriptions import format_rate
 from evictd_schemas import (
     Decision,
     DiskInventory,
@@ -123,7 +124,7 @@ def format_excerpt(excerpt: DiskExcerpt, indent: int = 0) -> Iterator[str]:
         (
             format_optional_reading(signal, _get_amount(item, signal)),
             _describe_item(item),
-            _format_rate(item, signal),
+            _format_growth(item, signal),
         )
         for item in system.items
     ]
@@ -158,7 +159,7 @@ def _list_items(cache: Cache, now: datetime) -> Iterator[Item]:
 
 def _build_row(node: str, system: FileSystemInventory, item: DiskItem, now: datetime) -> Item:
     file_system = next(iter(system.names), EMPTY_CELL)
-    rate = _format_rate(item, NODEFS_AVAILABLE) or _format_rate(item, NODEFS_INODES_FREE)
+    rate = _format_growth(item, NODEFS_AVAILABLE) or _format_growth(item, NODEFS_INODES_FREE)
     return Item(
         name="/".join(filter(None, (file_system, item.kind.lower(), item.name.lstrip("/")))),
         cells=(
@@ -204,13 +205,13 @@ def _format_change(signal: str, amount: float) -> str:
     return f"{'+' if amount > 0 else ''}{format_with_unit(signal, round(amount))}"
 
 
-def _format_rate(item: DiskItem, signal: str) -> str:
+def _format_growth(item: DiskItem, signal: str) -> str:
     """Format the recent growth per second, or return an empty string if there is none.
 
     A drop, such as a truncation, happens at once and so has no rate.
     """
     rate = compute_rate(item, of_inodes=resource_of(signal) is Resource.INODES)
-    return f"{_format_change(signal, rate)}/s" if round(rate) > 0 else ""
+    return f"+{format_rate(signal, round(rate))}" if round(rate) > 0 else ""
 
 
 def _format_trend(item: DiskItem) -> str:

@@ -1,6 +1,6 @@
 """Name the workloads that are down after a stop, a start or a kernel kill."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
@@ -50,10 +50,3 @@ def describe_outage(problems: Iterable[Problem]) -> str:
     ]
     further = len(sentences) - NAMES_MAX
     return " ".join(sentences[:NAMES_MAX]) + (f" And {further} more." if further > 0 else "")
-
-
-def join_names(names: Sequence[str], names_max: int = NAMES_MAX) -> str:
-    """Join at least one name, as in "a and b" or "a, b and 5 more"."""
-    if len(names) > names_max:
-        names = [*names[: names_max - 1], f"{len(names) - names_max + 1} more"]
-    return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))

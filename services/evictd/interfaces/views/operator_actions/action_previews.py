@@ -11,7 +11,7 @@ from evictd.bus.broker.acl import GATEWAY
 from evictd.client import Cache
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.holds import CommandVerb, find_hold, is_covered
-from evictd.core.text.formatting import format_period
+from evictd.core.text.formatting import format_period, join_names
 from evictd.core.text.restore_outlook import UNSTARTABLE_RUNTIMES
 from evictd.core.workloads.classification import classify
 from evictd.core.workloads.identity import identify_stopped, service_key
@@ -19,7 +19,6 @@ from evictd.core.workloads.kinds import Kind
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME, is_active
 from evictd.core.workloads.policy import EvictionAction, RestorePolicy, is_auto_restorable
-from evictd.interfaces.views.health.outages import join_names
 from evictd.interfaces.views.operator_actions.actions import explain_passive_mode, explain_refusal
 from evictd.interfaces.views.operator_actions.restore_holds import (
     describe_remaining_time,

@@ -7,9 +7,9 @@ from typing import Any
 from evictd.client import Cache
 from evictd.core.compiled_config import Budget
 from evictd.core.protocol.constants import EVICTD
+from evictd.core.text.formatting import join_names
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import EvictionAction
-from evictd.interfaces.views.health.outages import join_names
 from evictd.interfaces.views.resources.demo_nodes import get_current_observation
 from evictd.interfaces.views.text.formatting import EMPTY_CELL, format_duration, format_table
 from evictd.rules.eviction_requests.heartbeat_deadlines import RECONNECT_TIMEOUT_SECONDS

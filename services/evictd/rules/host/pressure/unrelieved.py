@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 from evictd.core import structs
-from evictd.core.protocol.drains import format_names
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.text.causes import describe_cause
+from evictd.core.text.formatting import format_names
 from evictd.core.workloads.names import qualified_name
 from evictd.rules.eviction_manager.eligibility import Verdict
 from evictd.rules.eviction_manager.inputs import PassContext, is_hard_threshold

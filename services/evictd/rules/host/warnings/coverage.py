@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from evictd.core.compiled_config import Rules
-from evictd.core.protocol.drains import format_names
+from evictd.core.text.formatting import format_names
 from evictd.core.workloads.classification import Lifetime, classify
 from evictd.core.workloads.identity import (
     identify_stopped,

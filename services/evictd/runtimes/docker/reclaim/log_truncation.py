@@ -15,7 +15,8 @@ from pathlib import Path, PurePosixPath
 
 from evictd.core.errors import HostError, PeerError
 from evictd.core.text.diagnosis import Diagnosis
-from evictd.core.text.reclaim_descriptions import LOGS_SECTION, MAX_SIZE_OPTION, list_names
+from evictd.core.text.formatting import abbreviate
+from evictd.core.text.reclaim_descriptions import LOGS_SECTION, MAX_SIZE_OPTION
 from evictd.core.workloads.names import qualified_name
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import identify_listed
@@ -170,7 +171,7 @@ def _summarize(reasons: Mapping[ReclaimItem, str | None]) -> Iterator[Kept]:
     for reason, (description, setting) in EXPLANATIONS.items():
         if logs := [log for log in notable if reasons[log] == reason]:
             noun = "log" if len(logs) == 1 else "logs"
-            names = list_names([log.name for log in logs], len(logs))
+            names = abbreviate([log.name for log in logs])
             yield Kept(
                 reason=reason,
                 count=len(logs),

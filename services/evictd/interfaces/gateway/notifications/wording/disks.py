@@ -4,9 +4,9 @@ from evictd.core.protocol.orders import TRUNCATE_LOGS
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import NODEFS_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_with_unit
-from evictd.core.text.formatting import format_period
+from evictd.core.text.formatting import abbreviate, format_period
 from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
-from evictd.core.text.reclaim_descriptions import describe_taken, list_names, unit_of
+from evictd.core.text.reclaim_descriptions import describe_taken, unit_of
 from evictd.interfaces.gateway.notifications.notices import TEXT_LENGTH_MAX, Role, Wording
 from evictd.interfaces.gateway.notifications.wording.sentences import (
     Subject,
@@ -74,10 +74,10 @@ def _describe_cleanup(data: CleanupEvent) -> Wording:
     if not logs:
         return Wording(title=f"disk cleaned up{outcome}", cause=cause[:TEXT_LENGTH_MAX])
     return Wording(
-        title=f"log of {list_names(logs[:1], len(logs))} truncated{outcome}",
+        title=f"log of {abbreviate(logs, 1)} truncated{outcome}",
         cause=cause[:TEXT_LENGTH_MAX],
         advice=join_sentences(
-            f"The logs are those of {list_names(logs, len(logs))}" if len(logs) > 1 else "",
+            f"The logs are those of {abbreviate(logs)}" if len(logs) > 1 else "",
             f"To rotate a log instead, {ROTATION_ADVICE}",
             f"Truncation {TRUNCATION_EFFECTS}",
         ),

@@ -9,8 +9,8 @@ from evictd.interfaces.gateway.notifications.wording.sentences import (
     Subject,
     describe_cause,
     describe_shortage,
-    join_names,
     join_sentences,
+    join_sorted,
     quote_message,
 )
 from evictd.messages.acceleration_phrases import CAVEAT, compare_rates, suggest_restores
@@ -78,7 +78,7 @@ def _describe_preview(data: WouldEvict | EvictionRequested, subject: Subject) ->
 
 def _describe_acceleration(data: GrowthAccelerated, subject: Subject) -> Wording:
     stopped = {qualified_name(victim): victim.uid for victim in data.victims}
-    victims = join_names(stopped)
+    victims = join_sorted(stopped)
     return Wording(
         title=f"{subject} grows faster since the stop of {victims}",
         cause=f"It gained {compare_rates(data)}.",
@@ -91,7 +91,7 @@ def _describe_acceleration(data: GrowthAccelerated, subject: Subject) -> Wording
 
 
 def _describe_futile_stops(data: EvictionDidNotHelp, subject: Subject) -> Wording:
-    victims = join_names(map(qualified_name, data.victims))
+    victims = join_sorted(map(qualified_name, data.victims))
     period = format_period(EXPIRY_SECONDS)
     limit = "PID" if data.signal == PID_AVAILABLE else "memory"
     remedy = f"Find what makes it grow, or give it a {limit} limit."

@@ -4,8 +4,8 @@ from evictd.core.text.formatting import format_period
 from evictd.interfaces.gateway.notifications.notices import Role, Wording
 from evictd.interfaces.gateway.notifications.wording.sentences import (
     Subject,
-    join_names,
     join_sentences,
+    join_sorted,
     quote_message,
 )
 from evictd.messages.events.definition import EventData
@@ -38,7 +38,7 @@ def _describe_address(data: AddressChanged, subject: Subject) -> Wording:
     targets = " or ".join(dict.fromkeys(filter(None, (*moved, *owners))))
     remedy = f"Reload any proxy that forwards to {targets}, or requests may go astray"
     if data.proxies:
-        remedy = f"evictd is reloading {join_names(data.proxies)}"
+        remedy = f"evictd is reloading {join_sorted(data.proxies)}"
     moves = " and ".join(map(_describe_move, data.address_changes))
     return Wording(
         title=f"{subject} has a new address",

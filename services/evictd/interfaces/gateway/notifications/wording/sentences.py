@@ -5,15 +5,13 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from evictd.core.protocol.cause_growth import CauseGrowth
-from evictd.core.protocol.drains import NAMES_MAX
 from evictd.core.signals.data_disks import describe_place
 from evictd.core.signals.names import MEMORY_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded, format_with_unit
 from evictd.core.text.causes import OUTSIDE_NAME, format_amount
-from evictd.core.text.formatting import format_period
+from evictd.core.text.formatting import NAMES_MAX, format_period, join_names
 from evictd.core.text.plain_words import SHORTAGES
 from evictd.core.workloads.classification import COVERED_AUTOMATICALLY
-from evictd.interfaces.views.health import outages
 from evictd.messages.events.definition import EventData
 
 RUNNING_AGAIN = "It is running again."
@@ -54,9 +52,9 @@ def quote_message(data: EventData, preferred: str = "") -> str:
     return join_sentences(preferred) or text + ("." if text[-1:] not in ".!?" else "")
 
 
-def join_names(names: Iterable[str]) -> str:
-    """List the first few names as a sentence does, and count the rest."""
-    return outages.join_names(sorted(set(names)), NAMES_MAX)
+def join_sorted(names: Iterable[str]) -> str:
+    """List the distinct names alphabetically, as a sentence does."""
+    return join_names(sorted(set(names)), NAMES_MAX)
 
 
 def describe_shortage(signal: str) -> str:

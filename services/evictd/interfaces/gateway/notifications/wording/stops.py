@@ -2,9 +2,8 @@
 
 from evictd.core import structs
 from evictd.core.protocol.constants import LOCAL_STORAGE, PRESSURE_REQUESTERS
-from evictd.core.protocol.drains import NAMES_MAX
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
-from evictd.core.text.formatting import format_period
+from evictd.core.text.formatting import NAMES_MAX, format_period
 from evictd.core.text.plain_words import name_participant
 from evictd.core.text.restore_outlook import Outlook
 from evictd.interfaces.gateway.notifications.notices import NAME_LENGTH_MAX, Role, Wording

@@ -9,8 +9,8 @@ from functools import cached_property
 
 from evictd.core import structs
 from evictd.core.backoff import USEFUL_SECONDS
-from evictd.core.protocol.drains import format_names
 from evictd.core.signals.names import PSI_STARVED
+from evictd.core.text.formatting import format_names
 from evictd.core.workloads.address_conflicts import AddressConflict, find_address_conflicts
 from evictd.core.workloads.addresses import list_resolving_networks
 from evictd.core.workloads.classification import classify

@@ -9,10 +9,10 @@ from functools import partial
 from evictd.core import structs
 from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.cause_growth import summarize_cause
-from evictd.core.protocol.drains import format_names
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.text.causes import describe_cause
+from evictd.core.text.formatting import format_names
 from evictd.core.time import elapsed_seconds
 from evictd.core.workloads.classification import COVERED_AUTOMATICALLY, classify
 from evictd.core.workloads.host_processes import is_host_process
