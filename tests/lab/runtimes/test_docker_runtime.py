@@ -13,7 +13,7 @@ from tests.unit.workers.responder.fake_node import NODE, FakeNode, eviction
 
 from evictd.core.effects import StartResult, StopResult
 from evictd.runtimes.docker import DockerRuntime, Engine
-from evictd.runtimes.docker.models import ContainerDetails, ContainerState
+from evictd.runtimes.docker.models.containers import ContainerDetails, ContainerState
 from evictd.runtimes.docker.paths import DockerPaths, find_writable_layer
 from evictd_schemas import Order, OrderStatus, PodReference, Report, Stopped, topics
 

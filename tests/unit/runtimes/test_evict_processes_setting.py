@@ -6,7 +6,7 @@ from evictd.config import load_text, rules_of
 from evictd.core.workloads.processes import find_scope
 from evictd.runtimes.docker.container_to_pod import build_pod
 from evictd.runtimes.docker.labels import EVICT_PROCESSES, PROTECT, parse_labels
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.protection import OwnComponents
 from evictd.runtimes.settings import build_settings_lookup

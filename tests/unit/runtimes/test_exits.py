@@ -7,7 +7,8 @@ import msgspec
 import pytest
 
 from evictd.runtimes.docker import exits as docker
-from evictd.runtimes.docker.models import ContainerDetails, EngineEvent, EventActor
+from evictd.runtimes.docker.models.containers import ContainerDetails
+from evictd.runtimes.docker.models.engine import EngineEvent, EventActor
 from evictd.runtimes.systemd import exits as systemd
 from evictd.runtimes.systemd.units import Unit
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from evictd.runtimes.cgroup.mounts import is_directory, is_leaf
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 
 NAME_FORMATS = ("{}", "docker-{}.scope", "libpod-{}", "libpod-{}.scope")
 """How Docker and Podman name a container's cgroup after its ID."""

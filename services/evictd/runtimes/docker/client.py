@@ -19,21 +19,18 @@ import msgspec
 
 from evictd.core.errors import PeerError
 from evictd.core.workloads.pods import UNKNOWN_GRACE_SECONDS_MAX
-from evictd.runtimes.docker.models import (
+from evictd.runtimes.docker.models.containers import ContainerDetails, ContainerSummary
+from evictd.runtimes.docker.models.engine import EngineEvent, EngineInfo
+from evictd.runtimes.docker.models.images import (
     CacheRecord,
-    ContainerDetails,
-    ContainerStats,
-    ContainerSummary,
     DiskUsage,
-    EngineEvent,
-    EngineInfo,
     HistoryEntry,
     Image,
     ImageSummary,
     PruneResult,
-    SwarmService,
-    SwarmTask,
 )
+from evictd.runtimes.docker.models.statistics import ContainerStats
+from evictd.runtimes.docker.models.swarm import SwarmService, SwarmTask
 from evictd.runtimes.docker.socket_client import SCHEME, SocketClient
 from evictd.runtimes.settings import BUILD_CACHE_SECONDS
 from evictd.system.scheduling import URGENCY, Urgency

@@ -13,13 +13,13 @@ from evictd.core.workloads.roles import assign_role
 from evictd.runtimes.cgroup.mounts import normalize_limit
 from evictd.runtimes.docker import naming, protection
 from evictd.runtimes.docker.labels import COMMAND_ROLE, PROTECT, ROLE, LabelSettings, parse_labels
-from evictd.runtimes.docker.models import (
+from evictd.runtimes.docker.models.containers import (
     ContainerConfig,
     ContainerDetails,
     ContainerSummary,
     HostConfig,
-    parse_timestamp,
 )
+from evictd.runtimes.docker.models.engine import parse_timestamp
 from evictd.runtimes.docker.naming import Replicas, WorkloadName
 from evictd.runtimes.docker.one_off_runs import limit_restore
 from evictd.runtimes.docker.protection import OwnComponents

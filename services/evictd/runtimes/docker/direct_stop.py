@@ -22,7 +22,7 @@ from evictd.runtimes.cgroup.processes import Cgroup, kill_cgroup
 from evictd.runtimes.docker.container_to_pod import ENGINE_GRACE_SECONDS
 from evictd.runtimes.docker.late_stops import LateStops
 from evictd.runtimes.docker.listing import ListedContainer
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.interface import KILL_SECONDS
 from evictd.runtimes.pidfds import open_pidfd, signal_pidfd
 from evictd.system.concurrency import RunBlocking

@@ -14,7 +14,7 @@ import msgspec
 from evictd.core.errors import PeerError
 from evictd.runtimes.docker import container_to_pod, naming
 from evictd.runtimes.docker.client import LIST_SECONDS, Engine
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd_schemas import PodReference
 
 ENDPOINTS = ("POST /containers/{id}/exec", "POST /exec/{id}/start", "GET /exec/{id}/json")

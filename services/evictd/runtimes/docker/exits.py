@@ -8,7 +8,8 @@ from evictd.core.errors import PeerError
 from evictd.core.workloads.outages import ExitKind, ExitStatus
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import container_uid
-from evictd.runtimes.docker.models import ContainerDetails, EngineEvent, parse_timestamp
+from evictd.runtimes.docker.models.containers import ContainerDetails
+from evictd.runtimes.docker.models.engine import EngineEvent, parse_timestamp
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.start import find_by_name
 from evictd.runtimes.interface import KILLED_EXIT_CODE

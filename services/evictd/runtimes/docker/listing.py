@@ -24,7 +24,8 @@ from evictd.runtimes.docker import container_to_pod, naming, protection
 from evictd.runtimes.docker.cgroup_search import CgroupSearch
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.labels import STOP_GRACE_PERIOD, is_evictd_label
-from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary, EngineInfo
+from evictd.runtimes.docker.models.containers import ContainerDetails, ContainerSummary
+from evictd.runtimes.docker.models.engine import EngineInfo
 from evictd.runtimes.docker.naming import Replicas, WorkloadName
 from evictd.runtimes.docker.paths import DockerPaths, find_workload_paths
 from evictd.runtimes.docker.pod_cache import PodCache, PodInputs

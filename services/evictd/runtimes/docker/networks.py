@@ -6,7 +6,8 @@ from evictd.core.errors import EvictdError, PeerError
 from evictd.runtimes.docker import container_to_pod, naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.listing import EngineCache
-from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary, parse_timestamp
+from evictd.runtimes.docker.models.containers import ContainerDetails, ContainerSummary
+from evictd.runtimes.docker.models.engine import parse_timestamp
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.start import find_by_name
 from evictd.runtimes.interface import DetachedWorkloads

@@ -5,7 +5,7 @@ from evictd.core.workloads.pods import is_one_off
 from evictd.core.workloads.policy import UNLESS_CAUSE, EvictionAction, RestorePolicy
 from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.labels import LabelSettings
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.settings import WorkloadSettings
 from evictd_schemas import Pod
 

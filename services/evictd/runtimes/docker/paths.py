@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from evictd.runtimes.cgroup.mounts import Hierarchies, is_directory, try_read_text
 from evictd.runtimes.docker.cgroup_search import CgroupSearch
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.interface import WorkloadPaths, WritableMount
 from evictd.system.mounts import parse_mountinfo
 from evictd.system.procfs import parse_cgroups

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from msgspec import Struct
 
 from evictd.runtimes.docker import container_to_pod
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.docker.naming import Replicas, WorkloadName
 from evictd.runtimes.docker.protection import OwnComponents
 from evictd.runtimes.docker.swarm import SwarmSpec

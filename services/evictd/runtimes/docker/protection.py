@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.runtimes.docker.models import ContainerDetails, Networking
+from evictd.runtimes.docker.models.containers import ContainerDetails, Networking
 from evictd.runtimes.docker.naming import SERVICE, WorkloadName
 
 LOCAL_HOST_NAMES = (

@@ -10,7 +10,7 @@ from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.redaction import redact
 from evictd.runtimes.docker.exec import ExecEngine
 from evictd.runtimes.docker.listing import ListedContainer
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.interface import Proxy
 from evictd.runtimes.settings import SettingsFor, find_settings
 

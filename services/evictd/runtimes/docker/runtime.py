@@ -30,7 +30,8 @@ from evictd.runtimes.docker.listing import (
     ContainerDiscovery,
     EngineCache,
 )
-from evictd.runtimes.docker.models import ContainerDetails, parse_timestamp
+from evictd.runtimes.docker.models.containers import ContainerDetails
+from evictd.runtimes.docker.models.engine import parse_timestamp
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.networks import SharedNetworks
 from evictd.runtimes.docker.paths import DockerPaths

@@ -6,7 +6,7 @@ from evictd.core.errors import PeerError
 from evictd.core.workloads.pods import is_one_off
 from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.client import Engine
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.own_container import FULL_ID
 

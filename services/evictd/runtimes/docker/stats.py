@@ -8,7 +8,8 @@ from msgspec import Struct
 
 from evictd.core.errors import PeerError
 from evictd.runtimes.docker.client import Engine
-from evictd.runtimes.docker.models import EngineInfo, to_memory_statistics
+from evictd.runtimes.docker.models.engine import EngineInfo
+from evictd.runtimes.docker.models.statistics import to_memory_statistics
 from evictd_schemas import MemoryStatistics
 
 CONCURRENT_STATS_CALLS = 4

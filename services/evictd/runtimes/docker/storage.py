@@ -13,7 +13,9 @@ from evictd.core.errors import PeerError
 from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.listing import EngineCache
-from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary, DiskUsage, EngineInfo
+from evictd.runtimes.docker.models.containers import ContainerDetails, ContainerSummary
+from evictd.runtimes.docker.models.engine import EngineInfo
+from evictd.runtimes.docker.models.images import DiskUsage
 from evictd.runtimes.docker.paths import find_writable_layer, list_writable_mounts
 from evictd.runtimes.docker.reclaim.retention import RetentionReader
 from evictd.runtimes.storage import (

@@ -25,7 +25,8 @@ from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import ENGINE_GRACE_SECONDS, container_uid
 from evictd.runtimes.docker.exits import is_stop_request
-from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary, parse_timestamp
+from evictd.runtimes.docker.models.containers import ContainerDetails, ContainerSummary
+from evictd.runtimes.docker.models.engine import parse_timestamp
 from evictd_schemas import Stopped
 
 INSTANCES_MAX = 1_000

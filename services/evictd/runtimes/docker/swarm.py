@@ -20,7 +20,7 @@ from evictd.runtimes.docker.labels import (
     is_evictd_label,
     parse_labels,
 )
-from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary
+from evictd.runtimes.docker.models.containers import ContainerDetails, ContainerSummary
 from evictd.runtimes.docker.naming import TASK_NAME
 
 TASK_ID_LABEL = "com.docker.swarm.task.id"

@@ -17,7 +17,7 @@ from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResu
 from evictd.core.errors import EvictdError
 from evictd.core.workloads.outages import ExitStatus
 from evictd.runtimes.cgroup import mounts
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.systemd import Manager, protected_units
 from evictd.runtimes.systemd.exits import read_unit_exit
 from evictd.runtimes.systemd.systemctl_client import wait_until_stopping

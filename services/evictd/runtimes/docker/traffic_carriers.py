@@ -12,7 +12,8 @@ from evictd.core.workloads.pods import is_one_off
 from evictd.core.workloads.policy import EvictionAction
 from evictd.core.workloads.roles import keeps_addresses
 from evictd.runtimes.docker import naming
-from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary, parse_timestamp
+from evictd.runtimes.docker.models.containers import ContainerDetails, ContainerSummary
+from evictd.runtimes.docker.models.engine import parse_timestamp
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.interface import Workload
 from evictd_schemas import Pod

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 
 
 def test_static_and_missing_addresses_are_omitted() -> None:

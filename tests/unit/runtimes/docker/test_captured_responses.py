@@ -14,7 +14,8 @@ from tests.unit.runtimes.docker.engine_double import RUNNING, EngineDouble
 
 from evictd.runtimes import ChangeKind, UsageReporter
 from evictd.runtimes.docker import DockerRuntime, runtime
-from evictd.runtimes.docker.models import ContainerStats, EngineInfo, to_memory_statistics
+from evictd.runtimes.docker.models.engine import EngineInfo
+from evictd.runtimes.docker.models.statistics import ContainerStats, to_memory_statistics
 from evictd_schemas import MemoryStatistics
 
 FIXTURES = Path(__file__).parents[3] / "fixtures" / "docker"

@@ -6,7 +6,7 @@ import pytest
 
 from evictd.runtimes.cgroup.mounts import locate
 from evictd.runtimes.docker import DockerRuntime, Engine, cgroup_search
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.docker.paths import DockerPaths, find_workload_paths
 
 ID = "a" * 64

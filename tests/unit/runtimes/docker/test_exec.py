@@ -9,7 +9,7 @@ from tests.unit.responder.factories import make_work
 
 from evictd.core.errors import HostError, PeerError
 from evictd.runtimes.docker.exec import ExecEngine
-from evictd.runtimes.docker.models import ContainerDetails, ContainerState
+from evictd.runtimes.docker.models.containers import ContainerDetails, ContainerState
 from evictd.workers.responder.hooks.command_hook import NO_CONTAINER
 from evictd.workers.responder.hooks.container_exec import ContainerCommand, find_container
 

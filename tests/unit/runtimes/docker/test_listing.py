@@ -9,7 +9,7 @@ import pytest
 
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.docker import paths
-from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary
+from evictd.runtimes.docker.models.containers import ContainerDetails, ContainerSummary
 from evictd.runtimes.docker.naming import assign_names
 from evictd.runtimes.own_container import parse_own_container_id
 

@@ -16,7 +16,7 @@ from evictd.core.effects import StartResult, StopResult
 from evictd.runtimes import StoppedLister
 from evictd.runtimes.docker import DockerRuntime, Engine, protection, runtime, systemd_units
 from evictd.runtimes.docker.container_to_pod import is_own_command
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.systemd_units import ContainerUnit, ContainerUnits
 from evictd.runtimes.settings import ReclaimOptions, UnusedImages

@@ -10,7 +10,7 @@ from msgspec import structs
 
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.cgroup.mounts import locate
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.docker.paths import find_workload_paths
 from evictd.runtimes.interface import WritableMount
 from evictd.workers.collector.disk_usage import DiskScanner

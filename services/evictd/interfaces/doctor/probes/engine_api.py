@@ -22,7 +22,7 @@ from evictd.runtimes.docker.client import (
     LIST_SECONDS,
     create_client,
 )
-from evictd.runtimes.docker.models import RestartPolicy
+from evictd.runtimes.docker.models.containers import RestartPolicy
 
 CALL_SECONDS = LIST_SECONDS
 """Timeout per endpoint. An engine that is fast enough for the collector must not count as hung."""

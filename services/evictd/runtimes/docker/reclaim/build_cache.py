@@ -10,7 +10,8 @@ import anyio
 
 from evictd.core.errors import PeerError
 from evictd.runtimes.docker.client import Engine
-from evictd.runtimes.docker.models import CacheRecord, parse_timestamp
+from evictd.runtimes.docker.models.engine import parse_timestamp
+from evictd.runtimes.docker.models.images import CacheRecord
 from evictd.runtimes.docker.reclaim.step import ReclaimItem, ReclaimStep, SlowSummary, list_pruned
 from evictd_schemas import Kept
 

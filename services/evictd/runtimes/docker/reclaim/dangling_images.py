@@ -11,7 +11,8 @@ import anyio
 
 from evictd.core.errors import PeerError
 from evictd.runtimes.docker.client import Engine, is_refused
-from evictd.runtimes.docker.models import EngineInfo, ImageSummary
+from evictd.runtimes.docker.models.engine import EngineInfo
+from evictd.runtimes.docker.models.images import ImageSummary
 from evictd.runtimes.docker.reclaim.image_activity import ImageActivity
 from evictd.runtimes.docker.reclaim.image_names import normalize_id, tags_of
 from evictd.runtimes.docker.reclaim.image_origins import Origin

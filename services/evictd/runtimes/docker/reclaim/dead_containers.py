@@ -8,7 +8,8 @@ from evictd.core.errors import PeerError
 from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import identify_container
-from evictd.runtimes.docker.models import ContainerDetails, parse_timestamp
+from evictd.runtimes.docker.models.containers import ContainerDetails
+from evictd.runtimes.docker.models.engine import parse_timestamp
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.reclaim.step import ReclaimItem, ReclaimStep
 from evictd.runtimes.settings import DeadContainers

@@ -10,7 +10,8 @@ import msgspec
 from evictd.core.bounded import store_recent
 from evictd.core.errors import PeerError
 from evictd.runtimes.docker.client import Engine
-from evictd.runtimes.docker.models import EngineInfo, HistoryEntry, Image, ImageSummary
+from evictd.runtimes.docker.models.engine import EngineInfo
+from evictd.runtimes.docker.models.images import HistoryEntry, Image, ImageSummary
 from evictd.runtimes.docker.reclaim.image_names import digests_of
 from evictd.runtimes.docker.reclaim.image_origins import Origin, find_local_origin, has_successor
 from evictd.runtimes.docker.reclaim.image_uses import IMAGES_MAX

@@ -12,13 +12,8 @@ import anyio
 
 from evictd.core.errors import PeerError
 from evictd.runtimes.docker.client import Engine
-from evictd.runtimes.docker.models import (
-    EngineEvent,
-    EngineInfo,
-    Image,
-    ImageSummary,
-    parse_timestamp,
-)
+from evictd.runtimes.docker.models.engine import EngineEvent, EngineInfo, parse_timestamp
+from evictd.runtimes.docker.models.images import Image, ImageSummary
 from evictd.runtimes.docker.reclaim.deliberate_images import DeliberateImages
 from evictd.runtimes.docker.reclaim.image_holds import BuildStep, DanglingImage, ImageHolds
 from evictd.runtimes.docker.reclaim.image_names import digests_of, normalize_id, tags_of

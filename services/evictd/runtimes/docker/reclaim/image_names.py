@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase
 
 from evictd.core.disk.keep_entries import list_meant_images, matches_id
-from evictd.runtimes.docker.models import Image, ImageSummary
+from evictd.runtimes.docker.models.images import Image, ImageSummary
 
 DOCKER_HUB = "docker.io/"
 PODMAN_LOCAL = "localhost/"

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable
 from enum import StrEnum
 
-from evictd.runtimes.docker.models import HistoryEntry, Image, ImageSummary
+from evictd.runtimes.docker.models.images import HistoryEntry, Image, ImageSummary
 from evictd.runtimes.docker.reclaim.image_names import digests_of, repository_of, tags_of
 
 BUILDKIT_COMMENT = "buildkit."

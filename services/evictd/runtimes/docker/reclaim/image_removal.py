@@ -9,7 +9,8 @@ from collections.abc import Iterable, Sequence
 
 from evictd.core.errors import PeerError
 from evictd.runtimes.docker.client import Engine
-from evictd.runtimes.docker.models import EngineInfo, Image, ImageSummary
+from evictd.runtimes.docker.models.engine import EngineInfo
+from evictd.runtimes.docker.models.images import Image, ImageSummary
 from evictd.runtimes.docker.reclaim.image_names import (
     iter_ancestors,
     map_parents,

@@ -28,7 +28,8 @@ from evictd.core.bounded import keep_newest
 from evictd.core.errors import EvictdError, PeerError
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.event_filters import CONTAINER_CHANGES
-from evictd.runtimes.docker.models import EngineEvent, ImageSummary
+from evictd.runtimes.docker.models.engine import EngineEvent
+from evictd.runtimes.docker.models.images import ImageSummary
 from evictd.runtimes.docker.reclaim.image_names import (
     iter_ancestors,
     map_parents,

@@ -25,7 +25,7 @@ from evictd.core.protocol.orders import (
     UNUSED_IMAGES,
 )
 from evictd.runtimes.docker.client import Engine
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.docker.reclaim.build_cache import BuildCacheStep
 from evictd.runtimes.docker.reclaim.dangling_images import DanglingImagesStep
 from evictd.runtimes.docker.reclaim.dead_containers import DeadContainersStep, ProtectionCheck

@@ -6,7 +6,7 @@ from evictd.core import structs
 from evictd.core.disk.keep_entries import explain_suspension
 from evictd.core.protocol.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
 from evictd.runtimes.docker.container_to_pod import identify_listed
-from evictd.runtimes.docker.models import ContainerDetails, ContainerSummary
+from evictd.runtimes.docker.models.containers import ContainerDetails, ContainerSummary
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.reclaim.dead_containers import ProtectionCheck, find_removal_obstacle
 from evictd.runtimes.docker.reclaim.reclaimer import EngineReclaimer

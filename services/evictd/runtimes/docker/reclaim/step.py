@@ -7,7 +7,7 @@ from math import inf
 import anyio
 from msgspec import Struct
 
-from evictd.runtimes.docker.models import PruneResult
+from evictd.runtimes.docker.models.images import PruneResult
 from evictd_schemas import Kept
 
 SUMMARY_REUSE_SECONDS = 60.0

@@ -8,7 +8,8 @@ from datetime import UTC, datetime
 
 from evictd.core.errors import PeerError
 from evictd.runtimes.docker.client import Engine
-from evictd.runtimes.docker.models import EngineInfo, Image, ImageSummary, parse_timestamp
+from evictd.runtimes.docker.models.engine import EngineInfo, parse_timestamp
+from evictd.runtimes.docker.models.images import Image, ImageSummary
 from evictd.runtimes.docker.reclaim.image_names import (
     PODMAN_LOCAL,
     digests_of,

@@ -10,7 +10,7 @@ from evictd.core.errors import HostError, PeerError
 from evictd.core.workloads.names import qualified_name
 from evictd.responder.api import Work
 from evictd.runtimes.docker.exec import ExecEngine
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.workers.responder.hooks.command_hook import (
     NO_CONTAINER,
     Command,

@@ -17,7 +17,7 @@ from evictd.interfaces.problems import Code, NodeState, find_problems
 from evictd.interfaces.views.predictions.ranking import format_explanation, format_ranking
 from evictd.rules.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.runtimes.docker.container_to_pod import build_pod, parse_container_labels
-from evictd.runtimes.docker.models import ContainerDetails
+from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.protection import OwnComponents
 from evictd.runtimes.settings import build_settings_lookup

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
-from evictd.runtimes.docker.models import ImageSummary
+from evictd.runtimes.docker.models.images import ImageSummary
 from evictd.runtimes.docker.reclaim.image_names import matches_any, references_of
 from evictd.runtimes.docker.reclaim.image_selection import ImageFacts, select_images, summarize_kept
 from evictd.runtimes.settings import KeepList, UnusedImages

@@ -14,7 +14,7 @@ from tests.unit.runtimes.docker.reclaim.steps import always_continue, run_step
 from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.core.text.reclaim_descriptions import describe_kept
 from evictd.runtimes.docker import DockerRuntime, Engine, runtime
-from evictd.runtimes.docker.models import parse_timestamp
+from evictd.runtimes.docker.models.engine import parse_timestamp
 from evictd.runtimes.docker.reclaim import log_truncation
 from evictd.runtimes.docker.reclaim.log_truncation import truncate_log
 from evictd.runtimes.settings import (
