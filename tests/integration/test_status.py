@@ -7,6 +7,7 @@ from pathlib import Path
 from tests.integration.deployment import Deployment, until
 from tests.integration.gateway_api import fetch
 from tests.integration.monitored_node import run_monitored_node
+from tests.integration.scenarios.conftest import DEMO, ObservationFactory, settings
 from tests.sockets import short_path
 
 
@@ -77,3 +78,22 @@ def test_every_surface_shows_an_urgent_problem_until_it_ends(tmp_path: Path) -> 
 
         deployment.call("forget", "pods/job")
         until("the check passes again", lambda: check() == 0)
+
+
+def test_selected_demo_node_is_unknown_once_its_evaluator_is_killed(tmp_path, broker):
+    deployment = Deployment(directory=tmp_path, settings=settings(), broker=broker.url)
+    with deployment.running("evaluator", "evictor", "controller"):
+        factory = ObservationFactory()
+        deployment.publish(factory.topic, factory.observation(0, 3000), retain=True)
+        until(
+            "the node is evaluated",
+            lambda: deployment.subscriber.latest(f"evictd/v1/{DEMO}/pressure"),
+        )
+        assert "Unknown" not in deployment.ends("get", "nodes", "--node", DEMO).stdout
+
+        deployment.kill("evaluator")
+        until("the broker has the will", lambda: deployment.status("evaluator")["status"] == "lost")
+
+        _, row = deployment.ends("get", "nodes", "--node", DEMO).stdout.splitlines()
+        assert row.startswith(DEMO)
+        assert "Unknown" in row

@@ -133,6 +133,12 @@ class Cache:
         entry: CacheEntry[M] | None = self._nodes.get(node, {}).get(kind.at(node, **names))
         return None if entry is None else entry.message
 
+    async def follow_all_workers(self) -> None:
+        """Let `list_serving_workers` see the workers of nodes other than the selected one."""
+        statuses = _WorkerStatuses(self._bus, self._workers)
+        self._bus.attach(statuses)
+        await statuses.complete()
+
     def list_serving_workers(self, node: str) -> list[tuple[str, WorkerStatus]]:
         """Return the workers, online or not, that are configured to serve a node, by their host."""
         return [
@@ -287,6 +293,18 @@ class Cache:
                 queue.get_nowait()
                 self.missed += 1
             queue.put_nowait(change)
+
+
+class _WorkerStatuses(Cache):
+    """Keeps another cache's index of workers up to date for all nodes."""
+
+    def __init__(self, bus: Bus, workers: dict[str, tuple[str, WorkerStatus]]) -> None:
+        super().__init__(bus)
+        self._workers = workers
+
+    @property
+    def filters(self) -> Sequence[str]:
+        return (topics.WORKER.everywhere(),)
 
 
 def _is_other_object(message: object) -> bool:

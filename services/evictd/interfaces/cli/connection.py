@@ -16,6 +16,7 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
+import anyio
 import click
 
 from evictd.app.credentials import broker_address, connect_client
@@ -30,6 +31,7 @@ from evictd.interfaces.cli.config_loading import load_running_config
 from evictd.interfaces.cli.options import active_config_option
 from evictd.interfaces.cli.output import print_notice
 from evictd.interfaces.cli.parameter_types import Command, Duration
+from evictd.interfaces.views.health.node_health import is_self_sufficient
 from evictd.system import logs
 from evictd.system.concurrency import in_thread
 from evictd.system.tuning.gc_tuning import raise_gc_threshold
@@ -104,6 +106,12 @@ class BusOptions:
                     await warn_about_dropped_messages(cache, address, scope)
                     yield cache
                     return
+
+    async def follow_serving_workers(self, cache: Cache) -> None:
+        """Read the other nodes' worker statuses if the selected node depends on any of them."""
+        if self.node is not None and not is_self_sufficient(cache, self.node):
+            with anyio.move_on_after(self.connect_seconds):
+                await cache.follow_all_workers()
 
     @property
     def connect_seconds(self) -> float:

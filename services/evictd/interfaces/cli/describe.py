@@ -89,6 +89,7 @@ def describe_command(
 async def describe(bus: BusOptions, selections: Sequence[ResourceSelection], output: str) -> str:
     """Format the selected resources. Raises `NotFoundError` for unknown or ambiguous names."""
     async with bus.connect(bus.connect_seconds) as cache:
+        await bus.follow_serving_workers(cache)
         results = []
         for selection in (entry.resolve(cache) for entry in selections):
             items = await select(bus, cache, selection)

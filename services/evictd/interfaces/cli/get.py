@@ -119,6 +119,7 @@ async def fetch(bus: BusOptions, selections: Sequence[ResourceSelection]) -> Res
     """Read the selected resources. Events can be listed while the broker is down."""
     try:
         async with bus.connect(bus.connect_seconds) as cache:
+            await bus.follow_serving_workers(cache)
             for line in format_unreadable(cache):
                 print_notice(line)
             if any(selection.kind == DISK for selection in selections):

@@ -44,7 +44,7 @@ from evictd.interfaces.views.disk.inventory import format_excerpt
 from evictd.interfaces.views.health.gateway_health import ABSENT, is_gateway_absent
 from evictd.interfaces.views.health.node_health import (
     BridgeState,
-    list_protecting_workers,
+    is_self_sufficient,
     rule_out_clock_skew,
 )
 from evictd.interfaces.views.health.problems import read_node_state
@@ -332,9 +332,7 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
 async def _fetch_messages(bus: BusOptions, configuration: Configuration, node: str) -> Cache:
     def is_sufficient(cache: Cache) -> bool:
         """Without its own workers, the node may be misspelled or served by another node."""
-        return cache.get(topics.OBSERVATION, node) is not None and bool(
-            list_protecting_workers(cache, node)
-        )
+        return cache.get(topics.OBSERVATION, node) is not None and is_self_sufficient(cache, node)
 
     seconds = SNAPSHOT_TIMEOUT_SECONDS if bus.timeout is None else bus.timeout
     connection = replace(bus, loaded=configuration).connect(seconds, is_sufficient=is_sufficient)
@@ -366,8 +364,8 @@ def _read_present_state(
 
 
 def _is_served_locally(cache: Cache, node: str, configuration: Configuration) -> bool:
-    """Return whether a node has no workers of its own, and depends on those of this host."""
-    if list_protecting_workers(cache, node):
+    """Return whether a node depends on the workers of this host."""
+    if is_self_sufficient(cache, node):
         return False
     return node_name_for_checks(configuration) in list_serving_nodes(cache, node)
 

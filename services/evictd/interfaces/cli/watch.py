@@ -98,6 +98,7 @@ async def watch(
     if len(selections) > 1:
         raise click.UsageError("Only one kind can be watched at a time.")
     async with bus.connect() as cache:
+        await bus.follow_serving_workers(cache)
         selection = selections[0].resolve(cache)
         kind = selection.kind
 

@@ -71,3 +71,15 @@ def test_served_node_is_unknown_while_a_local_worker_stalls(offline_run, host_ro
     result = offline_run("status", "--check", "--node", DEMO)
     assert result.exit_code == 5
     assert "evictor has written no heartbeat" in result.stderr
+
+
+@pytest.mark.parametrize(("presence", "exit_code"), [("ready", 0), ("lost", 5)])
+def test_node_with_its_own_collector_depends_on_a_remote_evaluator(
+    offline_run, bus, presence, exit_code
+):
+    publish_workers(bus, evaluator=presence, evictor="ready", controller="ready")
+    for worker in ("collector", "responder"):
+        message = {"node": DEMO, "worker": worker, "status": "ready"}
+        bus.publish(topics.WORKER, message, node=DEMO, worker=worker)
+
+    assert offline_run("status", "--check", "--node", DEMO).exit_code == exit_code

@@ -6,6 +6,7 @@ that state asks `explain_unreachable` first.
 
 import math
 import time
+from collections.abc import Iterable
 from datetime import UTC, datetime
 from enum import StrEnum
 
@@ -65,19 +66,32 @@ def list_protecting_workers(cache: Cache, node: str) -> list[WorkerStatus]:
 def find_offline_roles(cache: Cache, node: str) -> list[Role]:
     """Return the roles that once worked for a node and have no connected worker now.
 
-    A node without workers of its own, such as a demo node, depends on those that serve it.
-    Simulated workers never count as offline.
+    For a role that a node has no worker for, it depends on those that serve it, as a demo node
+    does. Simulated workers never count as offline.
     """
-    statuses = list_protecting_workers(cache, node)
-    roles: tuple[Role, ...] = REQUIRED_ROLES
-    if not statuses:
-        statuses = [status for _, status in cache.list_serving_workers(node)]
-        roles = SERVING_ROLES
+    own = list_protecting_workers(cache, node)
+    serving = [status for _, status in cache.list_serving_workers(node)]
 
-    real = [status for status in statuses if status.machine != SIMULATED_MACHINE]
-    known = {status.worker for status in real}
-    online = {status.worker for status in real if status.status in ONLINE_STATUSES}
-    return [role for role in roles if known & {role, ALL} and not online & {role, ALL}]
+    offline: list[Role] = []
+    for role in REQUIRED_ROLES:
+        statuses = _select_role(own, role)
+        if not statuses and role in SERVING_ROLES:
+            statuses = _select_role(serving, role)
+
+        real = [status for status in statuses if status.machine != SIMULATED_MACHINE]
+        if real and not any(status.status in ONLINE_STATUSES for status in real):
+            offline.append(role)
+    return offline
+
+
+def is_self_sufficient(cache: Cache, node: str) -> bool:
+    """Return whether a node has its own worker for each role that another could perform for it."""
+    own = list_protecting_workers(cache, node)
+    return all(_select_role(own, role) for role in SERVING_ROLES)
+
+
+def _select_role(statuses: Iterable[WorkerStatus], role: Role) -> list[WorkerStatus]:
+    return [status for status in statuses if status.worker in (role, ALL)]
 
 
 def explain_unreachable(cache: Cache, node: str, now: datetime) -> str:
