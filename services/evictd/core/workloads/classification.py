@@ -176,6 +176,13 @@ def is_restarted_as_cause(pod: Pod) -> bool:
     return pod.restarts_as_cause and pod.restore == RestorePolicy.AUTO and not is_exempt
 
 
+def describe_protection(pod: Pod) -> str:
+    """Say why a protected workload is protected."""
+    if pod.implicit_protection == ImplicitProtection.IMAGE:
+        return "protected by a label of its image (opt in with `protect: false`)"
+    return pod.protected_reason or "protected by a label or setting"
+
+
 def is_protected_from(pod: Pod, requesters: Collection[str], reason: Reason | None) -> bool:
     """Whether the workload's protection refuses an eviction by these requesters."""
     if not pod.protected or has_built_in_protection(pod):

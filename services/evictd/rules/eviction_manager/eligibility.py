@@ -5,9 +5,9 @@ from enum import StrEnum
 
 from evictd.core.compiled_config import Rules
 from evictd.core.workloads.classification import (
-    ImplicitProtection,
     classify,
     describe_auto_coverage,
+    describe_protection,
 )
 from evictd.core.workloads.pods import is_critical
 from evictd_schemas import Pod, RankedPod
@@ -59,12 +59,12 @@ def find_exemption(rules: Rules, pod: Pod) -> tuple[Verdict, str] | None:
 
 
 def _explain_exemption(rules: Rules, pod: Pod) -> str:
-    if pod.implicit_protection == ImplicitProtection.IMAGE:
-        return "protected by a label of its image (opt in with `protect: false`)"
     if pod.protected:
-        return pod.protected_reason or "protected by a label or setting"
+        return describe_protection(pod)
     if coverage := describe_auto_coverage(rules, pod):
         return coverage
+    if pod.ignored_opt_ins:
+        return "no candidate: a label of its image cannot opt it in, but a `workloads:` entry can"
     if pod.label_problems:
         return "no candidate: none of its labels opts it in"
     if pod.restart_above:

@@ -29,7 +29,7 @@ from evictd.core.protocol.constants import (
 from evictd.core.text.restore_outlook import explain_unrestartable
 from evictd.core.time import Now, format_time
 from evictd.core.workloads import pods
-from evictd.core.workloads.classification import is_protected_from
+from evictd.core.workloads.classification import describe_protection, is_protected_from
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.processes import is_process
@@ -290,7 +290,7 @@ def _check_protection(
     if pod.protected and pod.protected_reason:
         return f"{name} is exempt from eviction: {pod.protected_reason}."
     if is_protected_from(pod, (spec.requester,), spec.reason):
-        return f"{name} is protected by a label or setting and is never evicted."
+        return f"{name} is {describe_protection(pod)} and is never evicted."
 
     # Only a requester that may send Hard requests may also shorten the grace period.
     pod_grace = pod.termination_grace_period_seconds

@@ -17,7 +17,7 @@ from evictd.config.workload_entries import (
 )
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.workloads.classification import is_restarted_as_cause
+from evictd.core.workloads.classification import describe_protection, is_restarted_as_cause
 from evictd.core.workloads.identity import group_by_service, matches_name, name_entry, service_key
 from evictd.core.workloads.kinds import is_build
 from evictd.core.workloads.names import qualified_name
@@ -142,7 +142,7 @@ def _describe_own_settings(pod: Pod) -> str | None:
     if is_restarted_as_cause(pod):
         return "is restarted only if it causes the pressure, by its label"
     if pod.protected or is_critical(pod):
-        reason = pod.protected_reason or ("protected" if pod.protected else "critical")
+        reason = describe_protection(pod) if pod.protected else "critical"
         return f"is never evicted: {reason}"
     if pod.label_problems and not pod.labelled:
         return f"is not listed until its label is corrected: {pod.label_problems[0]}"
