@@ -192,7 +192,6 @@ class Intake:
         self._report_edit = report_edit
         self._unconfirmed: set[str] = set()
         self._superseded: dict[str, bytes] = {}
-        self._superseded_statuses: dict[str, bytes] = {}
         self._republish_at: dict[str, float] = {}
         self._authoritative: bool | None = None
         self.marker: bytes | None = None
@@ -277,14 +276,12 @@ class Intake:
                 self._router.incoming(delivery, retain=True)
 
         superseded, self._superseded = self._superseded, {}
-        statuses, self._superseded_statuses = self._superseded_statuses, {}
         self._router.listing(
             RetainedSnapshot(
                 authoritative=self._authoritative,
                 unconfirmed=unconfirmed,
                 unanswered=frozenset(filter(self._ledger.is_request_unanswered, unconfirmed)),
                 superseded=superseded,
-                superseded_statuses=statuses,
                 ended_connections=(
                     frozenset() if self._presence is None else self._presence.ended_connections
                 ),
@@ -385,10 +382,8 @@ class Intake:
                 return
             keeps_topic = self._on_conflict(parsed, revision)
         if is_retained:
-            if parsed.kind is topics.DECISION and payload:
+            if payload:
                 self._superseded[topic] = payload
-            elif parsed.kind is topics.REQUEST_STATUS and payload:
-                self._superseded_statuses[topic] = payload
             return  # Owned topics are republished after the snapshot anyway.
         self._validate(Delivery(topic=topic, payload=payload))
         if keeps_topic:

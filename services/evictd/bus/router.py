@@ -7,12 +7,13 @@ the broker link queue what they receive.
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import Protocol
+from typing import Any, Protocol
 
 from msgspec import Struct
 
 from evictd.bus.limits import ByteBudget
 from evictd.bus.tombstones import Tombstones
+from evictd_schemas.topics import Topic, matches
 
 CACHE_BYTES_MAX = 16 << 20
 """Limit on other clients' cached retained messages, and on the topics remembered beyond those.
@@ -43,9 +44,8 @@ class RetainedSnapshot(Struct, frozen=True, kw_only=True):
     last messages stay valid until they are published again. `unanswered` lists the requests among
     them whose status had not reached the broker.
 
-    `superseded` has, by topic, the Decisions that the broker still held although this process had
+    `superseded` has, by topic, the messages that the broker still held although this process had
     already published its own. They are not delivered, and are about to be overwritten.
-    `superseded_statuses` has the same for the statuses of requests.
 
     `ended_connections` names the connections of this process's predecessors whose end the broker
     has on record. It therefore also has everything that they published.
@@ -55,8 +55,12 @@ class RetainedSnapshot(Struct, frozen=True, kw_only=True):
     unconfirmed: frozenset[str] = frozenset()
     unanswered: frozenset[str] = frozenset()
     superseded: dict[str, bytes] = {}
-    superseded_statuses: dict[str, bytes] = {}
     ended_connections: frozenset[str] = frozenset()
+
+    def select_superseded(self, kind: Topic[Any]) -> dict[str, bytes]:
+        """Return the superseded messages of one kind, by topic."""
+        pattern = kind.everywhere()
+        return {topic: item for topic, item in self.superseded.items() if matches(pattern, topic)}
 
     def has_end_of(self, epoch: int) -> bool:
         """Return whether the broker has seen a connection of the process with this epoch end."""

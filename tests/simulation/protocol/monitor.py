@@ -30,7 +30,7 @@ class Request:
     - `is_applied`: the controller has had time to apply the last message.
     - `is_journaled`: it has also been able to write its journal since.
     - `may_be_lost`: a failure that evictd cannot prevent has lost that message, or may do so.
-    - `is_rejected`: it was never accepted, so the broker may lose it.
+    - `is_refused`: its requester has been told that it does not apply.
     """
 
     end_seconds: float = inf
@@ -39,7 +39,7 @@ class Request:
     is_applied: bool = False
     is_journaled: bool = False
     may_be_lost: bool = False
-    is_rejected: bool = False
+    is_refused: bool = False
 
 
 @dataclass(kw_only=True)
@@ -173,7 +173,7 @@ class Monitor:
             and not is_eviction_finished(decode(payload, Eviction).status.conditions)
         ]
         for (topic, uid), request in self.requests.items():
-            if request.end_seconds == inf and not (request.may_be_lost or request.is_rejected):
+            if request.end_seconds == inf and not (request.may_be_lost or request.is_refused):
                 unfinished += self._check_answer(topic, uid, retained)
         return unfinished
 
@@ -192,14 +192,14 @@ class Monitor:
         """Excuse a request that was taken for an old copy, since its requester has been told."""
         for (topic, _), request in self.requests.items():
             if topic == notice["topic"] and request.end_seconds == inf and not request.is_journaled:
-                request.may_be_lost |= notice["cause"] in ("WithdrawnRequest", "OutdatedRequest")
+                request.is_refused |= notice["cause"] in ("WithdrawnRequest", "OutdatedRequest")
 
     def _record_rejection(self, rejected_topic):
         """A valid request may be rejected only after a crash of the broker or the controller."""
         if not self.has_crashed:
             self._fail(f"{rejected_topic} was rejected")
         for (topic, _), request in self.requests.items():
-            request.is_rejected |= topic == rejected_topic and not request.is_applied
+            request.is_refused |= topic == rejected_topic and not request.is_applied
 
     def _check_answer(self, topic, uid, retained):
         request = decode(retained.get(topic), EvictionRequest)

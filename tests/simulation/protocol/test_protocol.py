@@ -12,7 +12,7 @@ from tests.simulation.protocol.faults import FAULTS
 from tests.simulation.protocol.scenario import HeldStopScenario, Scenario, run_seed
 
 SEEDS = range(*map(int, os.environ.get("PROTOCOL_SEEDS", "0:60").split(":")))
-REGRESSIONS = (470, 1492, 1801, 1803, 2311, 5081, 5197, 5426, 6097, 7605, 8135)
+REGRESSIONS = (470, 1492, 1801, 1803, 2311, 5081, 5197, 5426, 6097, 7605, 8135, 9749)
 """Later seeds that have found a fault."""
 HELD_STOP_SEEDS = range(4)
 

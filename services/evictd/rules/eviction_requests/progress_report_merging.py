@@ -157,7 +157,8 @@ def _due_time(
     policy: Policy, state: TargetState, eviction: Eviction, entry: ResponderStatus
 ) -> datetime | None:
     """Return when to publish the responder's latest report, or None if it changes nothing."""
-    report, start = state.run.reports.get(entry.name), entry.start_time
+    report = state.run.reports.get(entry.name)
+    start = entry.start_time
     if state.run.eviction_uid != eviction.metadata.uid or report is None or start is None:
         return None
     updated = _merge_report(eviction, entry, state.run, start)

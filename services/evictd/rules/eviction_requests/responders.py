@@ -30,8 +30,10 @@ from evictd.core.time import add_seconds
 from evictd.core.workloads.label_hashes import has_labels
 from evictd.core.workloads.processes import is_workload_process
 from evictd.rules.eviction_requests import targets
+from evictd.rules.eviction_requests.conditions import is_eviction_finished
 from evictd_schemas import (
     DeclaredResponder,
+    Eviction,
     EvictionStatus,
     Pod,
     Registration,
@@ -140,6 +142,16 @@ def active_responder_status(status: EvictionStatus) -> ResponderStatus | None:
     """Return the Active responder's status entry, or None if there is none."""
     current = active_responder(status.target_responders)
     return None if current is None else responder_status(status.responders, current.name)
+
+
+def is_further_along(eviction: Eviction, other: Eviction) -> bool:
+    """Return whether one version of an Eviction has finished, or is at a later responder."""
+
+    def measure(status: EvictionStatus) -> tuple[bool, int]:
+        activated = [item for item in status.responders if item.start_time is not None]
+        return is_eviction_finished(status.conditions), len(activated)
+
+    return measure(eviction.status) > measure(other.status)
 
 
 def is_past_point_of_no_return(status: EvictionStatus) -> bool:

@@ -15,6 +15,7 @@ from evictd.core.time import Now, add_seconds, is_later_in_boot
 from evictd.rules.eviction_requests import progress_report_merging, targets
 from evictd.rules.eviction_requests.conditions import failure_reason, has_eviction_intent
 from evictd.rules.eviction_requests.request_sync import fail_unconfirmed, generate_uid
+from evictd.rules.eviction_requests.responders import is_further_along
 from evictd.rules.eviction_requests.state import (
     ChainState,
     ControllerInput,
@@ -78,10 +79,11 @@ def target_of(state: TargetState) -> Target:
 def adopt_recovered(
     rules: ControllerRules, state: TargetState, update: EvictionsRecovered, now: Now
 ) -> TargetState:
-    """Add the Evictions and requests that only the broker has. Repeating this changes nothing."""
-    known = {item.metadata.uid for item in state.evictions}
+    """Add the Evictions, their progress and the requests that only the broker has."""
+    known = {item.metadata.uid: item for item in state.evictions}
     for eviction in update.evictions:
-        if eviction.metadata.uid not in known:
+        own = known.get(eviction.metadata.uid)
+        if own is None or is_further_along(eviction, own):
             state = with_eviction(state, eviction)
 
     for request in update.requests:

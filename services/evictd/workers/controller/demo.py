@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 from datetime import datetime
+from itertools import filterfalse
 
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules, Rules
@@ -15,6 +16,7 @@ from evictd.rules.eviction_requests.responders import active_responder_status
 from evictd.rules.eviction_requests.state import (
     ControllerInput,
     PodObserved,
+    ReceivedRequest,
     ReportUpdate,
     RequestUpdate,
     TargetState,
@@ -82,18 +84,7 @@ class DemoResponder:
                 # The node was deleted. Wait for its next observation.
                 return TargetState(clock=state.clock)
             case RequestUpdate():
-                levels = (update.requester, update.namespace, update.name)
-                runs_again = not evicted and not state.over
-                requests = tuple(
-                    tracked
-                    for tracked in state.requests
-                    if tracked.topic_levels != levels
-                    or not (
-                        is_refused(tracked)
-                        or (runs_again and _is_evicted(tracked.status.conditions))
-                    )
-                )
-                return structs.replace(state, requests=requests)
+                return _reopen_request(state, update, runs_again=not evicted and not state.over)
         return state
 
     def add_outlook(self, event: Evicted, _eviction: Eviction, _state: TargetState, /) -> Evicted:
@@ -113,6 +104,17 @@ def list_reset_targets(rules: Rules | None, keys: Iterable[str]) -> Iterable[str
     All do on a demo node, which simulates a restart by listing a pod again with the same data.
     """
     return keys if rules is not None and rules.simulated else ()
+
+
+def _reopen_request(state: TargetState, update: RequestUpdate, *, runs_again: bool) -> TargetState:
+    """Forget a refused or fulfilled request that has been published again."""
+    levels = (update.requester, update.namespace, update.name)
+
+    def is_reopened(tracked: ReceivedRequest) -> bool:
+        is_fulfilled = runs_again and _is_evicted(tracked.status.conditions)
+        return tracked.topic_levels == levels and (is_refused(tracked) or is_fulfilled)
+
+    return structs.replace(state, requests=tuple(filterfalse(is_reopened, state.requests)))
 
 
 def _find_hold(

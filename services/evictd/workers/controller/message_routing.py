@@ -139,21 +139,24 @@ class ResponderRegistry:
         """Store a registration, or delete it if None. Return False for an outdated last will."""
         registrations = self._registrations.setdefault(node, {})
         lost = self._lost.setdefault(node, {})
-        if registration is None or registration.status == PresenceStatus.READY:
-            lost.pop(responder, None)
+        previous = registrations.get(responder)
         if registration is None:
+            lost.pop(responder, None)
             registrations.pop(responder, None)
             self.budget.release(f"{node}/{responder}")
-        elif _is_outdated_will(registration, registrations.get(responder)):
+            return True
+        if _is_outdated_will(registration, previous):
             return False
-        else:
-            previous = registrations.get(responder)
-            was_online = previous is not None and previous.status in ONLINE_STATUSES
-            has_left = was_online and registration.status == PresenceStatus.DISCONNECTED
-            registrations[responder] = registration
-            self.budget.charge(f"{node}/{responder}", _registration_size(registration))
-            if has_left or registration.status == PresenceStatus.LOST:
-                lost.setdefault(responder, boot_seconds)
+
+        registrations[responder] = registration
+        self.budget.charge(f"{node}/{responder}", _registration_size(registration))
+
+        was_online = previous is not None and previous.status in ONLINE_STATUSES
+        has_left = was_online and registration.status == PresenceStatus.DISCONNECTED
+        if registration.status == PresenceStatus.READY:
+            lost.pop(responder, None)
+        elif has_left or registration.status == PresenceStatus.LOST:
+            lost.setdefault(responder, boot_seconds)
         return True
 
     def forget(self, node: str) -> None:
@@ -195,12 +198,16 @@ class TargetIndex:
         target = parse_key(key)
         is_queued = key in self._request_counts
         self._track_target(key, target, present=is_queued or new != TargetState())
+
         self.orphans.release(key)
         if new.orphaned.moments:
             self.orphans.charge(key, len(json.encode(new.evictions)))
+
         if old.evictions is new.evictions:
             return
-        before, after = _eviction_names(old), _eviction_names(new)
+
+        before = _eviction_names(old)
+        after = _eviction_names(new)
         shared = self._names_by_pod.setdefault(_counter_key(target), set())
         for namespace, name in before - after:
             self._evictions.pop((target.node, namespace, name), None)
@@ -407,7 +414,8 @@ class ObservationCache:
     def _look_up(self, key: str, *, live: bool) -> PodObserved | None:
         """Find a pod being evicted in its node's cached pod list; None if there is no list."""
         target = parse_key(key)
-        observation, pods = self._observations.get(target.node), self._pods.get(target.node)
+        observation = self._observations.get(target.node)
+        pods = self._pods.get(target.node)
         if observation is None or pods is None:
             return None
         return PodObserved(
@@ -451,15 +459,18 @@ class MessageRouter:
                 published_request_problems(rules, request_levels(parsed), message, previous)
             )
             return problems or self._check_request_limits(parsed, message)
+
         if parsed.kind is topics.REPORT:
             return tuple(report_problems(message, now, self.eviction(parsed)))
+
         if parsed.kind is topics.REGISTRATION:
-            return tuple(registration_problems(parsed.participant, message)) or _check_budget(
-                self.registry.budget,
-                f"{parsed.node}/{parsed.participant}",
-                _registration_size(message),
-                "registrations",
+            problems = tuple(registration_problems(parsed.participant, message))
+            name = f"{parsed.node}/{parsed.participant}"
+            size_bytes = _registration_size(message)
+            return problems or _check_budget(
+                self.registry.budget, name, size_bytes, "registrations"
             )
+
         if parsed.kind is topics.OBSERVATION:
             return observation_problems(parsed.node, message, self.observations.latest(parsed.node))
         return ()
@@ -485,7 +496,8 @@ class MessageRouter:
 
     def route_deletion(self, topic: str) -> Iterator[InboxEntry]:
         """Remove a topic's request from the index, and yield the input for its target."""
-        key, parsed = self.index.drop_request(topic), topics.parse(topic)
+        key = self.index.drop_request(topic)
+        parsed = topics.parse(topic)
         if key is not None and parsed is not None:
             requester, namespace, name = request_levels(parsed)
             update = RequestDeleted(requester=requester, namespace=namespace, name=name)
@@ -519,7 +531,8 @@ class MessageRouter:
         These have unfinished requests for a workload of that name. A deletion has no target, so its
         name is taken for the workload's, or else for a mistyped name of the same requester.
         """
-        own_topic, name = topics.REQUEST.at(parsed.node, **parsed.names), parsed.names["name"]
+        own_topic = topics.REQUEST.at(parsed.node, **parsed.names)
+        name = parsed.names["name"]
         keys = set(islice(self.index.keys_of(parsed.node), SEARCHED_TARGETS_MAX))
         if withdrawal is not None:
             keys.add(_request_key(parsed, withdrawal))
@@ -542,7 +555,8 @@ class MessageRouter:
         Whether the responder may report depends on the inputs before it, so the step decides that.
         """
         parsed = decoded.parsed_topic
-        namespace, name = parsed.names["namespace"], parsed.names["name"]
+        namespace = parsed.names["namespace"]
+        name = parsed.names["name"]
         key = self.index.key_of_eviction(parsed.node, namespace, name) or recovered_key
         update = ReportUpdate(
             namespace=namespace,
@@ -555,7 +569,8 @@ class MessageRouter:
 
     def eviction(self, parsed: ParsedTopic[Any]) -> Eviction | None:
         """Return the Eviction that a report's topic names."""
-        namespace, name = parsed.names["namespace"], parsed.names["name"]
+        namespace = parsed.names["namespace"]
+        name = parsed.names["name"]
         key = self.index.key_of_eviction(parsed.node, namespace, name)
         return find_eviction(self._state(key or ""), namespace, name)
 
@@ -579,7 +594,8 @@ class MessageRouter:
 
     def route_registration(self, decoded: DecodedMessage, now: Now) -> Iterator[InboxEntry]:
         """Store a responder's registration, and yield updates for the Evictions that use it."""
-        node, responder = decoded.parsed_topic.node, decoded.parsed_topic.participant
+        node = decoded.parsed_topic.node
+        responder = decoded.parsed_topic.participant
         registration: Registration | None = decoded.message
         if not self.registry.update(node, responder, registration, now.boot_seconds):
             return
@@ -593,7 +609,8 @@ class MessageRouter:
 
         Unchanged pods are included if their eviction is waiting for a fresh list.
         """
-        node, observation = decoded.parsed_topic.node, decoded.message
+        node = decoded.parsed_topic.node
+        observation = decoded.message
         if not isinstance(observation, Observation):
             self.observations.forget(node)
             return

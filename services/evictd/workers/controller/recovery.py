@@ -7,10 +7,13 @@ whether the journal or the broker has its later state, and these rules decide ab
 |---|---|---|
 | Complete | Has the request, or only its status | The request applies, or has been deleted. |
 | Complete | Has neither | The broker has lost the request, which is published again. |
+| Complete | Never had the status | The request may have been deleted, and fails as `Unconfirmed`. |
 | Incomplete | Saw the previous run end | The broker's requests apply, and no others. |
 | Incomplete | Did not | Each request fails as `Unconfirmed`, until it is published again. |
 
-A target gets all changes of a snapshot as one input, because their order is unknown.
+A target that does not depend on the broker resumes at once, and later adopts any progress that the
+journal has missed. A target gets all changes of a snapshot as one input, because their order is
+unknown.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -21,9 +24,10 @@ from msgspec import json
 
 from evictd.bus import Delivery, RetainedSnapshot
 from evictd.core import structs
-from evictd.core.effects import ControllerEffect, Retract
+from evictd.core.effects import ControllerEffect, Retract, without_revision
 from evictd.framework.context import WorkerContext
 from evictd.framework.journal.interface import Row
+from evictd.framework.publisher import Publisher
 from evictd.rules.eviction_requests.conditions import (
     has_eviction_intent,
     is_eviction_finished,
@@ -31,7 +35,7 @@ from evictd.rules.eviction_requests.conditions import (
 )
 from evictd.rules.eviction_requests.events import request_topic
 from evictd.rules.eviction_requests.metadata import eviction_topic
-from evictd.rules.eviction_requests.responders import is_past_point_of_no_return
+from evictd.rules.eviction_requests.responders import is_further_along, is_past_point_of_no_return
 from evictd.rules.eviction_requests.state import (
     EvictionsRecovered,
     ReceivedRequest,
@@ -49,7 +53,7 @@ from evictd.workers.controller.rejected_requests import RejectedRequests
 from evictd.workers.controller.request_intake import RequestIntake
 from evictd.workers.controller.request_retention import RequestRetention
 from evictd.workers.controller.target_queue import TargetQueue
-from evictd_schemas import Eviction, RequestStatus
+from evictd_schemas import Eviction, RequestStatus, topics
 
 
 def is_independent_of_broker(state: TargetState) -> bool:
@@ -71,6 +75,7 @@ class Recovery:
         context: WorkerContext[TargetState, Any, Any],
         states: dict[str, TargetState],
         *,
+        publisher: Publisher,
         router: MessageRouter,
         queue: TargetQueue,
         intake: RequestIntake,
@@ -79,6 +84,7 @@ class Recovery:
     ) -> None:
         self._context = context
         self._states = states
+        self._publisher = publisher
         self._router = router
         self._queue = queue
         self._intake = intake
@@ -138,8 +144,10 @@ class Recovery:
 
         `requests` are the retained ones. `live` has the topics of those that have arrived since.
         """
-        previous, journal = self.previous, self._context.journal
+        previous = self.previous
+        journal = self._context.journal
         previous.statuses |= _decode_statuses(snapshot)
+        self._catch_up(snapshot)
         is_broker_trusted = journal.synced_connection in snapshot.ended_connections
         is_broker_newer = not journal.was_complete and is_broker_trusted
 
@@ -203,6 +211,22 @@ class Recovery:
             self._is_saved = True
             self._context.journal.mark_recovered()
             self.previous = PreviousRun({})
+
+    def _catch_up(self, snapshot: RetainedSnapshot) -> None:
+        """Adopt the broker's progress of each Eviction that has resumed from the journal alone."""
+        for topic, eviction in _decode_superseded(snapshot, topics.EVICTION).items():
+            own = self._publisher.published.get(topic)
+            if not isinstance(own, Eviction) or own.metadata.uid != eviction.metadata.uid:
+                continue
+
+            parsed = topics.parse(topic)
+            key = parsed and self._router.index.key_of_eviction(parsed.node, **parsed.names)
+            if key and is_further_along(eviction, own):
+                later = without_revision(eviction)
+                self._publisher.publish(topic, later)  # The bus is about to send the older one.
+                self._queue.add(
+                    [InboxEntry(key=key, update=EvictionsRecovered(evictions=(later,)))]
+                )
 
     def _route_deleted(
         self, snapshot: RetainedSnapshot, present: Collection[str], *, is_broker_newer: bool
@@ -328,8 +352,13 @@ class Recovery:
 
 def _decode_statuses(snapshot: RetainedSnapshot) -> dict[str, RequestStatus]:
     """Return, by request topic, the broker's statuses that this run has already replaced."""
-    statuses = {}
-    for topic, payload in snapshot.superseded_statuses.items():
+    statuses = _decode_superseded(snapshot, topics.REQUEST_STATUS)
+    return {topic.removesuffix("/status"): status for topic, status in statuses.items()}
+
+
+def _decode_superseded[M](snapshot: RetainedSnapshot, kind: topics.Topic[M]) -> dict[str, M]:
+    messages = {}
+    for topic, payload in snapshot.select_superseded(kind).items():
         with suppress(*DECODE_ERRORS):
-            statuses[topic.removesuffix("/status")] = json.decode(payload, type=RequestStatus)
-    return statuses
+            messages[topic] = json.decode(payload, type=kind.message)
+    return messages

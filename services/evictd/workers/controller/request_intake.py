@@ -1,6 +1,7 @@
 """Validate requests, and turn them into inputs for their targets."""
 
 from collections.abc import Iterator, Sequence
+from enum import Enum, auto
 from typing import Any
 
 from msgspec import json
@@ -25,6 +26,21 @@ UNKNOWN_ORDER = Problem(
     reason="a crash has lost data, so this request may be older than the one that evictd had"
     " accepted on its topic; both have ended, so publish the right one again",
 )
+
+
+class Difference(Enum):
+    """How the broker's message on a topic relates to the request that was accepted there."""
+
+    ORDINARY = auto()
+    """It is the same, or a request, change or deletion that applies like a live one."""
+    REPLACED = auto()
+    """The requester has deleted the accepted request, and published another."""
+    LOST = auto()
+    """The broker lacks the accepted request, because it has returned to an older database."""
+    ROLLED_BACK = auto()
+    """The broker has an older version."""
+    UNKNOWN_ORDER = auto()
+    """The broker has another request, which may be the older or the newer one."""
 
 
 class RequestIntake:
@@ -73,38 +89,59 @@ class RequestIntake:
         if self._rejected.keep_rejected(delivery, status):
             return
 
-        accepted = self._router.index.request(topic)
-        request = None if accepted is None else _try_decode(delivery.payload)
-        had_status = status is not None and not is_rejection(status)
-        is_rolled_back = status is not None and had_status and self._router.is_behind(topic, status)
+        if status is not None and is_rejection(status):
+            status = None
+        is_rolled_back = status is not None and self._router.is_behind(topic, status)
+        was_accepted = status is not None and self._router.index.request(topic) is None
 
         # The evictor corrects its own requests, which must never wait.
-        is_doubtful = not is_authoritative and is_outside_request(topic)
-
-        # The status that an earlier request has left behind does not prove this one's deletion.
-        may_be_lost = is_doubtful and accepted is not None and not delivery.payload
-        if may_be_lost and status is not None and not self._router.has_uid(topic, status.uid):
-            self._retention.republish(topic)
-            return
-
-        if accepted is not None and request is not None and request.spec != accepted.spec:
-            if is_rolled_back and has_eviction_intent(request):
+        may_be_old = not is_authoritative and is_outside_request(topic)
+        match self._compare(delivery, status, may_be_old=may_be_old):
+            case Difference.LOST:
+                self._retention.republish(topic)
+                return
+            case Difference.ROLLED_BACK:
                 self._retention.restore_accepted(topic)
                 return
-            if is_other_request(request, accepted):  # Its requester deleted the first one.
+            case Difference.UNKNOWN_ORDER:
                 yield from self._router.route_deletion(topic)
-                may_be_older = is_doubtful and not had_status
-                if may_be_older and has_eviction_intent(request):
-                    self._reject_retained(delivery, request)
-                    return
+                self._reject_retained(delivery)
+                return
+            case Difference.REPLACED:
+                yield from self._router.route_deletion(topic)
+            case Difference.ORDINARY:
+                pass
 
-        message = self.open(
-            delivery,
-            is_broker_current=is_authoritative and not is_rolled_back,
-            was_accepted=accepted is None and had_status,
-        )
+        is_current = is_authoritative and not is_rolled_back
+        message = self.open(delivery, is_broker_current=is_current, was_accepted=was_accepted)
         if message is not None:
             yield from self._router.route_request(topic, message.decoded)
+
+    def _compare(
+        self, delivery: Delivery, status: RequestStatus | None, *, may_be_old: bool
+    ) -> Difference:
+        topic = delivery.topic
+        accepted = self._router.index.request(topic)
+        if accepted is None:
+            return Difference.ORDINARY
+
+        # The status that an earlier request has left behind does not prove this one's deletion.
+        if not delivery.payload:
+            is_foreign = status is not None and not self._router.has_uid(topic, status.uid)
+            return Difference.LOST if may_be_old and is_foreign else Difference.ORDINARY
+
+        request = _try_decode(delivery.payload)
+        if request is None or request.spec == accepted.spec:
+            return Difference.ORDINARY
+
+        is_standing = has_eviction_intent(request)
+        if is_standing and status is not None and self._router.is_behind(topic, status):
+            return Difference.ROLLED_BACK
+        if not is_other_request(request, accepted):
+            return Difference.ORDINARY
+        if is_standing and may_be_old and status is None:
+            return Difference.UNKNOWN_ORDER
+        return Difference.REPLACED
 
     def route_missed_deletion(self, delivery: Delivery) -> Iterator[InboxEntry]:
         """Delete a request that the snapshot lacks, if a live one has already taken its topic."""
@@ -113,9 +150,11 @@ class RequestIntake:
         if accepted is not None and request is not None and is_other_request(request, accepted):
             yield from self._router.route_deletion(delivery.topic)
 
-    def _reject_retained(self, delivery: Delivery, request: EvictionRequest) -> None:
-        self._retention.record_end(delivery.topic, request)
-        if (parsed := topics.parse(delivery.topic)) is not None:
+    def _reject_retained(self, delivery: Delivery) -> None:
+        parsed = topics.parse(delivery.topic)
+        request = _try_decode(delivery.payload)
+        if parsed is not None and request is not None:
+            self._retention.record_end(delivery.topic, request)
             self._decoder.reject(parsed, delivery, (UNKNOWN_ORDER,))
 
     def answer_rejection(

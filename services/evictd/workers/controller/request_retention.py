@@ -106,7 +106,8 @@ class RequestRetention:
 
         `is_broker_current` is false if a retained message may be from an older database.
         """
-        topic, request = delivery.topic, decoded.message
+        topic = delivery.topic
+        request = decoded.message
         if decoded.parsed_topic.participant in PRESSURE_REQUESTERS:
             return True
         if request is None and self._find_request(topic) is None and topic not in self.withdrawals:
@@ -153,21 +154,29 @@ class RequestRetention:
         """Record a message on a request topic, in the order in which the broker received it."""
         if not is_outside_request(topic):
             return
-        digests, digest = self._track(topic), _digest(payload)
+
+        digests = self._track(topic)
+        digest = _digest(payload)
         if is_retained:
             digests.stored = digest
         elif digests.in_flight[-1:] == [digest]:
             digests.unretained = []  # The last copy in flight already retains the same content.
             return
+
+        # The controller's own copy has come back.
         if is_retained and digest in digests.in_flight:
             del digests.in_flight[: digests.in_flight.index(digest) + 1]
             if digest == digests.accepted:
                 self._confirm_own_copy(topic)
             return
-        if is_retained and not digests.in_flight:  # A copy in flight would overwrite the message.
-            digests.retained, digests.unretained = digest, []
+
+        # A publisher's message counts as retained, unless a copy in flight will overwrite it.
+        if is_retained and not digests.in_flight:
+            digests.retained = digest
+            digests.unretained = []
         else:
-            digests.retained, digests.unretained = None, [*digests.unretained, digest]
+            digests.retained = None
+            digests.unretained = [*digests.unretained, digest]
             del digests.unretained[:-DIGESTS_MAX]
         self._compare(topic, payload)
 
@@ -181,7 +190,8 @@ class RequestRetention:
 
     def _compare(self, topic: str, payload: bytes) -> None:
         """Act on a message once it has arrived on both connections."""
-        digests, digest = self._track(topic), _digest(payload)
+        digests = self._track(topic)
+        digest = _digest(payload)
         if digest != digests.accepted:
             return
         if digest == digests.retained:
@@ -239,7 +249,8 @@ class RequestRetention:
 
     def _write_accepted(self, topic: str, *, reports_refusal: bool) -> None:
         """Retain the controller's version of a request, or a deletion if it has none."""
-        current, payload = self._find_request(topic), b""
+        current = self._find_request(topic)
+        payload = b""
         if current is not None:
             metadata = Metadata(deletion_timestamp=current.metadata.deletion_timestamp)
             payload = json.encode(EvictionRequest(spec=current.spec, metadata=metadata))
@@ -247,7 +258,8 @@ class RequestRetention:
         self._write(topic, payload, reports_refusal=reports_refusal)
 
     def _write(self, topic: str, payload: bytes, *, reports_refusal: bool = True) -> None:
-        digests, digest = self._track(topic), _digest(payload)
+        digests = self._track(topic)
+        digest = _digest(payload)
         digests.in_flight = [*digests.in_flight, digest][-DIGESTS_MAX:]
         self.writing_topic = topic
         try:

@@ -113,13 +113,13 @@ class Controller:
         self.notices = Notices(context.node, Role.CONTROLLER, self.publisher, context.clock)
         self.decoder.notices = self.notices
 
-        self.cases: dict[str, TargetState] = {}
+        self.states: dict[str, TargetState] = {}
         """The current state of each target, by target key."""
         self.ignored = 0
         """The number of responder reports dropped without a rejection, such as late ones."""
         self.revisions = RevisionTracker()
 
-        self._router = MessageRouter(self.cases)
+        self._router = MessageRouter(self.states)
         self._retention = RequestRetention(context, self.notices, self._router.index.request)
         self._queue = TargetQueue(context.inbox)
         self._buffer = SnapshotBuffer()
@@ -131,7 +131,8 @@ class Controller:
         self.decoder.on_rejection = self._intake.answer_rejection
         self._recovery = Recovery(
             context,
-            self.cases,
+            self.states,
+            publisher=self.publisher,
             router=self._router,
             queue=self._queue,
             intake=self._intake,
@@ -201,7 +202,7 @@ class Controller:
                     TargetState(),
                     self._context,
                     self._perform,
-                    self.cases,
+                    self.states,
                     saved_rows=events,
                 )
             tasks.cancel_scope.cancel()
@@ -271,7 +272,7 @@ class Controller:
         key = self._router.index.key_of_eviction(parsed.node, names["namespace"], names["name"])
         if key is None or self._queue.is_paused(key):
             return False
-        return is_independent_of_broker(self.cases.get(key, TargetState()))
+        return is_independent_of_broker(self.states.get(key, TargetState()))
 
     def _apply(self, parsed: ParsedTopic[Any], delivery: Delivery) -> None:
         if parsed.kind is topics.REPORT:
@@ -334,7 +335,7 @@ class Controller:
         # Heartbeats that were sent during the outage get time to arrive.
         now = self._context.clock.now()
         self._enforce_deadlines_from = now.boot_seconds + SNAPSHOT_GRACE_SECONDS
-        for key in tuple(self.cases):
+        for key in tuple(self.states):
             self._context.inbox.feed(key, Tick())
 
     async def _time_out_snapshot(self) -> None:
@@ -418,7 +419,8 @@ class Controller:
         self, message: ReceivedMessage, disposition: ReportDisposition, state: TargetState
     ) -> None:
         """Tell a responder if its report has no effect, or less than it seems to."""
-        topic, decoded = message.delivery.topic, message.decoded
+        topic = message.delivery.topic
+        decoded = message.decoded
         parsed = decoded.parsed_topic
         match disposition:
             case ReportDisposition.ACCEPTED:

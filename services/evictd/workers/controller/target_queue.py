@@ -74,7 +74,8 @@ class TargetQueue:
     def add(self, entries: Iterable[InboxEntry], message: ReceivedMessage | None = None) -> None:
         """Queue the inputs that `message` has caused, or that the controller has made itself."""
         for entry in entries:
-            key, update = entry.key, entry.update
+            key = entry.key
+            update = entry.update
             if _has_pressure_request(update):
                 self._pressure_requests[key] += 1
                 self._inbox.urgent_keys.add(key)

@@ -389,7 +389,7 @@ class Evictor:
         """
         self._snapshot_count += 1
         if self._snapshot_count == 1:
-            self._recover_superseded(listing.superseded)
+            self._recover_superseded(listing.select_superseded(topics.DECISION))
 
         self._holds.reconcile(listing.unconfirmed)
         self._outages.record_reconnect(listing.unconfirmed, self._context.clock.now().boot_seconds)

@@ -150,7 +150,7 @@ async def test_finished_eviction_and_reports_are_deleted_after_delay(
     assert harness.names() == ["pod-1-web"]
     await harness.advance(2)
     assert [topic for topic in harness.router.retained if "/evictions/" in topic] == []
-    assert harness.worker.cases == {}
+    assert harness.worker.states == {}
 
 
 async def test_successful_eviction_expires_after_a_day_despite_remaining_request(

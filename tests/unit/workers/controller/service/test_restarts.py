@@ -443,7 +443,7 @@ async def test_unserved_node_is_ignored(harness: ControllerHarness) -> None:
     payload = harness.router.retained[topic]
     harness.router.publish(topic.replace("/edge/", "/unserved/"), payload, retain=True)
     await harness.settle()
-    assert list(harness.worker.cases) == ["edge/shop/web/0d9f6a52-3a52-4f0e-9a43-1c8f6f2f2a11"]
+    assert list(harness.worker.states) == ["edge/shop/web/0d9f6a52-3a52-4f0e-9a43-1c8f6f2f2a11"]
 
 
 async def test_replayed_deletion_spares_newer_object_with_same_name(

@@ -42,7 +42,7 @@ async def test_remote_node_expires_after_a_day_without_observations(
     await harness.advance(3 * 3600)
     assert [name for name in harness.router.retained if "/far/evictions/" in name] == []
     assert f"{remote}/status" not in harness.router.retained
-    assert {key.split("/")[0] for key in harness.worker.cases} == {"edge"}
+    assert {key.split("/")[0] for key in harness.worker.states} == {"edge"}
 
 
 async def test_request_that_contradicts_its_topic_is_rejected(harness: ControllerHarness) -> None:
