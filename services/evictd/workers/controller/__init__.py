@@ -7,7 +7,8 @@ The decisions are in `rules.eviction_requests`. This package connects them to MQ
 2. `request_intake` validates each request. `rejected_requests` answers an invalid one, and
    `request_retention` keeps the broker's requests equal to the accepted ones, using `withdrawals`.
 3. `message_routing` assigns each request, report and observation to the targets that it affects,
-   and `target_queue` keeps them in order.
+   using `target_index`, `observation_cache` and `responder_registry`. `target_queue` keeps them in
+   order.
 4. `service` calls `reconcile` for each of them, then journals and publishes the result.
 
 `ignored_input` explains hand-written messages that have no effect, and `demo` simulates the

@@ -15,8 +15,8 @@ from evictd.rules.eviction_requests.events import request_topic
 from evictd.rules.eviction_requests.metadata import next_number
 from evictd.rules.eviction_requests.state import TargetState
 from evictd.rules.eviction_requests.validation import eviction_problems
-from evictd.workers.controller.message_routing import TargetKey, parse_key, target_key
 from evictd.workers.controller.rejected_requests import is_rejection
+from evictd.workers.controller.target_index import TargetKey, parse_key, target_key
 from evictd_schemas import Eviction, RequestStatus
 
 

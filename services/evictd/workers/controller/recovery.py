@@ -47,11 +47,12 @@ from evictd.rules.eviction_requests.state import (
     with_eviction_intent,
 )
 from evictd.system.concurrency import DECODE_ERRORS
-from evictd.workers.controller.message_routing import InboxEntry, MessageRouter, parse_key
+from evictd.workers.controller.message_routing import InboxEntry, MessageRouter
 from evictd.workers.controller.previous_run import PreviousRun
 from evictd.workers.controller.rejected_requests import RejectedRequests
 from evictd.workers.controller.request_intake import RequestIntake
 from evictd.workers.controller.request_retention import RequestRetention
+from evictd.workers.controller.target_index import parse_key
 from evictd.workers.controller.target_queue import TargetQueue
 from evictd_schemas import Eviction, RequestStatus, topics
 

@@ -58,12 +58,13 @@ from evictd.workers.controller.ignored_input import (
     explain_missing_pod_list,
     explain_repeated_report,
 )
-from evictd.workers.controller.message_routing import MessageRouter, parse_key
+from evictd.workers.controller.message_routing import MessageRouter
 from evictd.workers.controller.recovery import Recovery, is_independent_of_broker
 from evictd.workers.controller.rejected_requests import RejectedRequests
 from evictd.workers.controller.request_intake import RequestIntake
 from evictd.workers.controller.request_retention import RequestRetention
 from evictd.workers.controller.snapshot_buffer import SnapshotBuffer
+from evictd.workers.controller.target_index import parse_key
 from evictd.workers.controller.target_queue import (
     QueuedInput,
     QueueItem,

@@ -8,7 +8,7 @@ from tests.unit.workers.controller.service.harness import DEFAULT, ControllerHar
 from evictd.framework import node_ownership
 from evictd.framework.decoder import REJECTIONS_BURST
 from evictd.rules.eviction_requests import reconcile
-from evictd.workers.controller import message_routing
+from evictd.workers.controller import responder_registry, target_index
 
 pytestmark = pytest.mark.looptime
 
@@ -17,8 +17,8 @@ LARGE = {"message": "x" * 10_000}
 
 @pytest.fixture(autouse=True)
 def small_budgets(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(message_routing, "REQUEST_BYTES_MAX", 25_000)
-    monkeypatch.setattr(message_routing, "REGISTRATION_BYTES_MAX", 700)
+    monkeypatch.setattr(target_index, "REQUEST_BYTES_MAX", 25_000)
+    monkeypatch.setattr(responder_registry, "REGISTRATION_BYTES_MAX", 700)
 
 
 async def test_budget_refuses_growth_until_a_request_is_deleted(harness: ControllerHarness) -> None:
@@ -66,7 +66,7 @@ async def test_rejections_are_rate_limited_and_counted(harness: ControllerHarnes
 async def test_deleting_requests_does_not_evade_the_budget(
     harness: ControllerHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(message_routing, "ORPHAN_BYTES_MAX", 5_000)
+    monkeypatch.setattr(target_index, "ORPHAN_BYTES_MAX", 5_000)
     await harness.begin()
     await harness.request("a", reason=LARGE)
     await harness.withdraw("a")
