@@ -19,11 +19,14 @@ from evictd.interfaces.doctor.checks.kubernetes import (
 from evictd.system.concurrency import in_thread
 from evictd.workers.collector.sources.kubelet import SUMMARY_ENDPOINT
 from evictd_schemas.configuration import Configuration
+from evictd_schemas.sources import KubernetesSource
 
 if TYPE_CHECKING:
     from evictd.runtimes.kubernetes.client import Client
+    from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
 
 ACTIONS = ("list pods", "watch pods", "get pods", "create pods/eviction")
+"""What evictd always needs. An action is written as `verb resource[.group][/subresource]`."""
 ADAPTER_ACTIONS = (
     "create events",
     *(f"{verb} evictionrequests.evictd.io" for verb in ("list", "watch")),
@@ -61,10 +64,14 @@ class _ResourceList(Struct):
 
 
 async def probe_kubernetes(configuration: Configuration, node: str) -> KubernetesFacts | None:
-    """Return None unless the Kubernetes runtime is enabled."""
+    """Gather the facts about the cluster, or return None if the Kubernetes runtime is disabled.
+
+    The three queries are independent. One that fails is listed in the result's `errors`.
+    """
     settings = configuration.sources.runtimes.kubernetes
     if not settings.enabled:
         return None
+
     facts = KubernetesFacts(rules=rules_of(configuration, node))
     try:
         from evictd.app.kubernetes import create_runtime  # noqa: PLC0415 - an optional extra
@@ -72,28 +79,50 @@ async def probe_kubernetes(configuration: Configuration, node: str) -> Kubernete
         runtime = await in_thread(lambda: create_runtime(configuration))
     except EvictdError as error:
         return structs.replace(facts, errors=dict.fromkeys((PERMISSIONS, THRESHOLDS), str(error)))
+
+    errors: dict[str, str] = {}
     try:
-        actions = ACTIONS + (ADAPTER_ACTIONS if settings.custom_resources else ())
-        actions += ("get nodes",) if settings.custom_resources or settings.taint else ()
-        actions += ("patch nodes",) if settings.taint else ()
-        actions += EXEC_ACTIONS if settings.allow_exec else ()
-        denied = [action for action in actions if not await _is_allowed(runtime.client, action)]
-        facts = structs.replace(facts, denied=tuple(denied))
+        facts = structs.replace(facts, denied=await _list_denied(runtime.client, settings))
     except EvictdError as error:
-        facts.errors[PERMISSIONS] = str(error)
+        errors[PERMISSIONS] = str(error)
+
     try:
-        text = bytes(await runtime.kubelet.get("configz", Raw)).decode(errors="replace")
-        kubelet = rules_of(load_kubelet_thresholds(text, "/configz").configuration, node)
-        signals = readings(await runtime.kubelet.get(SUMMARY_ENDPOINT, Summary))
-        facts = structs.replace(facts, kubelet_thresholds=kubelet.thresholds, signals=signals)
+        facts = await _add_kubelet_facts(facts, runtime, node)
     except EvictdError as error:
-        facts.errors[THRESHOLDS] = str(error)
+        errors[THRESHOLDS] = str(error)
+
     try:
         facts = structs.replace(facts, has_native_api=await _has_native_api(runtime.client))
     except EvictdError as error:
-        facts.errors[NATIVE_API] = str(error)
+        errors[NATIVE_API] = str(error)
+
     await runtime.close()
-    return facts
+    return structs.replace(facts, errors=errors)
+
+
+async def _list_denied(client: Client, settings: KubernetesSource) -> tuple[str, ...]:
+    """Return the actions that the enabled features need, and that evictd's account may not do."""
+    needed = list(ACTIONS)
+    if settings.custom_resources:
+        needed += ADAPTER_ACTIONS
+    if settings.custom_resources or settings.taint:
+        needed.append("get nodes")
+    if settings.taint:
+        needed.append("patch nodes")
+    if settings.allow_exec:
+        needed += EXEC_ACTIONS
+
+    return tuple([action for action in needed if not await _is_allowed(client, action)])
+
+
+async def _add_kubelet_facts(
+    facts: KubernetesFacts, runtime: KubernetesRuntime, node: str
+) -> KubernetesFacts:
+    """Add the kubelet's own eviction thresholds, and its current readings of the signals."""
+    configz = bytes(await runtime.kubelet.get("configz", Raw)).decode(errors="replace")
+    kubelet_rules = rules_of(load_kubelet_thresholds(configz, "/configz").configuration, node)
+    signals = readings(await runtime.kubelet.get(SUMMARY_ENDPOINT, Summary))
+    return structs.replace(facts, kubelet_thresholds=kubelet_rules.thresholds, signals=signals)
 
 
 async def _has_native_api(client: Client) -> bool:
@@ -107,6 +136,7 @@ async def _has_native_api(client: Client) -> bool:
         if error.status.code == 404:
             return False
         raise
+
     for item in group.versions or ():
         listed = await client.request("get", NATIVE_GROUP, f"{path}/{item.version}", _ResourceList)
         if any(resource.name == "evictionrequests" for resource in listed.resources or ()):
@@ -115,10 +145,12 @@ async def _has_native_api(client: Client) -> bool:
 
 
 async def _is_allowed(client: Client, action: str) -> bool:
+    """Ask the API server whether evictd's account may do an action, like `kubectl auth can-i`."""
     verb, target = action.split()
     qualified, _, subresource = target.partition("/")
     resource, _, group = qualified.partition(".")
     attributes = {"verb": verb, "group": group, "resource": resource, "subresource": subresource}
+
     path = f"/apis/authorization.k8s.io/v1/{REVIEWS}"
     body = {"spec": {"resourceAttributes": attributes}}
     review = await client.request("create", REVIEWS, path, _Review, body=body)
