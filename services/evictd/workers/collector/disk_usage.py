@@ -33,7 +33,7 @@ from evictd.workers.collector.sources.deleted_files import (
 from evictd.workers.collector.sources.disk import DiskUsage, FileSystem
 from evictd.workers.collector.sources.host_paths import HostPaths
 from evictd.workers.collector.sources.kernel_files import read_mounts
-from evictd.workers.collector.tree_sizes import DENIED, ENTRIES_MAX, PENDING, UNREADABLE, TreeSizes
+from evictd.workers.collector.tree_sizes import ENTRIES_MAX, NoSize, TreeSize, TreeSizes
 from evictd.workers.collector.volume_usage import VolumeScanner
 from evictd_schemas import FileSystemStatistics, VolumeStatistics
 
@@ -50,9 +50,9 @@ RESCAN_BYTES_MAX = 32 << 20
 RESCAN_INODES_MAX = 8_192
 
 LAYER_ERRORS = {
-    DENIED: "no permission to read the layer directory",
-    UNREADABLE: "cannot read the layer directory (check sources.rootPath)",
-    PENDING: f"the layer has over {ENTRIES_MAX} entries",
+    NoSize.DENIED: "no permission to read the layer directory",
+    NoSize.UNREADABLE: "cannot read the layer directory (check sources.rootPath)",
+    NoSize.PENDING: f"the layer has over {ENTRIES_MAX} entries",
 }
 LARGE_LAYER_NAME = "/"
 DELETED_FILES_NAME = "deleted files"
@@ -98,9 +98,13 @@ class DiskScanner:
         self._proc = proc
         self._pause_seconds = interval_seconds / 2
         self._seconds = seconds
+
         self._usage: dict[str, DiskUsage] = {}
         self._open_files: dict[str, list[DeletedFile] | None] = {}
+        """By UID, least recently scanned first. None means that the files may not be read."""
         self._deleted: list[DeletedFile] = []
+
+        # Whether the last scan reached every workload, and what it started from.
         self._is_complete = True
         self._started_seconds: float | None = None
         self._filesystems: dict[str, FileSystem] = {}
@@ -118,17 +122,28 @@ class DiskScanner:
         `uids` are the running workloads whose exit brings the next scan forward.
         """
         started = self._started_seconds
-        if started is not None and (self._uids or not uids):
-            elapsed = now_seconds - started
-            is_current = self._is_complete and self._uids <= uids
-            is_current &= self._filesystems.keys() == filesystems.keys()
-            is_urgent = not is_current or has_changed(self._filesystems, filesystems)
+        has_first_workloads = bool(uids) and not self._uids
+        if started is not None and not has_first_workloads:
+            is_urgent = self._is_last_scan_outdated(filesystems, uids)
             pause = self._pause_seconds if is_urgent else SCAN_INTERVAL_SECONDS
-            if elapsed < max(pause, last_duration_seconds / CORE_SHARE):
+            if now_seconds - started < max(pause, last_duration_seconds / CORE_SHARE):
                 return False
+
         self._started_seconds = now_seconds
-        self._filesystems, self._uids = dict(filesystems), uids
+        self._filesystems = dict(filesystems)
+        self._uids = uids
         return True
+
+    def _is_last_scan_outdated(
+        self, filesystems: Mapping[str, FileSystem], uids: frozenset[str]
+    ) -> bool:
+        has_exit = not self._uids <= uids
+        return (
+            not self._is_complete
+            or has_exit
+            or self._filesystems.keys() != filesystems.keys()
+            or has_changed(self._filesystems, filesystems)
+        )
 
     def scan(
         self,
@@ -143,17 +158,8 @@ class DiskScanner:
         measured if they are on one of the `devices`, which are keyed by file system name, or on a
         data disk that `start_if_due` was given. The `enforced` mount points have a threshold.
         """
-        mounts = read_mounts(self._proc) if devices else {}
-        disks = {name: one for name, one in self._filesystems.items() if mount_point_of(name)}
-        idle = self._activity.find_idle(disks, self._seconds(), enforced)
-        devices = {**(devices or {}), **{name: one.device for name, one in disks.items()}}
-        self._host = HostPaths(self._host.root, mounts, devices, idle)
-        self._volumes.begin_scan(workloads, self._host)
-        self.trees.begin_scan(mounts, {devices[name] for name in idle})
-        self.trees.drop_unused()
-        uids = {workload.pod.uid for workload in workloads}
-        self._usage = {uid: usage for uid, usage in self._usage.items() if uid in uids}
-        self._open_files = {uid: files for uid, files in self._open_files.items() if uid in uids}
+        self._begin_scan(workloads, devices or {}, enforced)
+
         positions = {uid: index for index, uid in enumerate(self._open_files)}
         waiting = sorted(workloads, key=lambda workload: positions.get(workload.pod.uid, -1))
         end_seconds = self._seconds() + SCAN_SECONDS_MAX
@@ -162,16 +168,41 @@ class DiskScanner:
         for workload in waiting:
             if reached and self._seconds() >= end_seconds:
                 break
-            reached.append(uid := workload.pod.uid)
-            result = self._volumes.add_volumes(self._measure(workload, time), workload, time)
-            self._usage.pop(uid, None)
-            if result is not None:
-                self._usage[uid] = result
-            self._open_files.pop(uid, None)
-            self._open_files[uid] = find_deleted_files(workload, self._proc, self._host)
+            self._scan_workload(workload, time)
+            reached.append(workload.pod.uid)
+
         self._is_complete = len(reached) == len(waiting)
         self._add_deleted_files(reached, earlier, time)
         return dict(self._usage)
+
+    def _begin_scan(
+        self, workloads: Sequence[Workload], devices: Mapping[str, str], enforced: frozenset[str]
+    ) -> None:
+        """Decide which disks may be walked, and forget the workloads that have exited."""
+        mounts = read_mounts(self._proc) if devices else {}
+        disks = {name: one for name, one in self._filesystems.items() if mount_point_of(name)}
+        idle = self._activity.find_idle(disks, self._seconds(), enforced)
+        devices = {**devices, **{name: one.device for name, one in disks.items()}}
+
+        self._host = HostPaths(self._host.root, mounts, devices, idle)
+        self._volumes.begin_scan(workloads, self._host)
+        self.trees.begin_scan(mounts, {devices[name] for name in idle})
+        self.trees.drop_unused()
+
+        uids = {workload.pod.uid for workload in workloads}
+        self._usage = {uid: usage for uid, usage in self._usage.items() if uid in uids}
+        self._open_files = {uid: files for uid, files in self._open_files.items() if uid in uids}
+
+    def _scan_workload(self, workload: Workload, time: datetime) -> None:
+        """Measure one workload, and move it to the end of the queue."""
+        uid = workload.pod.uid
+        usage = self._volumes.add_volumes(self._measure(workload, time), workload, time)
+        self._usage.pop(uid, None)
+        if usage is not None:
+            self._usage[uid] = usage
+
+        self._open_files.pop(uid, None)
+        self._open_files[uid] = find_deleted_files(workload, self._proc, self._host)
 
     def summarize(
         self, workloads: Sequence[Workload], time: datetime, usage: Mapping[str, DiskUsage]
@@ -196,6 +227,7 @@ class DiskScanner:
         paths = workload.paths
         if paths.writable_layer is None and paths.log_file is None:
             return None
+
         usage = DiskUsage()
         if paths.writable_layer is not None:
             usage = self._measure_layer(paths.writable_layer, time)
@@ -208,21 +240,24 @@ class DiskScanner:
     def _measure_layer(self, directory: str, time: datetime) -> DiskUsage:
         path = disk.join_host_path(self._host.root, directory)
         size = self.trees.measure(path, time)
-        if not isinstance(size, str) and not path.is_dir():
-            size = UNREADABLE
-        if isinstance(size, str):
+        if isinstance(size, TreeSize) and not path.is_dir():
+            size = NoSize.UNREADABLE
+        if isinstance(size, NoSize):
             return DiskUsage(layer_error=LAYER_ERRORS[size])
+
         if not size.infrequent:
             return DiskUsage(
                 layer=FileSystemStatistics(
                     time=time, used_bytes=size.used_bytes, inodes_used=size.inodes_used
                 )
             )
+
+        # The layer is too large for a scan, so its size comes from a background walk.
         location = self._host.locate(directory)
         large_layer = size.describe_volume(
             LARGE_LAYER_NAME, CONTAINERFS if location is None else location.file_system
         )
-        return DiskUsage(layer_error=LAYER_ERRORS[PENDING], large_layer=large_layer)
+        return DiskUsage(layer_error=LAYER_ERRORS[NoSize.PENDING], large_layer=large_layer)
 
     def _add_deleted_files(
         self, uids: Iterable[str], earlier: Mapping[str, DiskUsage], time: datetime
@@ -231,9 +266,9 @@ class DiskScanner:
 
         An entry stays at zero after its files are closed, so that the next one counts in full.
         """
-        self._deleted = assign_to_holders(
-            file for files in self._open_files.values() for file in files or ()
-        )
+        self._deleted = assign_to_holders(*(files or ()) for files in self._open_files.values())
+
+        # The sizes of the files, by UID and file system.
         held: dict[str, dict[str | None, list[int]]] = {
             uid: {entry.file_system: [] for entry in earlier.get(uid, DiskUsage()).deleted}
             for uid in uids
@@ -241,8 +276,9 @@ class DiskScanner:
         for file in self._deleted:
             if file.is_writable and file.uid in held:
                 held[file.uid].setdefault(file.file_system, []).append(file.used_bytes)
+
         for uid, file_systems in held.items():
-            if entries := tuple(
+            entries = tuple(
                 VolumeStatistics(
                     name=DELETED_FILES_NAME,
                     used_bytes=sum(sizes),
@@ -252,7 +288,8 @@ class DiskScanner:
                     deleted=True,
                 )
                 for file_system, sizes in file_systems.items()
-            ):
+            )
+            if entries:
                 self._usage[uid] = structs.replace(
                     self._usage.get(uid, DiskUsage()), deleted=entries
                 )
@@ -306,6 +343,7 @@ class LayerSizes:
             if item.pod.runtime in meters and _is_layer_missing(item, scanned.get(item.pod.uid))
         }
         self._queries = {uid: self._queries.get(uid, _Query()) for uid in missing}
+
         start = self._clock.now().boot_seconds
         self.has_backlog = False
         for uid, last in sorted(self._queries.items(), key=lambda item: item[1].due_boot_seconds):
@@ -316,6 +354,7 @@ class LayerSizes:
                 break
             workload = missing[uid]
             self._queries[uid] = await self._query(meters[workload.pod.runtime], workload, last)
+
         filled = {
             uid: _combine(scanned.get(uid, DiskUsage()), query)
             for uid, query in self._queries.items()

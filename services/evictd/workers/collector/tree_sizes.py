@@ -1,9 +1,13 @@
 """Keep the size of every directory tree that the collector measures.
 
-A disk usage scan walks the layers and volumes of running workloads in one go. Trees that are too
-large for that, and those that only the disk inventory needs, are walked in the background, in short
-slices. Such a walk is repeated if the disk has changed in a way that the scans do not explain, and
-otherwise rarely. Both pauses grow with the time that the walk took.
+A tree is walked in one of two ways:
+
+- A disk usage scan calls `TreeSizes.measure`, which walks a layer or volume in one go.
+- Trees that are too large for that, and those that only the disk inventory needs, are registered
+  with `TreeSizes.request`. `TreeSizes.advance` walks them in the background, in short slices.
+
+A `RepeatTimer` repeats a background walk soon if the disk has changed in a way that the scans do
+not explain, and otherwise rarely. Both pauses grow with the time that the walk took.
 
 Each slice first checks the mount table, because an engine mounts a share on a volume's directory
 only while a container uses it.
@@ -16,8 +20,10 @@ from collections.abc import Callable, Container, Mapping
 from contextlib import closing
 from dataclasses import dataclass
 from datetime import datetime
+from enum import StrEnum
 from pathlib import Path
 from time import sleep
+from typing import NamedTuple
 
 from msgspec import Struct
 
@@ -27,31 +33,43 @@ from evictd.system.mounts import Mount, find_mount
 from evictd.workers.collector.sources.tree_walk import TreeWalk
 from evictd_schemas import VolumeStatistics
 
+# Walks during a scan.
 ENTRIES_MAX = 200_000
 """Number of entries that a scan walks per layer or volume, about one second of work."""
 RETRY_SECONDS_MIN = 60.0
 """Delay before a scan tries a tree again that took too long. It doubles with each attempt."""
 RETRY_SECONDS_MAX = 3_600.0
 QUICK_SECONDS = 0.5
-"""A background walk as short as this ends that delay: the scan had only met a brief stall."""
+"""A background walk this short ends the retry delay, since the scan had only met a brief stall."""
+GIVE_WAY_SECONDS = 0.25
+"""How long a scan stands still after a memory threshold breach. An eviction takes a tenth of it."""
+
+# Walks in the background.
+OPEN_WALKS_MAX = 4
 CHANGED_SHARE = 0.05
 """The fraction of the time that repeats of one walk may take while the disk keeps changing."""
 CHANGED_SECONDS_MIN = 10.0
+"""The shortest pause between those repeats."""
 DOUBLINGS_MAX = 4
 """How often that pause doubles, once for each repeat that found about the same size."""
-NOTABLE_BYTES, NOTABLE_INODES = 1 << 20, 256
-"""Smaller differences arise in the image store whenever a container is created or removed."""
+NOTABLE_BYTES = 1 << 20
+"""Sizes that differ by less are about the same. Creating a container changes the image store."""
+NOTABLE_INODES = 256
 IDLE_SHARE = 0.0005
+"""The fraction of the time that repeats of one walk may take while the disk is unchanged."""
 IDLE_SECONDS_MIN = 600.0
-OPEN_WALKS_MAX = 4
-GIVE_WAY_SECONDS = 0.25
-"""How long a scan stands still after a memory threshold breach. An eviction takes a tenth of it."""
+
 UNUSED_SECONDS = 900.0
 """A tree is forgotten once its size has not been asked for in this time."""
 
-DENIED = "cannot be read (permission denied)"
-UNREADABLE = "cannot be read (check sources.rootPath)"
-PENDING = "is still being measured"
+
+class NoSize(StrEnum):
+    """Why a tree's size is unknown. Each value completes a sentence that begins with its name."""
+
+    PENDING = "is still being measured"
+    ASLEEP = "is on an idle disk"
+    DENIED = "cannot be read (permission denied)"
+    UNREADABLE = "cannot be read (check sources.rootPath)"
 
 
 class TreeSize(Struct, frozen=True, kw_only=True):
@@ -76,6 +94,9 @@ class TreeSize(Struct, frozen=True, kw_only=True):
             file_system=file_system,
             infrequent=self.infrequent,
         )
+
+
+type TreeResult = TreeSize | NoSize
 
 
 class RepeatTimer:
@@ -104,27 +125,42 @@ class RepeatTimer:
 
 @dataclass(slots=True)
 class _Tree:
-    """`timer` is set while the tree is measured in the background. It lies on `mount`."""
+    """What is known about one tree. See `TreeWalk` for `excluded` and `stays_on_device`."""
 
     mount: Mount | None
+    """The mount that holds the tree. If another one takes its place, the tree is forgotten."""
     used_seconds: float = 0.0
-    size: TreeSize | str = PENDING
+    """When its size was last asked for."""
+    size: TreeResult = NoSize.PENDING
     excluded: Container[str] = ()
     stays_on_device: bool = False
     timer: RepeatTimer | None = None
+    """The schedule of its background walks, or None while scans measure it."""
     retry_seconds: float = -math.inf
+    """When a scan may next try to walk it."""
     retry_delay_seconds: float = RETRY_SECONDS_MIN
+
+    def is_on(self, devices: Container[str]) -> bool:
+        return self.mount is not None and self.mount.device in devices
+
+
+class _BackgroundTree(NamedTuple):
+    path: Path
+    tree: _Tree
+    timer: RepeatTimer
 
 
 @dataclass(slots=True)
 class _OpenWalk:
+    """A background walk that has begun, and the time that its slices have taken so far."""
+
     walk: TreeWalk
     mount: Mount | None
     cost_seconds: float = 0.0
 
 
 class TreeSizes:
-    """Sizes by path. Where a size is unknown, methods return the reason as a predicate."""
+    """Measures trees, and remembers their sizes by path. `seconds` is a monotonic clock."""
 
     def __init__(
         self, seconds: Callable[[], float], read_mounts: Callable[[], Mapping[str, Mount]] = dict
@@ -151,90 +187,101 @@ class TreeSizes:
         time: datetime,
         excluded: Container[str] = (),
         seconds_max: float = math.inf,
-    ) -> TreeSize | str:
-        """Walk a tree for a scan, or if it is too large, return its last size. Blocking."""
-        tree, start = self._use(path, excluded), self._seconds()
-        running = self._walks.get(path)
-        is_large = (isinstance(tree.size, TreeSize) and tree.size.inodes_used > ENTRIES_MAX) or (
-            running is not None and running.walk.inodes_used > ENTRIES_MAX
-        )
-        if not is_large and start >= tree.retry_seconds:
-            size = self._walk_for_scan(TreeWalk(path, excluded), time, start + seconds_max)
-            if size is not None:
-                self._trees[path] = _Tree(tree.mount, used_seconds=start, size=size)
-                return size
-            tree.retry_seconds = start + tree.retry_delay_seconds
-            tree.retry_delay_seconds = doubled_seconds(
-                tree.retry_delay_seconds, RETRY_SECONDS_MAX, 1
-            )
-        return self.request(path, excluded)
+    ) -> TreeResult:
+        """Walk a tree for a scan. Blocking.
+
+        A tree that is too large or too slow is left to the background, and has its last size.
+        """
+        tree = self._use(path, excluded)
+        start_seconds = self._seconds()
+        if self._is_too_large(path, tree) or start_seconds < tree.retry_seconds:
+            return self.request(path, excluded)
+
+        size = self._walk_for_scan(TreeWalk(path, excluded), time, start_seconds + seconds_max)
+        if size is NoSize.PENDING:
+            delay_seconds = tree.retry_delay_seconds
+            tree.retry_seconds = start_seconds + delay_seconds
+            tree.retry_delay_seconds = doubled_seconds(delay_seconds, RETRY_SECONDS_MAX, 1)
+            return self.request(path, excluded)
+
+        # A new entry has no timer, which ends any background walks of this tree.
+        self._trees[path] = _Tree(tree.mount, used_seconds=start_seconds, size=size)
+        return size
 
     def request(
         self, path: Path, excluded: Container[str] = (), *, stays_on_device: bool = False
-    ) -> TreeSize | str:
+    ) -> TreeResult:
         """Return a tree's last size, and keep it up to date in the background."""
         tree = self._use(path, excluded)
         tree.stays_on_device = stays_on_device
         tree.timer = tree.timer or RepeatTimer()
-        size = tree.size
-        return size if isinstance(size, str) else structs.replace(size, infrequent=True)
 
-    def recall(self, path: Path, time: datetime) -> TreeSize | None:
-        """Return the last size of a tree that has not changed, or None if it has none."""
+        size = tree.size
+        return size if isinstance(size, NoSize) else structs.replace(size, infrequent=True)
+
+    def reuse_last_size(self, path: Path, time: datetime) -> TreeResult:
+        """Return the size of a tree on an idle disk, without waking that disk.
+
+        The tree has not changed, so the size from an earlier scan is still valid at `time`.
+        """
         tree = self._use(path, self._mounts)
-        if isinstance(tree.size, str):
-            return None
+        if isinstance(tree.size, NoSize):
+            return NoSize.ASLEEP
         if tree.timer is not None:
             return structs.replace(tree.size, infrequent=True)
+
         tree.size = structs.replace(tree.size, time=time)
         return tree.size
 
-    def get(self, path: Path) -> TreeSize | str | None:
+    def get_scanned(self, path: Path) -> TreeResult | None:
         """Return the size that scans keep up to date, or None if they do not measure the tree."""
         tree = self._trees.get(path)
         return None if tree is None or tree.timer is not None else tree.size
 
     def mark_outdated(self, unchanged_devices: Container[str] = ()) -> None:
-        """Repeat the background walks on the other devices as soon as their budgets allow."""
-        for tree in list(self._trees.values()):
-            if (timer := tree.timer) and not (
-                tree.mount and tree.mount.device in unchanged_devices
-            ):
-                timer.is_outdated = True
+        """Repeat the background walks as soon as their budgets allow, except on these devices."""
+        for item in self._list_background(except_on=unchanged_devices):
+            item.timer.is_outdated = True
 
     def find_delay_seconds(self) -> float:
         """Return the time until `advance` has work, which is infinite without any."""
         if self._walks:
             return 0.0
-        due = min((timer.due_seconds for _, _, timer in self._list_repeated()), default=math.inf)
-        return max(0.0, due - self._seconds())
+        awake = self._list_background(except_on=self._idle_devices)
+        due_seconds = min((item.timer.due_seconds for item in awake), default=math.inf)
+        return max(0.0, due_seconds - self._seconds())
 
     def advance(self, time: datetime, seconds: float, should_yield: Callable[[], bool]) -> bool:
-        """Continue the background walks for `seconds`; return whether a size changed. Blocking.
-
-        The walk that has run least goes first, so that small trees do not wait for large ones.
-        """
-        end_seconds, has_changed = self._seconds() + seconds, False
+        """Continue the background walks for `seconds`; return whether a size changed. Blocking."""
+        end_seconds = self._seconds() + seconds
 
         def should_pause() -> bool:
             return self._seconds() >= end_seconds or should_yield()
 
-        mounts, due = self._read_mounts(), self._list_due()
+        mounts = self._read_mounts()
+        due = self._list_due()
+        has_changed = False
         while not should_pause():
             if due and len(self._walks) < OPEN_WALKS_MAX:
                 self._open(*due.pop())
             if not self._walks:
                 break
+
+            # The walk that has run least goes first, so small trees do not wait for large ones.
             path = min(self._walks, key=lambda path: self._walks[path].cost_seconds)
-            current, start = self._walks[path], self._seconds()
+            current = self._walks[path]
+            start_seconds = self._seconds()
+
+            # Something else is mounted there now, such as a network share that could hang.
             if current.mount is not None and current.mount != find_mount(mounts, path):
                 self._walks.pop(path).walk.close()
                 self._trees.pop(path, None)
                 continue
+
             current.walk.mounts = mounts
-            size = _advance(current.walk, time, should_pause)
-            current.cost_seconds += self._seconds() - start
-            if size is not None:
+            size = _continue_walk(current.walk, time, should_pause)
+            current.cost_seconds += self._seconds() - start_seconds
+            if size is not NoSize.PENDING:
                 has_changed |= self._finish(path, size)
         return has_changed
 
@@ -245,75 +292,86 @@ class TreeSizes:
             if tree.used_seconds < oldest_seconds:
                 self._trees.pop(path, None)
 
-    def _walk_for_scan(
-        self, walk: TreeWalk, time: datetime, end_seconds: float
-    ) -> TreeSize | str | None:
-        """Return None if the walk exceeds its limits. Time spent giving way does not count."""
+    def _is_too_large(self, path: Path, tree: _Tree) -> bool:
+        """Return whether the last walk, or the one in progress, found too much for a scan."""
+        if isinstance(tree.size, TreeSize) and tree.size.inodes_used > ENTRIES_MAX:
+            return True
+        running = self._walks.get(path)
+        return running is not None and running.walk.inodes_used > ENTRIES_MAX
+
+    def _walk_for_scan(self, walk: TreeWalk, time: datetime, end_seconds: float) -> TreeResult:
+        """Walk in one go. The result is `PENDING` if the walk exceeds a scan's limits."""
 
         def should_stop() -> bool:
             nonlocal end_seconds
             now = self._seconds()
-            if now < self._resume_seconds:
+            if now < self._resume_seconds:  # Time spent giving way does not count.
                 sleep(self._resume_seconds - now)
                 end_seconds += self._seconds() - now
             return walk.inodes_used > ENTRIES_MAX or now > end_seconds
 
         with closing(walk):
-            return _advance(walk, time, should_stop)
+            return _continue_walk(walk, time, should_stop)
 
     def _use(self, path: Path, excluded: Container[str]) -> _Tree:
-        tree, mount = self._trees.get(path), find_mount(self._mounts, path)
+        """Return a tree's entry, and note that it is in use. A different mount gets a new entry."""
+        tree = self._trees.get(path)
+        mount = find_mount(self._mounts, path)
         if tree is None or tree.mount != mount:
             tree = self._trees[path] = _Tree(mount)
-        tree.used_seconds, tree.excluded = self._seconds(), excluded
+
+        tree.used_seconds = self._seconds()
+        tree.excluded = excluded
         return tree
 
-    def _list_repeated(self) -> list[tuple[Path, _Tree, RepeatTimer]]:
+    def _list_background(self, *, except_on: Container[str]) -> list[_BackgroundTree]:
+        """Return the trees that are walked in the background, except those on some devices."""
         return [
-            (path, tree, timer)
+            _BackgroundTree(path, tree, timer)
             for path, tree in list(self._trees.items())
-            if (timer := tree.timer)
-            and not (tree.mount and tree.mount.device in self._idle_devices)
+            if (timer := tree.timer) and not tree.is_on(except_on)
         ]
 
-    def _list_due(self) -> list[tuple[Path, _Tree, RepeatTimer]]:
+    def _list_due(self) -> list[_BackgroundTree]:
         """Return the walks to start, with the most overdue last."""
-        now = self._seconds()
+        now_seconds = self._seconds()
         due = [
-            (path, tree, timer)
-            for path, tree, timer in self._list_repeated()
-            if timer.due_seconds <= now and path not in self._walks
+            item
+            for item in self._list_background(except_on=self._idle_devices)
+            if item.timer.due_seconds <= now_seconds and item.path not in self._walks
         ]
-        return sorted(due, key=lambda item: -item[2].due_seconds)
+        return sorted(due, key=lambda item: -item.timer.due_seconds)
 
     def _open(self, path: Path, tree: _Tree, timer: RepeatTimer) -> None:
         timer.is_outdated = False
         walk = TreeWalk(path, tree.excluded, stays_on_device=tree.stays_on_device)
         self._walks[path] = _OpenWalk(walk, tree.mount)
 
-    def _finish(self, path: Path, size: TreeSize | str) -> bool:
-        cost_seconds, tree = self._walks.pop(path).cost_seconds, self._trees.get(path)
+    def _finish(self, path: Path, size: TreeResult) -> bool:
+        """Store the result of a background walk, and return whether it differs from the last."""
+        cost_seconds = self._walks.pop(path).cost_seconds
+        tree = self._trees.get(path)
         if tree is None or (timer := tree.timer) is None:  # Scans have taken it over.
             return False
-        has_changed = _without_time(tree.size) != _without_time(size)
-        timer.record(self._seconds(), cost_seconds, has_changed=_differs_notably(tree.size, size))
-        tree.size = size
+
+        before, tree.size = tree.size, size
+        is_notable = _differs(before, size, bytes_min=NOTABLE_BYTES, inodes_min=NOTABLE_INODES)
+        timer.record(self._seconds(), cost_seconds, has_changed=is_notable)
         if cost_seconds < QUICK_SECONDS:
             tree.retry_seconds = -math.inf
-        return has_changed
+        return _differs(before, size)
 
 
-def _advance(
-    walk: TreeWalk, time: datetime, should_pause: Callable[[], bool]
-) -> TreeSize | str | None:
-    """Return the walk's result, or None if it has paused."""
+def _continue_walk(walk: TreeWalk, time: datetime, should_pause: Callable[[], bool]) -> TreeResult:
+    """Continue a walk and return its result, which is `PENDING` if it has paused."""
     try:
         if not walk.advance(should_pause):
-            return None
+            return NoSize.PENDING
     except PermissionError:
-        return DENIED
+        return NoSize.DENIED
     except OSError, ValueError:
-        return UNREADABLE
+        return NoSize.UNREADABLE
+
     return TreeSize(
         time=time,
         used_bytes=walk.used_bytes,
@@ -323,14 +381,12 @@ def _advance(
     )
 
 
-def _differs_notably(before: TreeSize | str, after: TreeSize | str) -> bool:
-    if isinstance(before, str) or isinstance(after, str):
+def _differs(
+    before: TreeResult, after: TreeResult, *, bytes_min: int = 1, inodes_min: int = 1
+) -> bool:
+    if isinstance(before, NoSize) or isinstance(after, NoSize):
         return before != after
     return (
-        abs(after.used_bytes - before.used_bytes) >= NOTABLE_BYTES
-        or abs(after.inodes_used - before.inodes_used) >= NOTABLE_INODES
+        abs(after.used_bytes - before.used_bytes) >= bytes_min
+        or abs(after.inodes_used - before.inodes_used) >= inodes_min
     )
-
-
-def _without_time(size: TreeSize | str) -> object:
-    return size if isinstance(size, str) else (size.used_bytes, size.inodes_used)

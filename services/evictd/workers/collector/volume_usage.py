@@ -16,7 +16,7 @@ from evictd.runtimes import Workload
 from evictd.workers.collector.sources import disk_write_estimate
 from evictd.workers.collector.sources.disk import DiskUsage
 from evictd.workers.collector.sources.host_paths import HostPaths, Location
-from evictd.workers.collector.tree_sizes import TreeSize, TreeSizes
+from evictd.workers.collector.tree_sizes import NoSize, TreeResult, TreeSize, TreeSizes
 from evictd_schemas import VolumeStatistics
 
 VOLUMES_MAX = 32
@@ -48,7 +48,7 @@ class VolumeScanner:
         self._seconds = seconds
         self._host = HostPaths(Path("/"), {}, {})
         self._volumes: dict[str, list[_Volume]] = {}
-        self._results: dict[Path, TreeSize | str | None] = {}
+        self._results: dict[Path, TreeResult] = {}
         self._counters: dict[str, _WriteCounter] = {}
 
     def begin_scan(self, workloads: Sequence[Workload], host: HostPaths) -> None:
@@ -71,11 +71,14 @@ class VolumeScanner:
         volumes = self._volumes.get(uid)
         if not volumes:
             return usage
+
+        # The growth of a shared volume may come from another writer, so count this one's writes.
         with_peers = {volume for volume in volumes if self._has_peers(uid, volume)}
         shared = {volume for volume in volumes if volume.is_bind} | with_peers
         written_bytes = self._count_writes(
             workload, is_shared=bool(shared), has_peers=bool(with_peers)
         )
+
         end_seconds = self._seconds() + 2 * WALK_SECONDS_MAX
         measured: list[VolumeStatistics] = []
         error = None
@@ -87,11 +90,12 @@ class VolumeScanner:
                 )
                 break
             result = self._measure(volume.location, time)
-            if isinstance(result, str):
-                error = f"{volume.name} {result}"
-            elif result is not None:
+            if isinstance(result, TreeSize):
                 entry = result.describe_volume(volume.name, volume.location.file_system)
                 measured.append(structs.replace(entry, shared=volume in shared))
+            elif result is not NoSize.ASLEEP:
+                error = f"{volume.name} {result}"
+
         return structs.replace(
             usage or DiskUsage(),
             volumes=tuple(measured),
@@ -99,13 +103,14 @@ class VolumeScanner:
             written_bytes=written_bytes,
         )
 
-    def _measure(self, location: Location, time: datetime) -> TreeSize | str | None:
-        path, mounts = location.path, self._host.mounts
+    def _measure(self, location: Location, time: datetime) -> TreeResult:
+        """Return a directory's size, walking it at most once per scan."""
+        path = location.path
         if path not in self._results:
             self._results[path] = (
-                self._trees.recall(path, time)
+                self._trees.reuse_last_size(path, time)
                 if location.file_system in self._host.idle
-                else self._trees.measure(path, time, mounts, WALK_SECONDS_MAX)
+                else self._trees.measure(path, time, self._host.mounts, WALK_SECONDS_MAX)
             )
         return self._results[path]
 
@@ -122,6 +127,7 @@ class VolumeScanner:
             for nested in ("", *self._host.list_nested_disks(mount.source))
             if (location := self._host.locate(mount.source + nested)) is not None
         ]
+
         outermost: list[_Volume] = []
         for volume in sorted(volumes, key=lambda volume: (volume.location.path, volume.name)):
             if not any(outer.location.contains(volume.location) for outer in outermost):
@@ -144,6 +150,7 @@ class VolumeScanner:
         )
         if statistics is None:
             return None
+
         now, total = self._seconds(), 0
         if (last := self._counters.get(workload.pod.uid)) is not None:
             total = last.total_bytes + disk_write_estimate.estimate_written(

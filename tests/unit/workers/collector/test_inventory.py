@@ -30,7 +30,7 @@ from evictd.runtimes.storage import (
     UsagePart,
 )
 from evictd.workers.collector.disk_usage import DiskScanner
-from evictd.workers.collector.inventory.accounting import Accountant, DiskConsumer, Survey
+from evictd.workers.collector.inventory.accounting import Accountant, DiskConsumer, Extent, Survey
 from evictd.workers.collector.inventory.consumers import Surveyor
 from evictd.workers.collector.inventory.pods import survey_pods
 from evictd.workers.collector.inventory.remedies import add_remedy
@@ -275,7 +275,7 @@ def consumer(
     time = TIME + timedelta(seconds=seconds)
     item = DiskItem(kind="Volume", name=name, used_bytes=used_bytes, time=time, **fields)
     return DiskConsumer(
-        file_system="nodefs", item=item, places=((path, used_bytes, 0),) if path else ()
+        file_system="nodefs", item=item, extents=(Extent(path, used_bytes, 0),) if path else ()
     )
 
 

@@ -13,13 +13,7 @@ from evictd.workers.collector import tree_sizes
 from evictd.workers.collector.disk_usage import DiskScanner
 from evictd.workers.collector.sources import disk, tree_walk
 from evictd.workers.collector.sources.tree_walk import TreeWalk
-from evictd.workers.collector.tree_sizes import (
-    PENDING,
-    UNREADABLE,
-    RepeatTimer,
-    TreeSize,
-    TreeSizes,
-)
+from evictd.workers.collector.tree_sizes import NoSize, RepeatTimer, TreeSize, TreeSizes
 from evictd_schemas import Pod
 
 TIME = datetime(2026, 1, 1, tzinfo=UTC)
@@ -43,8 +37,8 @@ def fill(directory: Path, count: int) -> Path:
     return directory
 
 
-def count_inodes(size: TreeSize | str) -> int | str:
-    return size if isinstance(size, str) else size.inodes_used
+def count_inodes(size: TreeSize | NoSize) -> int | NoSize:
+    return size if isinstance(size, NoSize) else size.inodes_used
 
 
 def test_paused_walk_agrees_with_du_and_holds_few_descriptors(tmp_path: Path) -> None:
@@ -94,10 +88,10 @@ def test_large_layer_gets_an_infrequent_size(
 def test_small_trees_do_not_wait_for_a_large_one(tmp_path: Path) -> None:
     trees = TreeSizes(Clock(0.001))
     paths = [fill(tmp_path / "large", 500), *(fill(tmp_path / name, 1) for name in "abcdef")]
-    assert {trees.request(path) for path in paths} == {PENDING}
+    assert {trees.request(path) for path in paths} == {NoSize.PENDING}
     for _ in range(3):
         trees.advance(TIME, 0.05, lambda: False)
-    assert [count_inodes(trees.request(path)) for path in paths] == [PENDING, *[1] * 6]
+    assert [count_inodes(trees.request(path)) for path in paths] == [NoSize.PENDING, *[1] * 6]
     while not trees.find_delay_seconds():
         trees.advance(TIME, 0.05, lambda: False)
     assert count_inodes(trees.request(paths[0])) == 500
@@ -107,7 +101,7 @@ def test_walk_yields_at_once(tmp_path: Path) -> None:
     trees = TreeSizes(Clock())
     trees.request(fill(tmp_path, 1))
     assert not trees.advance(TIME, 10, lambda: True)
-    assert trees.request(tmp_path) == PENDING
+    assert trees.request(tmp_path) == NoSize.PENDING
 
 
 def test_scan_gives_way_without_using_up_its_time(
@@ -128,7 +122,10 @@ def test_walk_is_repeated_early_only_after_a_change(tmp_path: Path) -> None:
     trees = TreeSizes(clock)
     trees.request(tmp_path / "volume")
     trees.advance(TIME, 1, lambda: False)
-    assert (trees.request(tmp_path / "volume"), trees.find_delay_seconds()) == (UNREADABLE, 600)
+    assert (trees.request(tmp_path / "volume"), trees.find_delay_seconds()) == (
+        NoSize.UNREADABLE,
+        600,
+    )
     fill(tmp_path / "volume", 2)
     trees.mark_outdated()
     clock.seconds += trees.find_delay_seconds()

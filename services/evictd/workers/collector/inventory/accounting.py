@@ -1,7 +1,9 @@
 """Turn measured consumers into a bounded list that adds up to each file system's used space."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import datetime
 from heapq import nlargest
+from typing import NamedTuple
 
 from msgspec import Struct
 
@@ -27,17 +29,33 @@ EXCESS_FRACTION = 0.02
 PROBLEMS_MAX = 10
 
 
+class Extent(NamedTuple):
+    """The usage below one path of a file system. See `Location` for `inner_path`."""
+
+    inner_path: str
+    used_bytes: int
+    inodes: int
+
+
+class _Deduction(NamedTuple):
+    """What was taken out of a mount for the `inner_paths` in it, when it was `measured`."""
+
+    measured: datetime | None
+    inner_paths: frozenset[str]
+    used_bytes: int
+    inodes: int
+
+
 class DiskConsumer(Struct, frozen=True, kw_only=True):
     """A measured item, which may overlap others.
 
-    - `places`: the inner paths (see `Location`) that it covers, with the bytes and inodes of each.
-      They are deducted from the nearest volume or bind mount that contains them.
+    - `extents`: what it covers. Each is deducted from the nearest volume or bind mount around it.
     - `is_scanned`: every scan measures it.
     """
 
     file_system: str
     item: DiskItem
-    places: tuple[tuple[str, int, int], ...] = ()
+    extents: tuple[Extent, ...] = ()
     is_scanned: bool = False
 
     @property
@@ -48,9 +66,10 @@ class DiskConsumer(Struct, frozen=True, kw_only=True):
 class Survey(Struct, frozen=True, kw_only=True):
     """The consumers of the `file_systems`. A device with several names goes by the first.
 
-    `mount_points` has host paths by that name. Until it `is_settled`, first measurements still
-    move space out of the rest, whose growth would therefore mislead. The same holds for the data
-    disks whose items are `unmeasured`.
+    - `mount_points`: the host path of each file system, by that name.
+    - `is_settled`: every item has had its first measurement. Until then, each one moves space out
+      of the item for the unexplained rest, whose growth would therefore mislead.
+    - `unmeasured`: the idle data disks, whose rest would mislead in the same way.
     """
 
     moment: Moment
@@ -70,33 +89,42 @@ class Accountant:
         self.unscanned: dict[str, FileSystem] = {}
         """Each file system as it would be without the scanned items."""
         self._previous: dict[str, DiskItem] = {}
-        self._deductions: dict[str, tuple[object, int, int]] = {}
+        self._deductions: dict[str, _Deduction] = {}
 
     def build(self, survey: Survey) -> DiskInventory:
-        names: dict[str, list[str]] = {}
+        """Return the inventory of each writable file system, and record its items' growth."""
+        names_by_device: dict[str, list[str]] = {}
         for name, system in survey.file_systems.items():
             if not system.read_only:
-                names.setdefault(system.device, []).append(name)
+                names_by_device.setdefault(system.device, []).append(name)
+
         consumers = self._deduct_nested(survey.consumers)
-        previous, self._previous, self.unscanned = self._previous, {}, {}
-        problems, inventories = list(survey.problems), []
+        previous, self._previous = self._previous, {}
+        self.unscanned = {}
+
+        problems = list(survey.problems)
+        inventories = []
         listed: dict[str, DiskItem] = {}
-        for roles in names.values():
-            system = survey.file_systems[roles[0]]
-            own = [consumer for consumer in consumers if consumer.file_system == roles[0]]
-            self.unscanned[roles[0]] = _free_scanned(system, own)
-            inventory = _summarize(roles, system)
+        for names in names_by_device.values():
+            name = names[0]
+            system = survey.file_systems[name]
+            own = [consumer for consumer in consumers if consumer.file_system == name]
+            self.unscanned[name] = _free_scanned(system, own)
+
+            inventory = _summarize(names, system)
             excess = sum(consumer.item.used_bytes for consumer in own) - inventory.used_bytes
             if excess > EXCESS_FRACTION * inventory.used_bytes:
                 problems.append(
-                    f"the items on {describe_file_system(roles[0])} exceed its used space by "
+                    f"the items on {describe_file_system(name)} exceed its used space by "
                     f"{format_rounded(NODEFS_AVAILABLE, excess)}: a size is outdated, or files "
                     "are compressed, sparse or share blocks"
                 )
+
             own.append(_build_rest(inventory, own, survey))
             items = _select({one.key: self._add_recent(one, previous, survey) for one in own})
             listed |= {key: item for key, item in items.items() if item.time is not None}
             inventories.append((inventory, items))
+
         self.histories = growth.record(self.histories, survey.moment, listed)
         return DiskInventory(
             time=survey.moment.time,
@@ -131,29 +159,41 @@ class Accountant:
         A deduction lasts until the mount is measured again. Otherwise a large, rarely measured
         mount would seem to shrink while a volume in it grows.
         """
-        mounts = {
-            (consumer.file_system, consumer.places[0][0]): consumer.key
-            for consumer in consumers
-            if consumer.item.kind in (ItemKind.VOLUME, ItemKind.BIND_MOUNT) and consumer.places
-        }
-        nested: dict[str, list[tuple[str, int, int]]] = {}
-        for consumer in consumers:
-            for place in consumer.places:
-                keys = (mounts.get((consumer.file_system, path)) for path in _ascend(place[0]))
-                if outer := next((key for key in keys if key not in (None, consumer.key)), None):
-                    nested.setdefault(outer, []).append(place)
-        known, self._deductions, results = self._deductions, {}, []
+        nested = _group_by_enclosing_mount(consumers)
+        known, self._deductions = self._deductions, {}
+
+        results = []
         for consumer in consumers:
             key, item = consumer.key, consumer.item
-            if (places := nested.get(key)) is not None:
-                paths, sizes, counts = zip(*places, strict=True)
-                basis = item.time, frozenset(paths)
-                if key not in known or known[key][0] != basis:
-                    known[key] = basis, sum(sizes), sum(counts)
-                _, used_bytes, inodes = self._deductions[key] = known[key]
-                item = deduct(item, used_bytes, inodes)
+            if (extents := nested.get(key)) is not None:
+                paths, sizes, counts = zip(*extents, strict=True)
+                current = _Deduction(item.time, frozenset(paths), sum(sizes), sum(counts))
+                last = known.setdefault(key, current)
+                if (last.measured, last.inner_paths) != (current.measured, current.inner_paths):
+                    known[key] = current
+                deduction = self._deductions[key] = known[key]
+                item = deduct(item, deduction.used_bytes, deduction.inodes)
             results.append(structs.replace(consumer, item=item))
         return results
+
+
+def _group_by_enclosing_mount(consumers: Sequence[DiskConsumer]) -> dict[str, list[Extent]]:
+    """Return, by the key of each volume or bind mount, the other items' extents directly in it."""
+    mounts = {
+        (consumer.file_system, consumer.extents[0].inner_path): consumer.key
+        for consumer in consumers
+        if consumer.item.kind in (ItemKind.VOLUME, ItemKind.BIND_MOUNT) and consumer.extents
+    }
+
+    nested: dict[str, list[Extent]] = {}
+    for consumer in consumers:
+        for extent in consumer.extents:
+            for path in _ascend(extent.inner_path):
+                outer = mounts.get((consumer.file_system, path))
+                if outer is not None and outer != consumer.key:
+                    nested.setdefault(outer, []).append(extent)
+                    break
+    return nested
 
 
 def deduct(item: DiskItem, used_bytes: int, inodes: int = 0) -> DiskItem:
@@ -191,6 +231,7 @@ def _summarize(names: Sequence[str], system: FileSystem) -> FileSystemInventory:
 
 
 def _free_scanned(system: FileSystem, consumers: Iterable[DiskConsumer]) -> FileSystem:
+    """Return the file system as it would be without the items that every scan measures."""
     used_bytes, inodes = _add_up(one.item for one in consumers if one.is_scanned)
     return structs.replace(
         system,
@@ -202,6 +243,7 @@ def _free_scanned(system: FileSystem, consumers: Iterable[DiskConsumer]) -> File
 def _build_rest(
     inventory: FileSystemInventory, consumers: Iterable[DiskConsumer], survey: Survey
 ) -> DiskConsumer:
+    """Return the item for the used space that no consumer explains."""
     name = inventory.names[0]
     everything = DiskItem(
         kind=ItemKind.REST,
@@ -232,6 +274,7 @@ def _select(items: Mapping[str, DiskItem]) -> dict[str, DiskItem]:
         find_top(NOTABLE_MAX, significant, compute_rate),
         find_top(2 * NOTABLE_MAX, stopped, lambda item: item.used_bytes),
     )
+
     selected = {key: item for key, item in items.items() if key in kept}
     used_bytes, inodes = _add_up(item for key, item in items.items() if key not in kept)
     if used_bytes or inodes:
