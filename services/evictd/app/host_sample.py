@@ -116,7 +116,7 @@ async def _wait_for_sample(
         runtimes=active_runtimes,
         clock=SystemClock(),
         run_blocking=in_thread,
-        answered=lambda _source: None,
+        on_late_result=lambda _source: None,
         get_rules=lambda: rules_of(configuration, node),
     )
     async with anyio.create_task_group() as tasks:
@@ -130,7 +130,7 @@ async def _wait_for_sample(
             if len(sample.measured) < len(sampler.workloads):
                 await sampler.wait_for_usage(tasks)
                 sample = await sampler.sample(tasks)
-        silent = tuple(sampler.silent())
+        silent = tuple(sampler.describe_unresponsive())
         tasks.cancel_scope.cancel()
     return sample, silent, sampler.workloads
 

@@ -46,14 +46,15 @@ class Probe[T]:
         """The read error, or None if the source is working."""
         self.duration_seconds = 0.0
         self.failures = 0
-        self.unseen = False
-        """True if the latest result has not been used in a sample yet."""
+        self.has_unused_result = False
+
         self._read = read
         self._clock = clock
         self._on_late_result = on_late_result
         self._deadline_seconds = deadline_seconds
         self._started: Now | None = None
         self._late = False
+        """Whether a sample has stopped waiting for the current read."""
         self._done = anyio.Event()
 
     @property
@@ -69,7 +70,7 @@ class Probe[T]:
 
     def start(self, tasks: TaskGroup) -> None:
         """Read in the background, unless a read is running or its result is unused."""
-        if self._started is None and not self.unseen:
+        if self._started is None and not self.has_unused_result:
             self._started = self._clock.now()
             self._done = anyio.Event()
             self._late = False
@@ -90,7 +91,7 @@ class Probe[T]:
         with anyio.move_on_after(self._deadline_seconds - self.waiting_seconds):
             if self._started is not None:
                 await self._done.wait()
-            self.unseen = False
+            self.has_unused_result = False
             self.start(tasks)
             await self._done.wait()
 
@@ -103,7 +104,7 @@ class Probe[T]:
             self._late = True
             if self.waiting_seconds > self._deadline_seconds and self.failure is None:
                 self._fail(f"no answer within {self._deadline_seconds:g} s")
-        fresh, self.unseen = self.unseen, False
+        fresh, self.has_unused_result = self.has_unused_result, False
         return fresh and self.failure is None
 
     async def _run(self, started: Now) -> None:
@@ -114,9 +115,10 @@ class Probe[T]:
             self._fail(str(error) or type(error).__name__)
         else:
             self.value, self.taken, self.failure = value, started, None
+
         self.duration_seconds = self._clock.now().boot_seconds - started.boot_seconds
         self._started = None
-        self.unseen = True
+        self.has_unused_result = True
         self._done.set()
         if self._late:
             self._on_late_result(self.name)

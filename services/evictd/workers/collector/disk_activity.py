@@ -18,9 +18,12 @@ AWAKE_SECONDS = 50.0
 
 
 class _Peak(Struct, frozen=True, kw_only=True):
+    """A disk's free space at its highest recent usage."""
+
     available_bytes: int
     inodes_free: int
     changed_seconds: float = -math.inf
+    """When a change last allowed a walk."""
 
     @property
     def was_walked(self) -> bool:
@@ -42,12 +45,14 @@ class DiskActivity:
         operator has to find the files that keep a workload stopped.
         """
         self._peaks = {
-            name: _follow(self._peaks.get(name), system, now_seconds)
+            name: _update_peak(self._peaks.get(name), system, now_seconds)
             for name, system in disks.items()
         }
+
         for name, peak in self._peaks.items():
             if not peak.was_walked and mount_point_of(name) in enforced:
                 self._peaks[name] = structs.replace(peak, changed_seconds=now_seconds)
+
         return frozenset(
             name
             for name, peak in self._peaks.items()
@@ -55,16 +60,21 @@ class DiskActivity:
         )
 
 
-def _follow(peak: _Peak | None, system: FileSystem, now_seconds: float) -> _Peak:
+def _update_peak(peak: _Peak | None, system: FileSystem, now_seconds: float) -> _Peak:
+    """Start a new peak if the disk has filled further or was cleaned up, or else keep the last."""
     present = _Peak(available_bytes=system.available_bytes, inodes_free=system.inodes_free)
     if peak is None:
         return present
+
     used_bytes = peak.available_bytes - system.available_bytes
     used_inodes = peak.inodes_free - system.inodes_free
     if used_bytes >= GROWTH_BYTES or used_inodes >= GROWTH_INODES:
         return structs.replace(present, changed_seconds=now_seconds)
-    is_cleaned = -used_bytes >= max(GROWTH_BYTES, CLEANUP_FRACTION * peak.available_bytes)
-    is_cleaned |= -used_inodes >= max(GROWTH_INODES, CLEANUP_FRACTION * peak.inodes_free)
-    if not is_cleaned:
+
+    has_freed_bytes = -used_bytes >= max(GROWTH_BYTES, CLEANUP_FRACTION * peak.available_bytes)
+    has_freed_inodes = -used_inodes >= max(GROWTH_INODES, CLEANUP_FRACTION * peak.inodes_free)
+    if not (has_freed_bytes or has_freed_inodes):
         return peak
+
+    # A cleanup outdates the sizes of an earlier walk, but is no reason for a first one.
     return structs.replace(present, changed_seconds=now_seconds) if peak.was_walked else present

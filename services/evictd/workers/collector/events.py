@@ -93,7 +93,7 @@ def describe_estimates(measured: Collection[MeasuredWorkload], *, accounted: boo
 
 
 def explain_label_problems(problems: Iterable[str], pods: Iterable[Pod]) -> tuple[str, ...]:
-    """Return the distinct problems. Those of a label, which a listing only names, get a lead-in."""
+    """Return the distinct problems, rewording those about a label to say what still works."""
     explained = {
         f"{qualified_name(pod)}: {text}": (
             f"{qualified_name(pod)} is still watched, but one of its settings does not work as "

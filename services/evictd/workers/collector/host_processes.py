@@ -57,21 +57,23 @@ class ProcessScanner:
         self._tracker = host_processes.ProcessTracker(self._proc)
         self._scans = Probe("host processes", lambda: run_blocking(self._timed_scan), clock)
         self._usage = Probe("host process usage", lambda: run_blocking(self._measure), clock)
-        self._resources: set[Resource | None] = set()
+        self._near_resources: set[Resource | None] = set()
+        """Which of memory and PIDs are near or past an eviction threshold."""
         self._workloads: Sequence[Workload] = ()
         self._started_seconds = -math.inf
         self._least_unexplained = math.inf
+        """The lowest result of `_measure_unexplained` since the last scan."""
         self._scan_cpu_seconds = 0.0
 
     @property
     def largest(self) -> tuple[HostProcess, ...]:
         """The largest programs; empty unless memory or PIDs are near an eviction threshold."""
-        return self._scans.value.largest if self._resources and self._scans.value else ()
+        return self._scans.value.largest if self._near_resources and self._scans.value else ()
 
     @property
     def is_memory_near(self) -> bool:
         """Whether memory is near or past an eviction threshold."""
-        return Resource.MEMORY in self._resources
+        return Resource.MEMORY in self._near_resources
 
     @property
     def tracked(self) -> tuple[TrackedProcess, ...] | None:
@@ -80,7 +82,7 @@ class ProcessScanner:
 
     def on_pressure(self, pressure: Pressure) -> None:
         """Note whether memory or PIDs are near or past an eviction threshold."""
-        self._resources = {
+        self._near_resources = {
             resource_of(threshold.signal) for threshold in filter(_is_near, pressure.thresholds)
         }
 
@@ -96,11 +98,13 @@ class ProcessScanner:
     ) -> None:
         """Scan at an interval, or at once if untracked memory outside the workloads has risen."""
         self._scans.consume()
-        interval_seconds = NEAR_INTERVAL_SECONDS if self._resources else INTERVAL_SECONDS
+        interval_seconds = NEAR_INTERVAL_SECONDS if self._near_resources else INTERVAL_SECONDS
+
         unexplained, tolerance = self._measure_unexplained(readings)
         self._least_unexplained = min(self._least_unexplained, unexplained)
         if unexplained - self._least_unexplained > tolerance:
             interval_seconds = 0
+
         now_seconds = self._clock.now().boot_seconds
         rest_seconds = min(self._scan_cpu_seconds / BUSY_FRACTION, NEAR_INTERVAL_SECONDS)
         if now_seconds - self._started_seconds >= max(interval_seconds, rest_seconds):
@@ -136,7 +140,9 @@ class ProcessScanner:
             return host_processes.scan(self._proc, [item.paths for item in workloads], cgroup)
 
         processes = shown = scan(hierarchies.memory, sources.memory.cgroup)
-        if self._resources == {Resource.PIDS} and sources.pids.cgroup != sources.memory.cgroup:
+
+        # Under PID pressure alone, the largest programs are those of the cgroup that lacks PIDs.
+        if self._near_resources == {Resource.PIDS} and sources.pids.cgroup != sources.memory.cgroup:
             shown = scan(hierarchies.pids, sources.pids.cgroup)
         return _Scan(
             host_processes.find_largest(shown),
@@ -145,7 +151,7 @@ class ProcessScanner:
         )
 
     def _measure(self) -> tuple[TrackedProcess, ...]:
-        """Leave out the processes of workloads that were not listed yet at the last scan."""
+        """Measure the tracked processes, except those of workloads listed since the last scan."""
         scan = self._scans.value or _Scan((), (), frozenset())
         new = {item.paths for item in self._workloads} - scan.workloads
         members = host_processes.list_members(self._proc, new)

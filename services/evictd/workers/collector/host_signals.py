@@ -20,7 +20,10 @@ Signals = dict[str, SignalReading]
 
 
 class HostSignals:
-    """The probes of the signals that a workload's exit changes at once, which are its `gauges`."""
+    """Reads the host's signals other than disk space, and its count of OOM kills.
+
+    `gauges` are the probes of memory, PSI and PIDs, which a workload's exit changes at once.
+    """
 
     def __init__(self, sources: Sources, listings: Listings, probes: ProbeFactory) -> None:
         self._sources = sources

@@ -45,10 +45,12 @@ async def sample_node(runtime: KubernetesRuntime, clock: Clock) -> Sample:
         failures[KUBELET_SOURCE] = str(error)
         if error.diagnosis is not None:
             diagnoses[KUBELET_SOURCE] = error.diagnosis
+
     with suppress(PeerError):
         listing = await runtime.list()
     if runtime.pods.error is not None:
         failures[runtime.name] = str(runtime.pods.error)
+
     pods = (workload.pod for workload in listing.workloads)
     return Sample(
         readings=build_readings(summary, pods, clock.now(), complete=listing.complete),
@@ -114,17 +116,19 @@ class KubeletCollector(Collector):
     def _update_inventory(self, survey: Survey) -> None:
         """Publish the inventory as often as another host would scan its disks."""
         last = self._survey
-        if survey.file_systems and (
+        is_due = (
             last is None
             or abs((survey.moment.time - last.moment.time).total_seconds()) >= SCAN_INTERVAL_SECONDS
             or has_changed(last.file_systems, survey.file_systems)
-        ):
+        )
+        if survey.file_systems and is_due:
             self._survey = survey
             self._publish_inventory(self._accountant.build(survey))
 
     async def _run_loop(self) -> None:
         clock, interval = self._context.clock, self._sources.interval_seconds
         pause = max(min(PAUSE_SECONDS, interval), self._sources.minimum_interval_seconds)
+
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._watch_runtime, self._runtime)
             self._request_sample("start")
@@ -137,6 +141,7 @@ class KubeletCollector(Collector):
                 ):
                     self._schedule_sample(self._pacer.last_seconds + pause)
                     continue
+
                 self._pacer.last_seconds = now_seconds
                 sample = await sample_node(self._runtime, clock)
                 self._record_reads(sample)

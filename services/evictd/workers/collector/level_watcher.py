@@ -25,16 +25,22 @@ FULL_FRACTION = 0.9
 
 @dataclass(slots=True)
 class _Watched:
+    """A polled workload. `total_bytes` is its cgroup's usage counter, which includes file cache."""
+
     pod: Pod
     paths: WorkloadPaths
     use: MemoryUse
     read_seconds: float
     total_bytes: int | None = None
     polls: tuple[tuple[float, int], ...] = ()
+    """The boot time and the usage of the latest polls."""
 
 
 class LevelWatcher:
-    """`on_sample` and `poll` run in different threads, and share only the whole list."""
+    """Polls the workloads that are still below their `restartAbove` level.
+
+    `on_sample` and `poll` run in different threads, so `on_sample` replaces the list as a whole.
+    """
 
     def __init__(self, proc: Path) -> None:
         self._proc = proc
@@ -42,17 +48,19 @@ class LevelWatcher:
 
     def on_sample(self, pods: Iterable[Pod], workloads: Iterable[Workload], seconds: float) -> None:
         """Watch the workloads with a limit that this sample found below their level."""
-        uses = {
+        below_level = {
             pod.uid: (pod, use)
             for pod in pods
             if pod.restart_above and (use := measure_memory_use(pod))
             if use.headroom is not None and use.usage <= use.level
         }
-        self._watched = [
-            _Watched(found[0], workload.paths, found[1], seconds)
-            for workload in (workloads if uses else ())
-            if (found := uses.get(workload.pod.uid))
-        ]
+
+        watched = []
+        for workload in workloads if below_level else ():
+            if workload.pod.uid in below_level:
+                pod, use = below_level[workload.pod.uid]
+                watched.append(_Watched(pod, workload.paths, use, seconds))
+        self._watched = watched
 
     def add_polls(self, pods: tuple[Pod, ...]) -> tuple[Pod, ...]:
         """Add the latest polls to the statistics of the watched pods."""
@@ -81,6 +89,7 @@ class LevelWatcher:
         return is_needed
 
     def _needs_sample(self, item: _Watched, seconds: float) -> bool:
+        """Read a workload's memory again, and return whether it nears its level or its limit."""
         elapsed, item.read_seconds = seconds - item.read_seconds, seconds
         try:
             if self._is_unchanged(item) or item.pod.stats is None:
@@ -88,6 +97,7 @@ class LevelWatcher:
             memory = read_memory_statistics(item.paths, self._proc)
         except HostError:  # The next sample reports it.
             return False
+
         statistics = structs.replace(item.pod.stats, memory=memory)
         if (use := measure_memory_use(structs.replace(item.pod, stats=statistics))) is None:
             return False
@@ -95,6 +105,7 @@ class LevelWatcher:
         return use.needs_sample((use.usage - before.usage) / elapsed)
 
     def _is_unchanged(self, item: _Watched) -> bool:
+        """Read only the cgroup's usage counter, and return whether that rules out any growth."""
         if (cgroup := item.paths.memory_cgroup) is None:
             return False
         name = V2_USAGE if cgroup == item.paths.unified_cgroup else V1_USAGE

@@ -50,13 +50,14 @@ class Listings:
     """Caches each runtime's workload list, fetched separately so a hung runtime blocks no other."""
 
     def __init__(
-        self, runtimes: Sequence[Runtime], clock: Clock, answered: Callable[[str], None]
+        self, runtimes: Sequence[Runtime], clock: Clock, on_late_result: Callable[[str], None]
     ) -> None:
         self._runtimes = {runtime.name: runtime for runtime in runtimes}
         self._clock = clock
         self._report_seconds: dict[str, float] = {}
+        """For each problem of the latest listings, the boot time from which it is reported."""
         self._probes = {
-            runtime.name: Probe(runtime.name, _list_with_timeout(runtime), clock, answered)
+            runtime.name: Probe(runtime.name, _list_with_timeout(runtime), clock, on_late_result)
             for runtime in runtimes
         }
         # Threads iterate over this while values are replaced, so its keys must never change.
@@ -70,7 +71,7 @@ class Listings:
     @property
     def workloads(self) -> tuple[Workload, ...]:
         """The most recently listed workloads of all runtimes."""
-        return tuple(workload for listed in self._workloads.values() for workload in listed)
+        return tuple(*listed for listed in self._workloads.values())
 
     @property
     def data_root(self) -> str | None:
@@ -95,23 +96,27 @@ class Listings:
         unread: dict[str, frozenset[tuple[str, str]]] = {}
         due: dict[str, float] = {}
         now = self._clock.now().boot_seconds
+
         for name, probe in self._probes.items():
             listing = probe.value if probe.consume() else None
             complete &= listing is not None and listing.complete
             if listing is not None and (listing.complete or listing.unread is not None):
                 # The Docker runtime changes its name once it has detected Podman.
                 unread[self._runtimes[name].name] = listing.unread or frozenset()
+
             if probe.value is not None:
                 # This includes a listing that arrived while `refresh` waited for a newer one.
                 self._workloads[name] = _keep_unread(self._workloads[name], probe.value)
                 time = now + (0 if probe.value.complete else SLOW_RUNTIME_SECONDS)
                 due |= {text: self._report_seconds.get(text, time) for text in probe.value.problems}
+
         self._report_seconds = due
         problems = tuple(text for text, time in due.items() if time <= now)
         requested = self._find_request_time()
         return Coverage(complete=complete, unread=unread, requested_seconds=requested), problems
 
     def _find_request_time(self) -> float | None:
+        """Return when the oldest listing was requested, or None unless all are complete."""
         times = []
         for probe in self._probes.values():
             if probe.failure or not (probe.taken and probe.value and probe.value.complete):
@@ -169,12 +174,15 @@ class TerminationTracker:
         if complete:
             self._ended.clear()
             return pods
+
         self._ended.update(
             (pod.uid, (boot_seconds, structs.replace(pod, phase=ENDED_PHASE, stats=None)))
             for pod in missing
             if coverage.has_ended(pod)
         )
         self._prune(listed, boot_seconds)
+
+        # A workload is listed once: as its running instance, or else as the last one that exited.
         taken = {(pod.namespace, pod.name) for pod in pods}
         ended = {(pod.namespace, pod.name): pod for _, pod in self._ended.values()}
         return (*pods, *(pod for name, pod in ended.items() if name not in taken))

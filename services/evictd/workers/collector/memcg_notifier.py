@@ -12,6 +12,7 @@ import select
 from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
+from typing import NamedTuple
 
 from evictd.core.errors import HostError
 from evictd.system.concurrency import RunBlocking
@@ -21,6 +22,14 @@ LEVEL_TOLERANCE_BYTES = 1 << 20
 """A usage level is registered again only if it has moved by more than this."""
 
 
+class _Registration(NamedTuple):
+    """The descriptor that signals a cgroup's events. The usage `level` is 0 on cgroup v2."""
+
+    descriptor: int
+    cgroup_inode: int
+    level: int
+
+
 class MemcgNotifier:
     """Calls `wake` when a cgroup's available memory may have fallen below a threshold."""
 
@@ -28,8 +37,7 @@ class MemcgNotifier:
         self._run_blocking = run_blocking
         self._wake = wake
         self._resources = ExitStack()
-        self._registered: tuple[int, int] | None = None
-        """The cgroup's inode and the usage level, which is 0 on cgroup v2."""
+        self._registered: _Registration | None = None
 
     @property
     def is_armed(self) -> bool:
@@ -44,7 +52,7 @@ class MemcgNotifier:
             opened = await self._run_blocking(lambda: self._open(cgroup, read_headroom))
             if opened is not None:
                 self.disarm()
-                self._listen(*opened)
+                self._listen(opened)
         except HostError, OSError:
             self.disarm()
 
@@ -52,30 +60,32 @@ class MemcgNotifier:
         self._resources.close()
         self._registered = None
 
-    def _open(
-        self, cgroup: Path, read_headroom: Callable[[], float]
-    ) -> tuple[int, int, int] | None:
-        """Return a new descriptor, inode and level, or None if the registered ones still apply."""
+    def _open(self, cgroup: Path, read_headroom: Callable[[], float]) -> _Registration | None:
+        """Register with the kernel, or return None if the present registration still applies."""
         inode = cgroup.stat().st_ino
         usage = kernel_files.read_amount(cgroup / memory.V1_USAGE)
         # For the working set, this is the kubelet's capacity - threshold + inactive file pages.
         level = 0 if usage is None else max(1, usage + int(read_headroom()))
-        known_inode, known_level = self._registered or (None, 0)
-        if inode == known_inode and abs(level - known_level) <= LEVEL_TOLERANCE_BYTES:
-            return None
-        if level:
-            return _register_usage_level(cgroup, level), inode, level
-        return os.open(cgroup / "memory.events", os.O_RDONLY), inode, level
 
-    def _listen(self, descriptor: int, inode: int, level: int) -> None:
+        last = self._registered
+        if last and last.cgroup_inode == inode and abs(level - last.level) <= LEVEL_TOLERANCE_BYTES:
+            return None
+
+        if level:
+            return _Registration(_register_usage_level(cgroup, level), inode, level)
+        return _Registration(os.open(cgroup / "memory.events", os.O_RDONLY), inode, level)
+
+    def _listen(self, registration: _Registration) -> None:
         """Watch through a nested epoll instance: asyncio has neither POLLPRI nor edge triggers."""
+        descriptor, _, level = registration
         self._resources.callback(os.close, descriptor)
         epoll = self._resources.enter_context(select.epoll())
         epoll.register(descriptor, select.EPOLLET | (select.EPOLLIN if level else select.EPOLLPRI))
+
         loop = asyncio.get_running_loop()
         loop.add_reader(epoll.fileno(), self._on_readable, epoll)
         self._resources.callback(loop.remove_reader, epoll.fileno())
-        self._registered = inode, level
+        self._registered = registration
 
     def _on_readable(self, epoll: select.epoll) -> None:
         epoll.poll(0)

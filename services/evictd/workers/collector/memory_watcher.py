@@ -59,20 +59,26 @@ class MemoryWatcher:
         self._run_blocking = run_blocking
         self._on_breach = on_breach
         self._on_drop = on_drop
+
         self.notifier = MemcgNotifier(run_blocking, self._on_notification)
         self.levels = LevelWatcher(Path(sources.proc_path))
         self.polls = 0
         self.breach_expected_seconds = math.inf
         """The boot time at which the current decline would reach the next threshold."""
+
+        # What the evaluator compares, and the last sample's reading.
         self._thresholds: frozenset[int] = frozenset()
         self._views = frozenset({"mem_available", "working_set"})
         self._sampled: SignalReading | None = None
         self._sequence: int | None = None
+
+        # The polls and their results.
         self._gauge: MemoryGauge | None = None
         self._gauge_lock = threading.Lock()
         self._is_gauge_outdated = False
         self._available = math.inf
         self._trend: deque[tuple[float, float]] = deque(maxlen=TREND_POLLS)
+
         self._notified_seconds = -math.inf
         self._poll_due = threading.Event()
         self._is_stopped = False
@@ -111,11 +117,14 @@ class MemoryWatcher:
             for status in statuses
             if status.met and status.quantity and not status.grace_period_seconds
         }
+
+        # The evaluator does not name its view, so find the one with the amount that it reports.
         views = self._views
         if statuses and self._sampled is not None and pressure.sequence == self._sequence:
             amounts = self._sampled.views.items()
             matching = frozenset(name for name, view in amounts if view == statuses[0].available)
             views = (matching & views) or matching or views
+
         if (thresholds, views) != (self._thresholds, self._views):
             self._is_gauge_outdated |= views != self._views
             self._thresholds, self._views = thresholds, views
@@ -159,26 +168,28 @@ class MemoryWatcher:
             self._is_gauge_outdated = True
             self._available = self.breach_expected_seconds = math.inf
             return schedule.MEMORY_POLL_SECONDS_MAX
+
         now_seconds = self._clock.now().boot_seconds
         self._available = self._select_view(polled)
         rate = self._update_trend(now_seconds)
         headroom = self._available - self._threshold_below(self._available)
         self.breach_expected_seconds = now_seconds + headroom / rate if rate > 0 else math.inf
+
         sampled = self._sampled
         if self.breached is not None:
             loop.call_soon_threadsafe(self._on_breach)
-        elif (
-            sampled is not None and schedule.has_memory_dropped(sampled, self._keep_exact(polled))
-        ) or self.levels.poll(now_seconds):
+        elif self._has_dropped(sampled, polled) or self.levels.poll(now_seconds):
             loop.call_soon_threadsafe(self._on_drop)
         return schedule.memory_poll_interval(headroom, rate)
 
-    def _keep_exact(self, polled: SignalReading) -> SignalReading:
-        """Drop the views that the gauge was not asked for."""
-        if polled.views.keys() <= self._views:
-            return polled
-        exact = {name: view for name, view in polled.views.items() if name in self._views}
-        return structs.replace(polled, views=exact)
+    def _has_dropped(self, sampled: SignalReading | None, polled: SignalReading) -> bool:
+        """Compare a poll with the last sample, in the views that the gauge reads exactly."""
+        if sampled is None:
+            return False
+        if not polled.views.keys() <= self._views:
+            exact = {name: view for name, view in polled.views.items() if name in self._views}
+            polled = structs.replace(polled, views=exact)
+        return schedule.has_memory_dropped(sampled, polled)
 
     def _update_trend(self, now_seconds: float) -> float:
         """Record the latest poll and return the steepest recent decline in bytes per second."""
@@ -196,6 +207,7 @@ class MemoryWatcher:
         return max((amount for amount in self._thresholds if amount <= available), default=0)
 
     def _next_threshold(self) -> int:
+        """Return the highest threshold that the last sample was not below, or 0 without one."""
         sampled = self._sampled
         return 0 if sampled is None else self._threshold_below(self._select_view(sampled))
 

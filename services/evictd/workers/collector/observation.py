@@ -73,6 +73,7 @@ def truncate(observation: Observation, bytes_max: int = PAYLOAD_BYTES_MAX) -> Tr
     pods = observation.pods or ()
     if len(pods) <= PODS_MAX and len(msgspec.json.encode(observation)) <= bytes_max:
         return TruncatedObservation(observation=observation)
+
     free_bytes = (
         bytes_max - RESERVE_BYTES - len(msgspec.json.encode(structs.replace(observation, pods=())))
     )
@@ -88,6 +89,7 @@ def truncate(observation: Observation, bytes_max: int = PAYLOAD_BYTES_MAX) -> Tr
         if sizes[pod.uid] <= free_bytes and len(kept) < PODS_MAX:
             free_bytes -= sizes[pod.uid]
             kept.add(pod.uid)
+
     remaining = tuple(pod for pod in pods if pod.uid in kept)
     return TruncatedObservation(
         observation=structs.replace(observation, pods=remaining, pods_complete=False),
@@ -110,6 +112,7 @@ def drop_invalid_pods(observation: Observation) -> tuple[Observation, tuple[str,
                 invalid[int(match[1])] = problem
         if not invalid:
             return observation, tuple(warnings)
+
         for index, problem in invalid.items():
             name = qualified_name(pods[index])
             warnings.append(

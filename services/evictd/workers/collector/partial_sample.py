@@ -31,15 +31,18 @@ def update_readings(
             continue
         if pod.stats is None or (memory := usage[pod.uid]) is None:
             return None
+
         statistics = _with_memory(pod.stats, memory)
         before, after = memory_bytes(pod.stats), memory_bytes(statistics)
-        if after < before / 2:
+        if after < before / 2:  # The workload is exiting.
             return None
         growth += after - before
         pods[index] = structs.replace(pod, stats=statistics)
+
     previous = earlier.signals.get(MEMORY)
     if previous is None or not _explains_decline(growth, previous, signals[MEMORY]):
         return None
+
     carried = {
         name: structs.replace(reading, time=reading.time or earlier.now.utc)
         for name, reading in earlier.signals.items()

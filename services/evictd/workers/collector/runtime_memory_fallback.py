@@ -60,10 +60,12 @@ class RuntimeUsage:
                 for uid, memory in answers
             }
             self._cache |= new
+
         missing = [
             item.pod for item in measured if item.pod.stats is None or item.pod.stats.memory is None
         ]
         self._prune({pod.uid for pod in missing}, now)
+
         if self._reporters and missing and now.boot_seconds >= self._next_seconds:
             self._next_seconds = now.boot_seconds + QUERY_INTERVAL_SECONDS
             self._batch = tuple(

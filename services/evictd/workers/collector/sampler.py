@@ -71,8 +71,8 @@ class Sample(Struct, frozen=True, kw_only=True):
 class Sampler:
     """Samples the host's signals and workloads.
 
-    `answered` is called with a source's name when its result arrives too late for the sample, and
-    `on_scan` with each finished disk usage scan. `get_rules` returns the node's present settings.
+    `on_late_result` is called with a source's name when its result misses the sample, and `on_scan`
+    with each finished disk usage scan. `get_rules` returns the node's present settings.
     """
 
     def __init__(
@@ -82,16 +82,16 @@ class Sampler:
         runtimes: Sequence[Runtime],
         clock: Clock,
         run_blocking: RunBlocking,
-        answered: Callable[[str], None],
+        on_late_result: Callable[[str], None],
         on_scan: Callable[[Scan], None] = lambda _scan: None,
         get_rules: Callable[[], Rules | None] = lambda: None,
     ) -> None:
         self._get_rules = get_rules
         self._clock = clock
-        self._on_late_result = answered
+        self._on_late_result = on_late_result
 
-        probes = ProbeFactory(clock, run_blocking, answered)
-        self._listings = Listings(runtimes, clock, answered)
+        probes = ProbeFactory(clock, run_blocking, on_late_result)
+        self._listings = Listings(runtimes, clock, on_late_result)
         self.host = HostSignals(sources, self._listings, probes)
         self._usage = WorkloadUsage(Path(sources.proc_path), self._listings, self.host, probes)
         self._runtime_usage = RuntimeUsage(runtimes, clock)
@@ -241,8 +241,12 @@ class Sampler:
 
     def can_sample_partially(self) -> bool:
         """Return whether the last full sample is recent enough for `sample_partially`."""
-        # An unseen scan finished too late for the last sample, whose usage is therefore older.
-        if self._is_listing_outdated or self._usage.probe.unseen or self._usage.probe.taken is None:
+        # An unused scan finished too late for the last sample, whose usage is therefore older.
+        if (
+            self._is_listing_outdated
+            or self._usage.probe.has_unused_result
+            or self._usage.probe.taken is None
+        ):
             return False
         return (
             self._clock.now().boot_seconds - self._usage.probe.taken.boot_seconds <= REUSE_SECONDS
@@ -292,9 +296,12 @@ class Sampler:
 
     def problems(self) -> list[str]:
         """Describe the data sources that are failing or unresponsive."""
-        return [*(f"{name}: {reason}" for name, reason in self._failures().items()), *self.silent()]
+        return [
+            *(f"{name}: {reason}" for name, reason in self._failures().items()),
+            *self.describe_unresponsive(),
+        ]
 
-    def silent(self) -> list[str]:
+    def describe_unresponsive(self) -> list[str]:
         """Describe the unresponsive data sources, except the disk usage scan, which may be slow."""
         return [
             f"{probe.name} is not responding"

@@ -160,6 +160,7 @@ class KernelPsiTrigger:
         trigger = await self._run_blocking(lambda: register_trigger(path))
         if trigger is None:
             return
+
         self._trigger, self._wake = trigger, wake
         self._epoll = select.epoll()
         try:
@@ -202,11 +203,10 @@ def register_trigger(path: Path) -> int | None:
         descriptor = os.open(path, os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
     except OSError as error:
         is_other_mount = path != SYSTEM_PRESSURE and path.match("pressure/memory")
-        return (
-            register_trigger(SYSTEM_PRESSURE)
-            if error.errno == errno.EROFS and is_other_mount
-            else None
-        )
+        if error.errno == errno.EROFS and is_other_mount:
+            return register_trigger(SYSTEM_PRESSURE)
+        return None
+
     for window in WINDOWS_MICROSECONDS:
         try:
             os.write(descriptor, f"some {STALL_MICROSECONDS} {window}\0".encode())

@@ -101,7 +101,7 @@ class Collector:
             runtimes=runtimes,
             clock=context.clock,
             run_blocking=context.run_blocking,
-            answered=self._request_sample,
+            on_late_result=self._request_sample,
             on_scan=lambda scan: self._scans.inventory.on_scan(scan),  # noqa: PLW0108 - set below
             get_rules=lambda: context.rules(context.node),
         )

@@ -35,7 +35,7 @@ STORAGE_DEADLINE_SECONDS = 300.0
 
 
 class Storage:
-    """The probes of the disk signals, and the background scan of the workloads' disk usage.
+    """Reads the disk signals, and runs the background scan of the workloads' disk usage.
 
     `on_scan` is called with each finished scan.
     """
@@ -100,7 +100,8 @@ class Storage:
     def renew_disk_query(self, now: Now, rules: Rules | None) -> list[Probe[Any]]:
         """Return the probe of the data disks if it is due.
 
-        Without any data disks, that needs a change or a minute.
+        It is due in every sample while a data disk is watched. Otherwise it is due once a minute,
+        and when the paths in use have changed.
         """
         devices = self._find_devices()
         if devices.keys() < self._paths.keys():
@@ -137,12 +138,14 @@ class Storage:
         signals: Signals = {}
         for filesystem in self._filesystems.values():
             filesystem.consume()
+
         for name, path in self._paths.items():
             filesystem = self._filesystems[path]
             if filesystem.value is not None:
                 signals |= timestamp_if_stale(
                     filesystem, disk.build_signals(name, filesystem.value), now
                 )
+
         self._data_disks.consume()
         for name, system in self.get_data_disks().watched.items():
             signals |= timestamp_if_stale(self._data_disks, disk.build_signals(name, system), now)
@@ -167,6 +170,7 @@ class Storage:
         self.scan.consume()
         systems = {**self._list_configured(), **self.get_data_disks().watched}
         duration_seconds = self.scan.duration_seconds
+
         # A busy host ends jobs all the time. One that frees much space still causes a scan.
         uids = frozenset(
             item.pod.uid for item in self._listings.workloads if not is_unnamed_job(item.pod)

@@ -43,7 +43,7 @@ async def test_a_hung_mount_is_waited_for_once_and_read_by_one_thread_only(
         runtimes=(),
         clock=clock,
         run_blocking=in_thread,
-        answered=lambda name: (answered.append(name), late_result.set()),
+        on_late_result=lambda name: (answered.append(name), late_result.set()),
     )
     durations = []
     async with anyio.create_task_group() as tasks:
@@ -83,7 +83,7 @@ async def test_slow_psi_source_is_not_reported_as_unsupported(
         runtimes=(),
         clock=SystemClock(),
         run_blocking=in_thread,
-        answered=lambda _: late_result.set(),
+        on_late_result=lambda _: late_result.set(),
     )
     async with anyio.create_task_group() as tasks:
         assert not (await host_sampler.sample(tasks)).limitations

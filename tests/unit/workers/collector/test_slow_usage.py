@@ -28,7 +28,7 @@ async def test_complete_sample_lists_every_workload(
         runtimes=(runtime,),
         clock=LoopClock(),
         run_blocking=run_slowly,
-        answered=lambda _: None,
+        on_late_result=lambda _: None,
     )
     runtime.workloads = ()
     async with anyio.create_task_group() as tasks:
@@ -52,7 +52,7 @@ def sampler_with_slow_scan(harness: Any, runtime: Any) -> Sampler:
         runtimes=(runtime,),
         clock=LoopClock(),
         run_blocking=measure_slowly,
-        answered=lambda _: None,
+        on_late_result=lambda _: None,
     )
 
 
@@ -83,7 +83,7 @@ def sampler_with_changes(harness: Any, runtime: Any, changes: list[Callable[[], 
         runtimes=(runtime,),
         clock=LoopClock(),
         run_blocking=run,
-        answered=lambda _: None,
+        on_late_result=lambda _: None,
     )
 
 
@@ -181,7 +181,7 @@ async def test_overdue_reads_leave_the_last_values_in_effect(
         runtimes=(runtime,),
         clock=LoopClock(),
         run_blocking=run,
-        answered=lambda _: None,
+        on_late_result=lambda _: None,
     )
     is_healthy.set()
     async with anyio.create_task_group() as tasks:

@@ -138,7 +138,7 @@ async def test_late_scan_is_not_hidden_by_a_partial_sample(harness: Any, host: A
         runtimes=harness.runtimes,
         clock=harness.context.clock,
         run_blocking=run_blocking,
-        answered=lambda _: None,
+        on_late_result=lambda _: None,
     )
     async with anyio.create_task_group() as tasks:
         await sampler.sample(tasks)

@@ -73,8 +73,11 @@ type _MountUse = tuple[StoredMount, _Owner | None]
 class Surveyor:
     """Takes one survey. Blocking, but it walks no tree itself.
 
-    `stopped` has the records of workloads that evictd stopped, by `namespace/name`. Afterwards,
-    `wanted` says what to ask the engine for, and a change in `basis` outdates its answer.
+    `stopped` has the records of workloads that evictd stopped, by `namespace/name`. After `take`:
+
+    - `wanted` has the sizes to ask the engine for.
+    - `unreadable_layers` has the IDs of the containers whose layer only the engine can measure.
+    - `store_bytes` is the size of the image store.
     """
 
     def __init__(
@@ -98,7 +101,7 @@ class Surveyor:
         """The file systems with items that were left unmeasured, so that the disk can sleep."""
 
         self.wanted: set[UsagePart] = set()
-        self.basis: list[str] = []
+        self.unreadable_layers: list[str] = []
         self.store_bytes = 0
 
     def take(self, moment: Moment, problems: Sequence[str]) -> Survey:
@@ -157,7 +160,7 @@ class Surveyor:
 
         size: Size | NoSize = NoSize.UNREADABLE if path is None else self._request(path)
         if isinstance(size, NoSize) and size in UNWALKABLE:
-            self.basis.append(container.id)
+            self.unreadable_layers.append(container.id)
             size = self._ask_engine(UsagePart.LAYERS, container.id, size)
         self._add(ItemKind.LAYER, name, path, size, [owner])
 

@@ -33,6 +33,7 @@ def add_recent(item: DiskItem, previous: DiskItem | None) -> DiskItem:
         return item
     if seconds < RECENT_SECONDS_MIN:
         return previous
+
     inodes = None
     if item.inodes_used is not None and previous.inodes_used is not None:
         inodes = item.inodes_used - previous.inodes_used
@@ -67,6 +68,7 @@ def record(
 
 
 def _append(history: UsageHistory, moment: Moment, usage: Mapping[str, int]) -> UsageHistory:
+    """Add one reading per item. The history treats an item that `usage` lacks as stopped."""
     series = {key: structs.replace(item, uid=None) for key, item in history.series.items()}
     for key in usage:
         values = series[key].usage if key in series else array("f")
@@ -82,11 +84,14 @@ def find_trend(
     history = histories.get(BYTES)
     if history is None or key not in history.series:
         return None
+
+    # Find the oldest reading, by a negative index: a series ends with the history's last time.
     now, usage = find_next_time(history, moment), history.series[key].usage
     intervals = min(len(usage), len(history.times) - bisect_left(history.times, now - DAY_SECONDS))
     index = next((index for index in range(-intervals, 0) if usage[index]), None)
     if index is None or now - history.times[index] < HISTORY_SECONDS:
         return None
+
     counts = histories.get(INODES, UsageHistory()).series.get(key)
     count = counts.usage[index] if counts is not None and len(counts.usage) >= -index else 0
     return UsageChange(

@@ -21,6 +21,7 @@ def survey_pods(readings: Readings) -> Survey:
     images = IMAGEFS if layout.dedicated_image_fs else NODEFS
     # The kubelet supports a dedicated containerfs only on the disk of nodefs.
     layers = NODEFS if layout.dedicated_container_fs else images
+
     file_systems = {}
     for name, device in ((NODEFS, NODEFS), (IMAGEFS, images), (CONTAINERFS, layers)):
         inodes = readings.signals.get(f"{name}.inodesFree")
@@ -32,6 +33,7 @@ def survey_pods(readings: Readings) -> Survey:
                 inodes_free=0 if inodes is None else int(inodes.available),
                 inodes=0 if inodes is None else int(inodes.capacity),
             )
+
     return Survey(
         moment=Moment(time=readings.now.utc),
         file_systems=file_systems,
@@ -58,6 +60,7 @@ def _sum(
     file_system: str,
     parts: Iterable[FileSystemStatistics | VolumeStatistics | None],
 ) -> Iterator[DiskConsumer]:
+    """Yield one consumer for the sum of the parts, or none if no part is known."""
     if known := [part for part in parts if part is not None]:
         item = DiskItem(
             kind=kind,

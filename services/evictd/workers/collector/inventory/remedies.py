@@ -1,4 +1,8 @@
-"""Say what frees each kind of item. Whatever reclaim would keep is only ever inspected."""
+"""Suggest how to free each kind of item in the disk inventory.
+
+A suggested command never deletes what evictd's own reclaim would keep; it only inspects that.
+`engine` and `container` are empty where they are unknown, and so is a command that needs them.
+"""
 
 from collections.abc import Sequence
 from enum import StrEnum
@@ -33,6 +37,10 @@ class Engine(StrEnum):
     PODMAN = "podman"
 
 
+type _Remedy = tuple[str, str]
+"""The advice for the operator, and a shell command that goes with it."""
+
+
 def add_remedy(
     item: DiskItem, runtime: str = "", container: str = "", storage: EngineStorage | None = None
 ) -> DiskItem:
@@ -41,6 +49,7 @@ def add_remedy(
     policy = CleanupPolicy() if storage is None else storage.cleanup
     kept = policy.retention.get(container, UNKNOWN)
     container = quote_for_shell(container) if engine and container else ""
+
     if item.kind in (ItemKind.LAYER, ItemKind.LOGS) and item.state == ItemState.EXITED:
         remedy, command = _choose_for_exited(item, engine, container, policy, kept)
     elif item.kind == ItemKind.LOGS:
@@ -50,9 +59,9 @@ def add_remedy(
     return structs.replace(item, remedy=remedy, command=command)
 
 
-def _choose(item: DiskItem, engine: str, container: str, policy: CleanupPolicy) -> tuple[str, str]:
+def _choose(item: DiskItem, engine: str, container: str, policy: CleanupPolicy) -> _Remedy:
     inspect = item.path and f"sudo du -xhd1 {quote_for_shell(item.path)}"
-    remedies: dict[str, tuple[str, str]] = {
+    remedies: dict[str, _Remedy] = {
         ItemKind.LAYER: (
             "recreating the container deletes these files"
             if item.state == ItemState.RUNNING
@@ -73,18 +82,20 @@ def _choose(item: DiskItem, engine: str, container: str, policy: CleanupPolicy) 
     return remedies.get(item.kind, ("check what it holds; evictd deletes none of it", inspect))
 
 
-def _choose_for_images(engine: str, policy: CleanupPolicy) -> tuple[str, str]:
+def _choose_for_images(engine: str, policy: CleanupPolicy) -> _Remedy:
     remedy = "enable reclaim.unusedImages for old releases"
     if UNUSED_IMAGES in policy.enabled:
         remedy = "reclaim.unusedImages is enabled, and its events say what it keeps and why"
     if policy.deliberate_images:
         remedy = f"{_list_deliberate(policy.deliberate_images)}; {remedy}"
+
     if policy.held_images:
         held = (
             f"exited containers hold {policy.held_images} of them, which no image cleanup removes; "
             "remove the containers that you need for neither a rollback nor a restore"
         )
         return f"{held}; {remedy}", engine and f"{engine} ps --all --filter status=exited"
+
     would_lose_images = policy.has_kept_images or policy.deliberate_images != ()
     may_prune = DANGLING_IMAGES in policy.enabled and not would_lose_images
     if may_prune and UNUSED_IMAGES not in policy.enabled:
@@ -102,7 +113,7 @@ def _list_deliberate(images: Sequence[DeliberateImage]) -> str:
     return f"cleanup keeps untagged images that were made on purpose: {listed}"
 
 
-def _choose_for_build_cache(engine: str, policy: CleanupPolicy) -> tuple[str, str]:
+def _choose_for_build_cache(engine: str, policy: CleanupPolicy) -> _Remedy:
     if BUILD_CACHE not in policy.enabled:
         return "kept because reclaim.buildCache is disabled", engine and f"{engine} system df"
     return "reclaim.buildCache prunes it under pressure", engine and f"{engine} builder prune --all"
@@ -110,7 +121,7 @@ def _choose_for_build_cache(engine: str, policy: CleanupPolicy) -> tuple[str, st
 
 def _choose_for_logs(
     item: DiskItem, engine: str, container: str, policy: CleanupPolicy, kept: Retention
-) -> tuple[str, str]:
+) -> _Remedy:
     inspect, rotate = (
         _inspect_container(item, engine, container),
         f"to rotate it, {ROTATION_ADVICE}",
@@ -128,6 +139,7 @@ def _choose_for_logs(
         return "kept because it rotates; lower max-size or max-file, and check its lines", inspect
     if item.state != ItemState.RUNNING or not item.path.endswith(TEXT_LOGS):
         return f"{rotate}, which frees the space; check its lines first", inspect
+
     emergency = "enable reclaim.truncateLogs or truncate it"
     if TRUNCATE_LOGS in policy.enabled:
         emergency = "reclaim.truncateLogs truncates it"
@@ -139,12 +151,14 @@ def _choose_for_logs(
 
 def _choose_for_exited(
     item: DiskItem, engine: str, container: str, policy: CleanupPolicy, kept: Retention
-) -> tuple[str, str]:
+) -> _Remedy:
     inspect = _inspect_container(item, engine, container)
     if kept.container:
         return f"kept because {kept.container}; check what it wrote", inspect
+
     if kept.log:  # Removing the container would delete that log.
         return f"{kept.log}; check what it wrote", inspect
+
     remedy = "enable reclaim.deadContainers, or"
     if DEAD_CONTAINERS in policy.enabled:
         remedy = "reclaim.deadContainers waits for pressure and its exitedFor;"

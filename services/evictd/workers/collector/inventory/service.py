@@ -4,11 +4,11 @@ No sample waits for any of this. It occupies at most two threads, and neither wa
 engine for sizes while memory is low, since both load the kernel's caches.
 """
 
-import math
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 import anyio
 import structlog
@@ -47,6 +47,28 @@ WAITING = "large and unused items are not measured while memory is low"
 log = structlog.get_logger(__name__)
 
 
+class _Listing(NamedTuple):
+    """Which workloads ran when the engine last listed all its containers, and the boot time."""
+
+    uids: set[str]
+    seconds: float
+
+
+class _UsageQuery(NamedTuple):
+    """The state of the disk when the engine was asked for sizes. See `Surveyor` for the fields."""
+
+    wanted: frozenset[UsagePart] = frozenset()
+    unreadable_layers: frozenset[str] = frozenset()
+    store_bytes: int = 0
+
+    def differs_from(self, last: _UsageQuery) -> bool:
+        return (
+            self.wanted != last.wanted
+            or self.unreadable_layers != last.unreadable_layers
+            or abs(self.store_bytes - last.store_bytes) >= STORE_STEP_BYTES
+        )
+
+
 class InventoryService:
     """Keeps one host's inventory. `history_path` stores its growth across restarts."""
 
@@ -68,17 +90,22 @@ class InventoryService:
         self._publish = publish
         self._is_memory_low = is_memory_low
         self._history_path = history_path
+
         self._accountant = Accountant()
         self._saved: UsageHistories | None = None
+        """The history from the file, until the next inventory takes it over."""
         self._scan: Scan | None = None
         self._stopped: dict[str, Stopped] = {}
-        self._changed, self._built = anyio.Event(), anyio.Event()
+        self._changed = anyio.Event()
+        self._built = anyio.Event()
         self._unscanned: dict[str, FileSystem] = {}
+
+        # The engine's answers, and what they were based on.
         self._storage: EngineStorage | None = None
-        self._listing: tuple[object, float] = (None, -math.inf)
+        self._listing: _Listing | None = None
         self._usage: EngineUsage | None = None
         self._usage_timer = RepeatTimer()
-        self._usage_basis: tuple[object, int] = (None, 0)
+        self._usage_query = _UsageQuery()
         self._is_measuring = False
         self._errors: dict[str, str] = {}
 
@@ -111,6 +138,7 @@ class InventoryService:
         await self._list_storage(scan)
         if self._saved is not None:
             self._accountant.histories, self._saved = self._saved, None
+
         surveyor = Surveyor(scan, self._trees, self._storage, self._usage, self._stopped)
         is_waiting = self._is_memory_low() and not self._trees.find_delay_seconds()
         problems = [*self._errors.values(), *([WAITING] if is_waiting else [])]
@@ -118,6 +146,7 @@ class InventoryService:
         inventory = await self._run_blocking(
             lambda: self._accountant.build(surveyor.take(moment, problems))
         )
+
         self._publish(inventory)
         self._check_unscanned(surveyor)
         self._measure_if_due(tasks, surveyor)
@@ -130,38 +159,47 @@ class InventoryService:
             self._unscanned = now
         elif has_changed(before, now):
             same = {name: old for name, old in before.items() if not has_changed({name: old}, now)}
-            self._unscanned, self._listing = now | same, (None, -math.inf)
+            self._unscanned = now | same
+            self._listing = None
             self._trees.mark_outdated({system.device for system in same.values()})
             self._usage_timer.is_outdated |= surveyor.wanted != {UsagePart.BUILD_CACHE}
             self._changed.set()
 
     async def _list_storage(self, scan: Scan) -> None:
         """List the containers if they may have changed. After an error, the last list stays."""
-        uids, now = {item.pod.uid for item in scan.workloads}, self._clock.now().boot_seconds
-        is_current = self._listing[0] == uids and now - self._listing[1] < LISTING_SECONDS
+        uids = {item.pod.uid for item in scan.workloads}
+        now = self._clock.now().boot_seconds
+        last = self._listing
+        is_current = last is not None and last.uids == uids and now - last.seconds < LISTING_SECONDS
         if self._engine is None or (is_current and not self._engine.is_storage_outdated):
             return
+
         try:
             self._storage = await self._engine.list_storage()
         except EvictdError as error:
             self._errors["list"] = f"the list of containers is missing or outdated: {error}"
             return
+
         self._errors.pop("list", None)
         if self._storage.is_complete:
-            self._listing = uids, now
+            self._listing = _Listing(uids, now)
         else:
             self._errors["list"] = "some containers and the unused volumes are not listed"
 
     def _measure_if_due(self, tasks: TaskGroup, surveyor: Surveyor) -> None:
-        wanted, timer = frozenset(surveyor.wanted), self._usage_timer
+        """Ask the engine for the sizes that the survey could not read from the disk."""
+        wanted = frozenset(surveyor.wanted)
         if self._engine is None or not wanted or self._is_measuring or self._is_memory_low():
             return
-        basis = (wanted, frozenset(surveyor.basis)), surveyor.store_bytes
-        last, last_bytes = self._usage_basis
-        if basis[0] != last or abs(basis[1] - last_bytes) >= STORE_STEP_BYTES:
-            timer.is_outdated = True
-        if time.monotonic() >= timer.due_seconds:
-            self._usage_basis, self._is_measuring, timer.is_outdated = basis, True, False
+
+        query = _UsageQuery(wanted, frozenset(surveyor.unreadable_layers), surveyor.store_bytes)
+        if query.differs_from(self._usage_query):
+            self._usage_timer.is_outdated = True
+
+        if time.monotonic() >= self._usage_timer.due_seconds:
+            self._usage_query = query
+            self._usage_timer.is_outdated = False
+            self._is_measuring = True
             tasks.start_soon(self._measure, self._engine, wanted)
 
     async def _measure(self, engine: StorageLister, wanted: frozenset[UsagePart]) -> None:
@@ -178,6 +216,7 @@ class InventoryService:
         else:
             self._errors.pop("usage", None)
             is_new = before is None or before.sizes != self._usage.sizes
+
         end_seconds = time.monotonic()
         cost_seconds = ENGINE_COST_FACTOR * (end_seconds - start_seconds)
         self._usage_timer.record(end_seconds, cost_seconds, has_changed=is_new)
@@ -185,6 +224,7 @@ class InventoryService:
         self._changed.set()
 
     async def _walk(self) -> None:
+        """Run the background walks in slices, while one is due and memory is not low."""
         while True:
             self._built = anyio.Event()
             if delay_seconds := self._trees.find_delay_seconds():

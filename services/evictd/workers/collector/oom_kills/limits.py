@@ -101,13 +101,18 @@ def find_limit(
     `has_breached` says whether its cgroup counted a breach, or is None if that cannot be read.
     """
     parent = host.find_rises(cgroup)
-    is_counted = parent is not None and parent.kills > 0
-    if has_breached is None and parent is not None and is_counted:
+    if parent is not None and parent.kills <= 0:
+        parent = None  # Its counters say nothing about this kill.
+
+    # 1. The workload's own limit. Without its counter, the parent's or the headroom decides.
+    if has_breached is None and parent is not None:
         has_breached = headroom is not None and parent.breaches_below > 0
     elif has_breached is None:
         has_breached = headroom is not None and headroom <= host.available
     if has_breached:
         return Limit.UNKNOWN if headroom is None else Limit.WORKLOAD
+
+    # 2. An ancestor's limit, which is the host's if that cgroup contains the whole host.
     breached = [
         path
         for path in (host.cgroup, *Path(cgroup or host.cgroup).parents)
@@ -115,6 +120,8 @@ def find_limit(
     ]
     if breached:
         return Limit.HOST if any(map(host.cgroup.is_relative_to, breached)) else Limit.UNKNOWN
-    is_global = is_counted and parent is not None and parent.breaches_below <= 0
+
+    # 3. The machine's memory, if a kill was counted without any breach, or little was available.
+    is_global = parent is not None and parent.breaches_below <= 0
     is_low = host.available <= host.capacity * LOW_FRACTION
     return Limit.HOST if is_global or is_low else Limit.UNKNOWN

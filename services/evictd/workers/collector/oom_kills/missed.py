@@ -44,6 +44,7 @@ class MissedKills:
         self._pending = [
             pod for pod in self._pending if pod.uid not in seen and pod.runtime in reporters
         ]
+
         kills = []
         with anyio.move_on_after(QUERY_SECONDS):
             for pod in tuple(self._pending):
@@ -53,6 +54,7 @@ class MissedKills:
                 status = await reporter.read_exit(pod.namespace, pod.name, pod.runtime_id)
                 if status is None:
                     continue
+
                 self._pending.pop()
                 if status.was_oom_killed:
                     kill = OomKill(
@@ -62,6 +64,7 @@ class MissedKills:
                         likely=status.is_oom_uncertain,
                     )
                     kills.append((kill, pod))
+
         if self._deadline is None:
             self._deadline = now.boot_seconds + RETRY_SECONDS
         elif now.boot_seconds >= self._deadline:

@@ -61,18 +61,23 @@ class OomKillMonitor:
         self.reporter = KillReporter(node, get_rules)
         self.thresholds: Sequence[ThresholdStatus] = ()
         """The evaluator's latest thresholds, which advice must keep clear of."""
+
         self._runtimes = runtimes
         self._run_blocking = run_blocking
         self._proc, self._root = Path(sources.proc_path), Path(sources.cgroup_path)
         self._host_cgroup = self._root / (sources.memory.cgroup or "").strip("/")
+
         self._finder = VictimFinder()
         self._sample: Sample | None = None
         self._sampled = anyio.Event()
         self._used = RecentPeak()
         self._capacity = 0.0
+
+        # The workloads' parent cgroups, and the counters as they were before the unreported kills.
         self._parents: set[str] = set()
         self._baselines: dict[Path, AncestorCounts] = {}
         self._local_kills: dict[str, int] = {}
+
         self._missed = MissedKills(runtimes)
 
     def recover(self, last: Observation, boot_id: str | None) -> None:
@@ -88,6 +93,7 @@ class OomKillMonitor:
         finder, now = self._finder, sample.readings.now
         processes = (MeasuredWorkload(pod=process_pod(process)) for process in tracked or ())
         missing = finder.add_sample(sample.kill_count, (*sample.measured, *processes), now)
+
         # A workload that is listed but not measured has lost its cgroup and its main process.
         uids = {workload.pod.uid for workload in listed} if missing else set()
         for item in missing:
@@ -95,6 +101,7 @@ class OomKillMonitor:
             has_ended = is_host_process(pod) or pod.uid in uids or sample.coverage.has_ended(pod)
             if has_ended and item.ended_seconds is None:
                 item.ended_seconds = now.boot_seconds
+
         self.observe_memory(sample)
         self._sample = sample
         if finder.has_kills or self._missed.is_pending or self._list_parents() != self._parents:
@@ -108,7 +115,10 @@ class OomKillMonitor:
             self._used.add(memory.capacity - available, is_held=self._finder.has_kills)
 
     def follow(self, steered: Iterable[Cause]) -> None:
-        """Note what the evictor steers the kernel toward. That outlives a victim's last sample."""
+        """Note the workloads whose OOM score evictd has raised, which makes them likely victims.
+
+        An instance keeps that flag once it has ended, and while a kill awaits its report.
+        """
         uids = {cause.pod.uid for cause in steered if cause.pod is not None}
         is_held = self._finder.has_kills
         for uid, item in self._finder.instances.items():
@@ -123,19 +133,24 @@ class OomKillMonitor:
         while True:
             await self._sampled.wait()
             self._sampled = anyio.Event()
+
             counts = await self._read_ancestors()
             self._baselines = {path: self._baselines.get(path, counts[path]) for path in counts}
+
             for event in await self._explain_missed():
                 publish(event)
                 request_sample()
             if not self._finder.has_kills:
                 continue
+
+            # In a system container, a kill that its own cgroups have not counted is a neighbor's.
             local = await self._read_local_kills()
             is_foreign = local is not None and all(
                 kills <= self._local_kills.get(file, 0) for file, kills in local.items()
             )
             for event in await self._explain(counts, is_foreign=is_foreign):
                 publish(event)
+
             if self._finder.has_kills:
                 await anyio.sleep(POLL_SECONDS)
             else:
@@ -151,10 +166,12 @@ class OomKillMonitor:
         return [*self.reporter.report(kill, pod) for kill, pod in kills]
 
     async def _explain(self, counts: dict[Path, AncestorCounts], *, is_foreign: bool) -> list[Emit]:
+        """Gather the evidence, and return the events of the kills that are ready to be reported."""
         finder, sample = self._finder, self._sample
         assert sample is not None  # noqa: S101 - a sample has shown the kill
         confirmed, has_answers = await self._ask_runtimes(finder.list_suspects())
         await self._drop_running_processes()
+
         host = HostMemory(
             available=self._capacity - max(0, self._used.value),
             capacity=self._capacity,
@@ -162,10 +179,10 @@ class OomKillMonitor:
             rises={path: counts[path].subtract(self._baselines[path]) for path in counts},
         )
         is_informed = has_answers and sample.readings.pods_complete
+        kills = finder.take_kills(host, confirmed, sample.readings.now, is_informed=is_informed)
+
         events = []
-        for kill in finder.take_kills(
-            host, confirmed, sample.readings.now, is_informed=is_informed
-        ):
+        for kill in kills:
             if is_foreign and (kill.pod is None or kill.likely):
                 continue
             victim = None if kill.pod is None else finder.instances[kill.pod.uid]
@@ -187,7 +204,10 @@ class OomKillMonitor:
         return compute_ceiling(usage, spare, len(replicas))
 
     async def _read_local_kills(self) -> dict[str, int] | None:
-        """Return None, unless the host is a system container that sees its neighbors' kills too."""
+        """Return the kills that a system container's own cgroups have counted, by file.
+
+        Its kernel's count includes those of its neighbors. Returns None on any other host.
+        """
 
         def read() -> dict[str, int] | None:
             root = locate(self._root).memory

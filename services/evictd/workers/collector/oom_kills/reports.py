@@ -8,7 +8,7 @@ from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit
-from evictd.core.protocol.offender import Excess
+from evictd.core.protocol.offender import Excess, Offender
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.advice import advise, build_offender, suggest_setting
 from evictd.core.text.causes import format_amount
@@ -43,15 +43,17 @@ def describe_kill(kill: OomKill) -> str:
     name = "" if kill.pod is None else qualified_name(kill.pod)
     if kill.limit == Limit.WORKLOAD:
         limit = format_amount(MEMORY_AVAILABLE, kill.limit_bytes)
-        reached = f"{name} {'probably ' * kill.likely}reached its {limit} limit"
+        reached = f"{name} {'probably ' if kill.likely else ''}reached its {limit} limit"
         survived = f", and the kernel killed {processes} in it"
         return reached + (" and was killed" if kill.ended else survived)
+
     if kill.pod is None:
         victim = f"{processes} that evictd could not identify"
     elif kill.likely:
         victim = f"{processes}, probably {'' if kill.ended else 'in '}{name}"
     else:
         victim = name if kill.ended else f"{processes} in {name}"
+
     if kill.limit == Limit.HOST:
         return f"the host ran out of memory, and the kernel killed {victim}"
     return f"the kernel killed {victim}; it is unknown which memory limit was reached"
@@ -88,25 +90,15 @@ class KillReporter:
 
     def report(self, kill: OomKill, pod: Pod | None, ceiling: int | None = None) -> list[Emit]:
         """Record a kill of `pod`, and return its events. `ceiling` is as in an `Offender`."""
-        earlier = self._recent.get(_key_of(kill))
-        times = earlier.times if earlier and kill.time - earlier.time < RECENT_TIME else 0
-        kill = structs.replace(kill, message=describe_kill(kill), times=times + 1)
-        rules = self._get_rules()
-        if pod is not None and rules is not None and _is_expected_back(rules, pod):
-            kill = structs.replace(
-                kill,
-                listed=True,
-                runtime=pod.runtime,
-                runtime_id=pod.runtime_id,
-                runtime_name=pod.runtime_name,
-            )
-        store_recent(self._recent, _key_of(kill), kill, RECENT_MAX)
+        kill = self._record(kill, pod)
         series = None if pod is None else self._extend_series(kill, pod)
+
         offender = None
         if pod is not None and kill.limit == Limit.WORKLOAD:
             offender = build_offender(
                 pod, Excess.MEMORY, peak=kill.limit_bytes, at_limit=True, ceiling=ceiling
             )
+
         data = SystemOOM(
             message=kill.message,
             killed=kill.killed,
@@ -120,34 +112,42 @@ class KillReporter:
             offender=offender,
         )
         events = [self._build_event(data, kill)]
+
         if pod is not None and series is not None and series.reports == LOOP_REPORTS:
-            seconds = (series.end - series.start).total_seconds()
-            remedy = suggest_setting(offender) if offender else _suggest_remedy(pod)
-            exhausted = f"and the host keeps running out of memory; {remedy}"
-            message = (
-                f"the kernel has killed {series.killed} processes in {qualified_name(pod)} in "
-                f"{format_period(seconds)}, {advise(offender) if offender else exhausted}"
-            )
-            loop = OOMKillLoop(
-                message=message,
-                pod=kill.pod,
-                signal=MEMORY_AVAILABLE,
-                processes=series.killed,
-                seconds=seconds,
-                limit=kill.limit,
-                remedy=remedy,
-            )
-            events.append(self._build_event(loop, kill))
+            events.append(self._build_event(_describe_loop(kill, pod, series, offender), kill))
         return events
 
+    def _record(self, kill: OomKill, pod: Pod | None) -> OomKill:
+        """Complete a kill with its message and its count for the day, and keep it as recent."""
+        earlier = self._recent.get(_key_of(kill))
+        times = earlier.times if earlier and kill.time - earlier.time < RECENT_TIME else 0
+        kill = structs.replace(kill, message=describe_kill(kill), times=times + 1)
+
+        # The responder follows a `listed` workload, and reports an outage if it stays down.
+        rules = self._get_rules()
+        if pod is not None and rules is not None and _is_expected_back(rules, pod):
+            kill = structs.replace(
+                kill,
+                listed=True,
+                runtime=pod.runtime,
+                runtime_id=pod.runtime_id,
+                runtime_name=pod.runtime_name,
+            )
+
+        store_recent(self._recent, _key_of(kill), kill, RECENT_MAX)
+        return kill
+
     def _extend_series(self, kill: OomKill, pod: Pod) -> _Series | None:
+        """Add a kill to its series, or return None for one that cannot be part of a loop."""
         pause, is_own = LOOP_PAUSES.get(kill.limit), kill.limit == Limit.WORKLOAD
         if pause is None or (kill.ended and not is_own):
             return None
+
         key = service_key(pod) if is_own else pod.uid
         series = self._series.get(key)
         if series is None or kill.time > min(series.end + pause, series.start + RECENT_TIME):
             series = _Series(start=kill.time, end=kill.time)
+
         series.end = kill.time
         series.reports += 1
         series.killed += kill.killed
@@ -164,6 +164,32 @@ class KillReporter:
             transition=f"{kill.time.isoformat()}:{kill.times}",
             subject=None if kill.pod is None else qualified_name(kill.pod),
         )
+
+
+def _describe_loop(
+    kill: OomKill, pod: Pod, series: _Series, offender: Offender | None
+) -> OOMKillLoop:
+    """Describe repeated kills. Only those at the workload's own limit have an `offender`."""
+    if offender:
+        remedy = suggest_setting(offender)
+        advice = advise(offender)
+    else:
+        remedy = _suggest_remedy(pod)
+        advice = f"and the host keeps running out of memory; {remedy}"
+
+    seconds = (series.end - series.start).total_seconds()
+    return OOMKillLoop(
+        message=(
+            f"the kernel has killed {series.killed} processes in {qualified_name(pod)} in "
+            f"{format_period(seconds)}, {advice}"
+        ),
+        pod=kill.pod,
+        signal=MEMORY_AVAILABLE,
+        processes=series.killed,
+        seconds=seconds,
+        limit=kill.limit,
+        remedy=remedy,
+    )
 
 
 def _is_expected_back(rules: Rules, pod: Pod) -> bool:

@@ -1,7 +1,10 @@
 """Match the kills that the host has counted with workloads and host processes. Does no I/O.
 
-The evidence, strongest first: the counter of a workload's cgroup; its runtime's word, since a
-cgroup vanishes with its container; and the end of something steered or large at the same time.
+The evidence, strongest first:
+
+1. The counter of a workload's cgroup.
+2. Its runtime's confirmation, which is needed because a cgroup vanishes with its container.
+3. An exit at the same time, of something large or *steered*: evictd had raised its OOM score.
 """
 
 import math
@@ -30,7 +33,7 @@ LARGE_FRACTION = 0.05
 
 
 class RecentPeak:
-    """The highest of the last two values, and of all that are added while it is held.
+    """The higher of the last two values. While a kill is unreported (`is_held`), it never falls.
 
     The sample that shows a kill can already show the memory that the kill has freed.
     """
@@ -74,13 +77,15 @@ class Instance:
         return limit - huge_pages_bytes(self.pod) - max(0, self.usage.value) if limit else None
 
     def record_exit(self, status: ExitStatus | None) -> None:
-        """Take in its runtime's answer, which names no instance if it describes a systemd unit."""
-        if status is not None and status.uid:
-            self.exited_normally |= (
-                status.exited_normally if status.uid == self.pod.uid else status.follows_normal_exit
-            )
-        elif status is not None:
+        """Record whether the runtime's answer, if there is one, shows a normal exit."""
+        if status is None:
+            return
+        if not status.uid:  # systemd describes a unit, not an instance.
             self.has_unit_succeeded = status.exited_normally or status.follows_normal_exit
+        elif status.uid == self.pod.uid:
+            self.exited_normally |= status.exited_normally
+        else:  # The status is that of its successor.
+            self.exited_normally |= status.follows_normal_exit
 
 
 class VictimFinder:
@@ -107,11 +112,14 @@ class VictimFinder:
         is_held = self.has_kills
         present = {item.pod.uid for item in measured}
         self._forget_ended((self._unmatched_at or now).boot_seconds, present)
+
+        # The host's new kills are unmatched until a workload's own counter claims them.
         if total is not None and self.total is not None and total > self.total:
             self._unmatched, is_held = self._unmatched + total - self.total, True
         elif self._unmatched < 0 and not is_held:
             self._unmatched = 0
         self.total = self.total if total is None else total
+
         for item in measured:
             self._update(item, now, is_held=is_held)
         self._unmatched_at = (self._unmatched_at or now) if self._unmatched > 0 else None
@@ -130,11 +138,13 @@ class VictimFinder:
                 del self.instances[uid]
 
     def _update(self, measured: MeasuredWorkload, now: Now, *, is_held: bool) -> None:
+        """Apply a workload's new measurement to its instance."""
         count, pod = measured.kill_count, measured.pod
         item = self.instances.get(pod.uid)
         before = None if item is None else item.latest
         if item is None:
             item = self.instances[pod.uid] = Instance(latest=measured, usage=RecentPeak())
+
         if before is None or before.kill_count is None:
             kills = min(count or 0, self._unmatched)  # The others may be from long ago.
             item.has_breached |= kills > 0 and bool(measured.breach_count)
@@ -145,12 +155,15 @@ class VictimFinder:
             self._assign(item, kills, now)
         elif not is_held:
             item.has_breached = False
+
         item.latest, item.seen_seconds = measured, now.boot_seconds
+
         # An engine can list a container, and keep its cgroup, for a while after it has ended.
         processes = None if pod.stats is None else pod.stats.process_stats
         is_empty = processes is not None and processes.process_count == 0
         item.ended_seconds = (item.ended_seconds or now.boot_seconds) if is_empty else None
         item.is_cleared &= is_empty or pod.stats is None
+
         item.cgroup = measured.memory_cgroup or item.cgroup
         if pod.stats is not None:
             item.usage.add(reclaimable_bytes(pod.stats), is_held=is_held)
@@ -182,6 +195,7 @@ class VictimFinder:
             for item in self.instances.values()
             if item.killed_at and now.boot_seconds - item.killed_at.boot_seconds >= SETTLE_SECONDS
         ]
+
         since = self._unmatched_at
         wait_seconds = COINCIDENCE_SECONDS if is_informed else SLOW_RUNTIME_SECONDS
         if since is not None and now.boot_seconds - since.boot_seconds >= wait_seconds:
@@ -190,18 +204,21 @@ class VictimFinder:
         return kills
 
     def _blame_confirmed(self, host: HostMemory, confirmed: Collection[str], now: Now) -> None:
+        """Assign unmatched kills to the instances that their runtimes say were killed."""
         suspects = self.list_suspects()
         killed = [item for item in suspects if item.pod.uid in confirmed]
         for item in killed:
             if item.kills or self._unmatched > 0:
                 item.ended_seconds = item.ended_seconds or now.boot_seconds
                 self._assign(item, 0 if item.kills else 1, self._unmatched_at or now)
+
         has_others = any(item.ended_seconds and item not in killed for item in suspects)
         if len(killed) == 1 and not has_others and self._unmatched > 0:
             # Several of its processes can die together, as with `memory.oom.group`.
             parent = host.find_rises(killed[0].cgroup)
             more = 0 if parent is None else max(0, parent.kills - killed[0].kills)
             self._assign(killed[0], min(self._unmatched, more), now)
+
         if self._unmatched <= 0:
             self._unmatched_at = None
 
@@ -213,6 +230,7 @@ class VictimFinder:
             self._assign(item, 1, since)
         if victims and victims[0].is_steered and is_build(victims[0].pod):
             self._assign(victims[0], self._unmatched, since)
+
         kills = [self._take(item, host, is_inferred=True) for item in victims]
         if self._unmatched > 0:
             limit = find_limit(host)
@@ -220,11 +238,15 @@ class VictimFinder:
         return kills
 
     def _take(self, item: Instance, host: HostMemory, *, is_inferred: bool = False) -> OomKill:
+        """Return an instance's unreported kills as one, and reset its count."""
         assert item.killed_at is not None  # noqa: S101 - the instance has kills
         has_ended = item.ended_seconds is not None
+
+        # Having seen no breach means something only while the cgroup's counter can be read.
         is_readable = item.latest.breach_count is not None and not has_ended
-        has_breached = item.has_breached or (False if is_readable else None)
+        has_breached = item.has_breached if item.has_breached or is_readable else None
         limit = find_limit(host, item.cgroup, item.headroom, has_breached)
+
         kill = OomKill(
             pod=pod_reference(item.pod),
             time=item.killed_at.utc,
@@ -234,6 +256,7 @@ class VictimFinder:
             limit=limit,
             limit_bytes=int(item.pod.limits[MEMORY]) if limit is Limit.WORKLOAD else None,
         )
+
         item.kills, item.killed_at, item.has_breached = 0, None, False
         item.is_cleared = has_ended
         return kill
@@ -254,10 +277,12 @@ def _is_likely_victim(item: Instance, host: HostMemory) -> bool:
         or (parent is not None and parent.kills <= 0)
     ):
         return False
+
     is_favored = item.is_steered or item.usage.value >= host.capacity * LARGE_FRACTION
     if item.ended_seconds is None:
         # The steps of a build have no lasting cgroup that would count their kills.
         return is_favored and is_build(item.pod) and item.latest.kill_count is None
+
     is_near_limit = item.headroom is not None and (
         item.headroom <= item.usage.value or (parent is not None and parent.breaches_below > 0)
     )

@@ -30,12 +30,14 @@ class AllocatableMeter:
     ) -> dict[str, SignalReading]:
         """Add the allocatable signal to those of `memory.read`, if it can be measured. Blocking."""
         signals = memory.read(self._proc, hierarchies, self._scope)
+
         evictable = [
             item for item in workloads if not (item.pod.protected or is_critical(item.pod))
         ]
         self._parent = _find_parent(evictable) or self._parent or _find_parent(workloads)
         if hierarchies.memory is None or self._parent is None:
             return signals
+
         try:
             readings = list(self._read_limits(hierarchies.memory, self._parent, signals))
         except HostError:
@@ -57,6 +59,7 @@ class AllocatableMeter:
             if cgroup == node:  # A second read could make the two signals disagree.
                 yield signals[memory.MEMORY]
                 continue
+
             usage = memory.read_cgroup_memory(cgroup)
             if usage is None:
                 continue

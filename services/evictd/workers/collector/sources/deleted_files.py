@@ -43,20 +43,23 @@ class DeletedFile(Struct, frozen=True, kw_only=True):
 def find_deleted_files(workload: Workload, proc: Path, host: HostPaths) -> list[DeletedFile] | None:
     """Return a workload's deleted files, or None if its descriptors may not be read. Blocking."""
     files: dict[tuple[tuple[int, int], bool], DeletedFile] = {}
-    mounts: dict[str, str | None] = {}
+    file_systems: dict[str, str | None] = {}  # By mount ID; None if it is not monitored.
     pids = list(islice(list_pids(workload.paths), PROCESSES_MAX))
     denied: list[str] = []
+
     for process, number in islice(_list_descriptors(proc, pids, denied), DESCRIPTORS_MAX):
         link = f"{process}/fd/{number}"
         with suppress(OSError, LookupError, ValueError):  # closed meanwhile
             if not os.readlink(link).endswith(SUFFIX):
                 continue
+
             text = try_read_text(Path(process, "fdinfo", number)) or ""
             details = dict(line.partition(":\t")[::2] for line in split_lines(text))
-            if (mount := details["mnt_id"]) not in mounts:
-                mounts[mount] = _find_file_system(process, mount, workload.paths, host)
-            if (file_system := mounts[mount]) is None:
+            if (mount := details["mnt_id"]) not in file_systems:
+                file_systems[mount] = _find_file_system(process, mount, workload.paths, host)
+            if (file_system := file_systems[mount]) is None:
                 continue
+
             stats = os.stat(link)
             # A file with another link, or in an image's layer, is counted there.
             if stat.S_ISREG(stats.st_mode) and not stats.st_nlink:
@@ -68,6 +71,7 @@ def find_deleted_files(workload: Workload, proc: Path, host: HostPaths) -> list[
                     is_writable=int(details["flags"], 8) & os.O_ACCMODE != os.O_RDONLY,
                 )
                 files[file.identity, file.is_writable] = file
+
     return None if denied and not files else list(files.values())
 
 

@@ -72,10 +72,12 @@ def read(
         raise HostError(f"{directory}: {error.strerror}") from error
     except ValueError as error:  # invalid path
         raise HostError(f"{directory!r}: {error}") from error
+
     capacity_bytes = stats.f_blocks * stats.f_frsize
     available_bytes = min(stats.f_bavail, stats.f_blocks) * stats.f_frsize
     is_mount_read_only = stats.f_flag & os.ST_RDONLY
 
+    # Identify the device, and on ZFS extend the dataset's size to that of its pool.
     if previous is None or is_mount_read_only or _is_outdated(previous, number, capacity_bytes):
         mounts = mounts or read_mounts(proc)
         mount = find_mount(mounts, os.path.realpath(directory))
@@ -94,6 +96,7 @@ def read(
     if max(capacity_bytes, stats.f_files) > AMOUNT_MAX:
         claimed = f"{capacity_bytes} bytes and {stats.f_files} inodes"
         raise HostError(f"{directory} is on a file system with an implausible size: {claimed}")
+
     return FileSystem(
         device=f"{os.major(number)}:{os.minor(number)}" if mount is None else mount.device,
         read_only=read_only,
@@ -197,10 +200,13 @@ def with_storage(pod: Pod, storage: Mapping[str, DiskUsage]) -> Pod:
         return pod
     pod = structs.replace(pod, disk_usage_error=_describe_unknown(usage))
     statistics = pod.stats or PodStatistics()
+
+    # A large layer and deleted files are reported as volumes.
     large_layer = (usage.large_layer,) if usage.large_layer and usage.layer is None else ()
     if volumes := (*usage.volumes, *large_layer, *usage.deleted):
         statistics = structs.replace(statistics, volume=volumes, written_bytes=usage.written_bytes)
         pod = structs.replace(pod, stats=statistics)
+
     if (usage.layer is None and usage.logs is None) or len(statistics.containers) > 1:
         return pod
     container = next(iter(statistics.containers), ContainerStatistics(name=pod.name))
@@ -212,6 +218,7 @@ def with_storage(pod: Pod, storage: Mapping[str, DiskUsage]) -> Pod:
 
 
 def _describe_unknown(usage: DiskUsage) -> str | None:
+    """Say which parts of a workload's disk usage are unknown and why, or None if none is."""
     missing = "layer size" if usage.layer is None else "inode count"
     errors = (
         (missing, None if usage.large_layer and usage.layer is None else usage.layer_error),

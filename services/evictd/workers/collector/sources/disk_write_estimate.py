@@ -43,6 +43,7 @@ def read_statistics(paths: WorkloadPaths, proc: Path | None) -> WriteStatistics 
     """Read a workload's write statistics, if available. Without `proc`, skip its processes."""
     if paths.memory_cgroup is None:
         return None
+
     memory_file, io_file = (Path(paths.memory_cgroup, name) for name in ("memory.stat", "io.stat"))
     try:
         memory = kernel_files.parse_counters(kernel_files.read_required(memory_file), memory_file)
@@ -51,6 +52,7 @@ def read_statistics(paths: WorkloadPaths, proc: Path | None) -> WriteStatistics 
         flushed = sum(parse_number(value, io_file) for key, _, value in fields if key == "wbytes")
     except HostError:
         return None
+
     return WriteStatistics(
         cached=memory.get("total_cache", memory.get("file", 0)),
         dirty=memory.get("total_dirty", memory.get("file_dirty", 0)),
@@ -80,6 +82,7 @@ def estimate_written(
     shmem = max(0, after.shmem - before.shmem)
     if before.flushed is not None and after.flushed is not None:
         return shmem + max(0, after.flushed + after.dirty - before.flushed - before.dirty)
+
     cached = after.cached - before.cached
     if has_peers and max(before.dirty, after.dirty) < DIRTY_SHARE_MIN * cached:
         cached = 0

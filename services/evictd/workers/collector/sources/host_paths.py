@@ -14,7 +14,7 @@ SYMLINKS_MAX = 40
 
 
 class Location(Struct, frozen=True, kw_only=True):
-    """A place on a monitored file system.
+    """A directory or file on a monitored file system.
 
     `path` is resolved and lies below the host's root. `inner_path` starts at the root of the file
     system and ends with a slash, so it is the same through every bind mount.
@@ -113,9 +113,13 @@ class HostPaths:
 
     def _resolve(self, source: str) -> Path | None:
         root = str(self.root).rstrip("/")
-        path, remaining, links = root, source.split("/"), 0
+        path = root
+        remaining = source.split("/")
+        links = 0
         is_checked = False
+
         while remaining:
+            # At the start and after each jump, stop if the rest leads to a mount that could hang.
             if not is_checked:
                 target = os.path.normpath("/".join((path, *filter(None, remaining))) or "/")
                 if links > SYMLINKS_MAX:
@@ -123,6 +127,7 @@ class HostPaths:
                 if not self.may_touch(target):
                     return Path(target)
                 is_checked = True
+
             name = remaining.pop(0)
             if name == "..":
                 path = path if path == root else path.rpartition("/")[0]

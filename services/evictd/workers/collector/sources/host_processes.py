@@ -47,6 +47,7 @@ def scan(
         pids = set(list_pids(WorkloadPaths(unified_cgroup=str(cgroup)), proc))
     ordered = sorted(pids - list_members(proc, workloads))
     del ordered[READS_MAX // 2 : -READS_MAX // 2]
+
     processes = []
     for pid in ordered:
         with suppress(HostError):
@@ -82,7 +83,7 @@ def find_largest(processes: Iterable[HostProcess]) -> tuple[HostProcess, ...]:
     by_name: dict[str, list[HostProcess]] = {}
     for process in processes:
         by_name.setdefault(process.name, []).append(process)
-    programs = [_combine(namesakes) for namesakes in by_name.values()]
+    programs = [_combine(same_name) for same_name in by_name.values()]
     by_memory = sorted(programs, key=lambda program: -program.memory_bytes)[:LARGEST_MAX]
     by_threads = sorted(programs, key=lambda program: -program.threads)[:LARGEST_MAX]
     return tuple(dict.fromkeys((*by_memory, *by_threads)))
@@ -101,8 +102,8 @@ def _combine(processes: Sequence[HostProcess]) -> HostProcess:
 class ProcessTracker:
     """Chooses the few processes whose memory is reported in every observation. Methods block.
 
-    They are those that have risen most lately, and the largest of the others. Whether one of them
-    causes pressure is for the evictor to decide.
+    It picks the processes whose memory has risen most lately, and the largest of the others.
+    Whether one of them causes pressure is for the evictor to decide.
     """
 
     def __init__(self, proc: Path) -> None:
@@ -117,15 +118,19 @@ class ProcessTracker:
         self._boot_id = self._boot_id or read_boot_id(self._proc)
         earlier, self._scanned_seconds = self._scanned_seconds, now.boot_seconds
         decay = 0.5 ** (max(0, now.boot_seconds - (earlier or 0)) / HALF_LIFE_SECONDS)
+
+        # Update each process's rises. After the first scan, all memory of a new process is a rise.
         known = {}
         for process in processes:
             usage = process.memory_bytes
             rises, before = self._known.get(process.pid, (0, usage if earlier is None else 0))
             known[process.pid] = (rises * decay + max(0, usage - before), usage)
         self._known = known
+
         sizable = [pid for pid, amounts in known.items() if max(amounts) >= TRACKED_BYTES_MIN]
         by_rises = sorted(sizable, key=known.__getitem__, reverse=True)
         rising = tuple(islice(self._describe_all(by_rises, now), TRACKED_RISING_MAX))
+
         chosen = {process.pid for process in rising}
         by_size = sorted((pid for pid in sizable if pid not in chosen), key=lambda p: -known[p][1])
         largest = islice(self._describe_all(by_size, now), TRACKED_PROCESSES_MAX - len(rising))

@@ -91,11 +91,14 @@ def read_cgroup_usage(cgroup: str, statistics: str | None = None) -> CgroupMemor
     if statistics is None:
         return None
     counters = USAGE_COUNTERS.parse(statistics, path)
+
+    # Read the usage and the swap of cgroup v1, or else those of v2.
     swap = counters.get("total_swap", counters.get("swap"))
     if (usage := kernel_files.read_amount(f"{cgroup}/{V1_USAGE}")) is None:
         usage = kernel_files.read_amount(f"{cgroup}/{V2_USAGE}")
         swap = kernel_files.read_amount(f"{cgroup}/memory.swap.current")
         swap = swap and max(0, swap - counters.get("swapcached", 0))  # v1 already leaves it out
+
     limit = kernel_files.normalize_limit(counters.get("hierarchical_memory_limit"))
     memory = compute_cgroup_memory(counters, usage, swap_bytes=swap, limit_bytes=limit)
     return None if memory is None else _check_plausible(cgroup, memory)
@@ -221,16 +224,19 @@ def compute_host_memory(
     total = _require(counters, "MemTotal")
     if not 0 < total < MEMORY_MAX_BYTES:
         raise HostError(f"meminfo: implausible MemTotal of {total} bytes")
+
     available = counters.get("MemAvailable")
     estimated = available is None
     if available is None:
         available = estimate_available_bytes(counters, minimum_free_bytes)
     if available >= MEMORY_MAX_BYTES:
         raise HostError(f"meminfo: implausible MemAvailable of {available} bytes")
+
     swap_total = counters.get("SwapTotal", 0)
     swap_free = counters.get("SwapFree", 0)
     if not swap_free <= swap_total < MEMORY_MAX_BYTES:  # impossible, so publish no swap signal
         swap_total = swap_free = 0
+
     huge_pages = min(total, huge_pages_bytes(counters))
     return HostMemory(
         total_bytes=total,
@@ -258,6 +264,7 @@ def estimate_available_bytes(counters: Mapping[str, int], minimum_free_bytes: in
         cache = counters["Cached"] + counters.get("Buffers", 0) - counters.get("Shmem", 0)
     else:
         raise HostError("meminfo: MemAvailable is missing and cannot be estimated without Cached")
+
     slab = counters.get("SReclaimable", 0)
     droppable = cache - min(cache // 2, low) + slab - min(slab // 2, low)
     return max(0, free - low + droppable)

@@ -33,10 +33,12 @@ class MemoryGauge:
         self._meminfo = proc / "meminfo"
         arcstats = proc / memory.ARCSTATS
         self._arcstats = arcstats if arcstats.exists() else None
+
         self._minimum_free_bytes = memory.read_minimum_free_bytes(proc)
         self._host = memory.read_host_memory(proc)
         self._is_scoped = scope is not None
         self._needs_one_line = set(views) == {"mem_available"} and self._arcstats is None
+
         self.cgroup = memory.find_node_cgroup(proc, hierarchies, scope)
         """The cgroup that accounts for the node's memory, or None if it is not visible."""
         self._stat: Path | None = None
@@ -55,9 +57,12 @@ class MemoryGauge:
             if cgroup is None:
                 raise HostError(f"{self.cgroup} has no memory accounting")
             return memory.build_cgroup_signals(self._host, cgroup, None)[memory.MEMORY]
+
+        # This runs many times a second, so parse a single line if that is enough.
         meminfo = self._read(self._meminfo)
         if self._needs_one_line and (line := PLAUSIBLE_AVAILABLE.search(meminfo)):
             return self._build_reading(int(line[1]) * memory.KIBIBYTE)
+
         arcstats = None if self._arcstats is None else self._read(self._arcstats)
         host = memory.compute_host_memory(
             memory.parse_meminfo(meminfo),

@@ -70,18 +70,23 @@ class StarvationMeter:
         if (io_seconds := psi.read_cgroup_io_seconds(self._cgroup)) is None:
             self._history, self.is_rereading = [], False
             return None
+
+        # Compare with the newest counters that are at least a window old, or else the oldest.
         history = self._history
         while len(history) > 1 and seconds - history[1].seconds >= WINDOW_SECONDS:
             del history[0]
         if not history or seconds - history[-1].seconds >= SPACING_SECONDS:
             history.append(_Counters(seconds, refaults, io_seconds, cache_bytes))
+
         first = history[0]
         reread, elapsed = (refaults - first.refaults) * mmap.PAGESIZE, seconds - first.seconds
         if elapsed <= 0:
             return None
+
         waiting = min(100.0, max(0.0, 100 * (io_seconds - first.io_seconds) / elapsed))
         if reread < REREAD_BYTES_MIN and waiting < WAITING_PERCENT:
             self._sufficient_bytes = first.cache_bytes
+
         self.is_rereading = reread >= REREAD_BYTES_MIN and self._has_lost_needed_pages(cache_bytes)
         is_starved = self.is_rereading and reread / elapsed >= REFAULT_BYTES_PER_SECOND_MIN
         return round(waiting, 1) if is_starved or (is_squeezed and reread > 0) else None

@@ -103,16 +103,19 @@ class TreeWalk:
         self.is_partial |= not was_removed
 
     def _count(self, stats: os.stat_result) -> None:
+        """Add one entry to the totals. A file with several hard links counts only once."""
         share, used_bytes = 1.0, stats.st_blocks * BLOCK_BYTES
         if stats.st_nlink > 1 and not stat.S_ISDIR(stats.st_mode):
             if stats.st_ino in self._links:
                 self._links[stats.st_ino] -= 1
-                self.linked_bytes -= 0 if self._links[stats.st_ino] else used_bytes
+                if self._links[stats.st_ino] == 0:  # All of its links are inside the tree.
+                    self.linked_bytes -= used_bytes
                 return
             if len(self._links) < LINKS_MAX:
                 self._links[stats.st_ino] = stats.st_nlink - 1
                 self.linked_bytes += used_bytes
             else:
                 share /= stats.st_nlink
+
         self._inodes += share
         self._bytes += share * used_bytes

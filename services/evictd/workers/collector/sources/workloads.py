@@ -86,6 +86,7 @@ class WorkloadMeter:
         self._meters: dict[str, StarvationMeter] = {}
         self._refusals: dict[str, RefusalMeter] = {}
         self._known: dict[str, tuple[object, MeasuredWorkload | None]] = {}
+        """By UID, a fingerprint of the workload and its counters, and its last measurement."""
 
     def measure(
         self, workloads: Sequence[Workload], first: Collection[str] = ()
@@ -96,6 +97,7 @@ class WorkloadMeter:
         """
         ordered = sorted(workloads, key=lambda workload: workload.pod.uid not in first)
         results = {id(workload): self._update(workload, first) for workload in ordered}
+
         self._known = {workload.pod.uid: results[id(workload)] for workload in workloads}
         self._meters = {uid: meter for uid, meter in self._meters.items() if uid in self._known}
         self._refusals = {uid: item for uid, item in self._refusals.items() if uid in self._known}
@@ -104,13 +106,16 @@ class WorkloadMeter:
     def _update(
         self, workload: Workload, first: Collection[str]
     ) -> tuple[object, MeasuredWorkload | None]:
+        """Return a workload's fingerprint and measurement, which is None if it has exited."""
         counters = _read_counters(workload.paths)
         activity = None if counters is None else hash(counters)
-        key, result = self._known.get(workload.pod.uid, (None, None))
+        fingerprint, result = self._known.get(workload.pod.uid, (None, None))
         refusals = self._refusals.setdefault(workload.pod.uid, RefusalMeter(self._seconds))
-        is_idle = activity is not None and key == (workload, activity)
+
+        is_idle = activity is not None and fingerprint == (workload, activity)
         if is_idle and workload.pod.uid in first:
             is_idle = _has_same_usage(workload.paths, result)
+
         if not (is_idle and _is_reusable(result)) or refusals.is_following:
             result = _measure(workload, self._proc, refusals, counters)
             refaults = None if counters is None else count_refaults(counters.memory_stat)
@@ -124,14 +129,17 @@ class WorkloadMeter:
         cgroup, statistics = workload.paths.unified_cgroup, result.pod.stats
         if cgroup is None or statistics is None or statistics.memory is None:
             return result
+
         meter = self._meters.setdefault(workload.pod.uid, StarvationMeter(cgroup))
         pod, memory = result.pod, statistics.memory
         cache = (memory.usage_bytes or 0) - (memory.rss_bytes or 0) - (memory.shmem_bytes or 0)
         cache -= memory.huge_pages_bytes or 0
         is_squeezed = is_at_own_limit(pod) and cache < SQUEEZED_FRACTION * pod.limits[MEMORY]
+
         if percent := meter.measure(refaults, cache, self._seconds(), is_squeezed=is_squeezed):
             memory = structs.replace(memory, starved_percent=percent)
             pod = structs.replace(pod, stats=structs.replace(statistics, memory=memory))
+
         is_rereading = meter.is_rereading and not is_at_own_limit(pod)
         return structs.replace(
             result, pod=pod, is_rereading=is_rereading if meter.is_available else None
@@ -313,10 +321,12 @@ def _measure(
         memory = read_memory_statistics(paths, proc, counters.memory_stat if counters else None)
         if (memory is None or memory.estimated) and has_exited(paths, proc):
             return None
+
         processes = _read_process_statistics(
             paths, proc, refusals, counters.tasks if counters else None
         )
         kills, breaches = (None, None) if group is None else read_cgroup_oom_counts(group)
+
         swap_limit = None
         if memory is not None and pod.restart_above and MEMORY in pod.limits:
             swap_limit = read_swap_limit(group, memory.swap_bytes or 0, proc)
@@ -326,6 +336,7 @@ def _measure(
             f"still measures the host and the other workloads. The error was: {error}"
         )
         return MeasuredWorkload(pod=pod, problem=problem)
+
     return MeasuredWorkload(
         pod=_with_statistics(pod, memory, processes, swap_limit),
         kill_count=kills,

@@ -76,12 +76,15 @@ class ScanHistory:
     def add(self, scan: Scan, seconds: float) -> None:
         self.latest.until_seconds = seconds
         scans = [earlier for earlier in self._scans if earlier.usage < scan.usage]
+
+        # When full, drop the scan that would serve as the baseline for the shortest time.
         if len(scans) >= SCANS_MAX:
             durations = {
                 index: scans[index].until_seconds - scans[index - 1].until_seconds
                 for index in range(1, len(scans))
             }
             del scans[min(durations, key=durations.__getitem__)]
+
         self._scans = [*scans, scan]
         while self.is_baseline_expired(seconds):
             del self._scans[0]
@@ -106,6 +109,7 @@ def measure_growth(baseline: Scan, latest: Scan) -> dict[int, int]:
     for member in baseline.members.values():
         pools.setdefault((member.parent_pid, member.name), []).append(member.memory_bytes)
     usual = {key: median_low(sizes) for key, sizes in pools.items()}
+
     growth = {}
     for pid, member in latest.members.items():
         parent = latest.members.get(member.parent_pid) if member.is_fork else None

@@ -77,8 +77,10 @@ class ProcessFiles:
     def reads_pipe_from(self, pid: int, writers: Iterable[int]) -> bool:
         """Return whether a process has only the read end of a pipe that one of `writers` feeds."""
         own = self._list_pipe_ends(pid)
-        lacking = {(pipe, True) for pipe, _ in own} - own
-        return bool(lacking) and any(lacking & self._list_pipe_ends(other) for other in writers)
+        write_ends = {(pipe, True) for pipe, _ in own} - own  # those that the process lacks
+        if not write_ends:
+            return False
+        return any(write_ends & self._list_pipe_ends(writer) for writer in writers)
 
     def _list_pipe_ends(self, pid: int) -> set[tuple[str, bool]]:
         """Return each pipe other than the standard streams, and whether that end is writable."""

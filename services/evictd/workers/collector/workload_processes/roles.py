@@ -26,9 +26,14 @@ class Position(Struct, frozen=True):
 
 
 def find_position(files: ProcessFiles, scan: Scan, member: Member, scope: Scope) -> Position | None:
-    """Return None if the process must not be ended. Raises one of `PROCESS_ERRORS`."""
+    """Return a process's position in its service, or None if it must not be ended.
+
+    Raises one of `PROCESS_ERRORS`.
+    """
     lineage = [member, *scan.list_ancestors(member)]
     executables = {item.pid: files.read_executable(item.pid) for item in lineage}
+
+    # Of a database's processes, only a PostgreSQL backend that serves a client may be ended.
     if any(name.startswith(REDIS_PREFIXES) for name in executables.values()):
         return None
     if any(name in POSTGRESQL_PROGRAMS for name in executables.values()):
@@ -37,6 +42,8 @@ def find_position(files: ProcessFiles, scan: Scan, member: Member, scope: Scope)
         return Position(ProcessRole.BACKEND, member) if is_backend else None
     if scope is Scope.QUERIES:
         return None
+
+    # Any other worker runs the same program as its parent, which is not a shell.
     service = takewhile(lambda item: item.name not in SUPERVISORS, lineage)
     copies = [
         child
@@ -45,6 +52,7 @@ def find_position(files: ProcessFiles, scan: Scan, member: Member, scope: Scope)
     ]
     if scope is Scope.SERVERS and any(_is_task_worker(files, scan, child) for child in copies):
         return None
+
     # Everything below the outermost worker is its helper, even if that runs the same program.
     workers = (child for child in reversed(copies) if _is_worker(files, scan, child, scope))
     if (worker := next(workers, None)) is None:

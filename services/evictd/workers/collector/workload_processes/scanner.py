@@ -98,9 +98,11 @@ class WorkloadProcessScanner:
             tracker = self._trackers[uid]
             if (history := tracker.history) is None or (last := tracker.sample) is None:
                 return not is_breach
+
             if is_breach:
                 growth = usage[uid] - history.baseline.usage
                 return usage[uid] - last.usage >= max(step, growth * UNSCANNED_FRACTION)
+
             return seconds >= tracker.next_scan_seconds and (
                 abs(usage[uid] - last.usage) >= step
                 or uid in self._evictions
@@ -132,11 +134,13 @@ class WorkloadProcessScanner:
                 scopes[pod.uid] = scope
                 if (amount := usage_of(pod, MEMORY_AVAILABLE)) is not None:
                     usage[pod.uid] = amount
+
         for uid in scopes.keys() - self._trackers.keys():
             self._trackers[uid] = WorkloadTracker(self._proc, self.boot_id, uid)
             self._has_tracked = True
         if readings.pods_complete or len(self._trackers) > TRACKERS_MAX:
             self._trackers = {uid: self._trackers[uid] for uid in scopes}
+
         seconds, samples = readings.now.boot_seconds, self._samples
         samples.append((seconds, usage))
         while len(samples) > 2 and seconds - samples[0][0] > RATE_SECONDS:

@@ -28,11 +28,12 @@ def find_long_lived(
     worker = position.worker
     if position.role is ProcessRole.BACKEND:
         return None
-    if (
-        baseline.find(member)
-        or seconds - member.start_ticks / TICKS_PER_SECOND > REQUEST_SECONDS_MAX
-    ):
+
+    age_seconds = seconds - member.start_ticks / TICKS_PER_SECOND
+    if baseline.find(member) or age_seconds > REQUEST_SECONDS_MAX:
         return member
+
+    # A young process is long-lived if it started with its parent, or if that parent keeps a pool.
     for item in (member, worker) if member.is_fork else (worker,):
         parent = latest.members.get(item.parent_pid, item)
         is_early = item.start_ticks - parent.start_ticks < STARTUP_SECONDS * TICKS_PER_SECOND
@@ -46,6 +47,7 @@ def build_slot(files: ProcessFiles, baseline: Scan, latest: Scan, kept: Member) 
     executable = files.read_executable(kept.pid)
     pool = latest.list_children(kept.parent_pid, kept.name)
     size = min(len(pool), len(baseline.list_children(kept.parent_pid, kept.name) or pool))
+
     starts = [item.start_ticks for item in pool]
     has_forked_later = max(starts) - min(starts) > STARTUP_SECONDS * TICKS_PER_SECOND
     # A server that forks on demand has no use for the worker if it does not replace it.
@@ -70,6 +72,7 @@ def is_slot_filled(files: ProcessFiles, scan: Scan, eviction: ProcessEviction) -
         return True
     if 0 < slot.intact_pool_size <= len(scan.list_children(slot.parent_pid, slot.name)):
         return True
+
     since_ticks = int((eviction.requested.uptime_seconds or 0) * TICKS_PER_SECOND)
     for member in scan.members.values():
         is_eligible = member.pid == slot.pid or member.start_ticks >= since_ticks

@@ -77,12 +77,14 @@ class WorkloadTracker:
         members = self._files.read_members(pids if len(pids) <= MEMBERS_MAX else ())
         cost_seconds = time.thread_time() - started_seconds
         self.next_scan_seconds = sample.seconds + cost_seconds / BUSY_FRACTION
+
         scan = Scan(usage=sample.usage, members=members)
         history = self.history or ScanHistory(scan, sample.seconds)
         if sample.evictions:
             history.renew_baseline(sample.seconds)
         if self.history is not None:
             history.add(scan, sample.seconds)
+
         found: list[WorkloadProcess] = []
         with suppress(*PROCESS_ERRORS):
             found += filter(None, [self._find_runaway(history, sample)])
@@ -90,20 +92,26 @@ class WorkloadTracker:
         self.replacements = {
             item.process.uid: is_slot_filled(self._files, scan, item) for item in sample.evictions
         }
+
         self.history, self.sample = history, sample
 
     def _find_runaway(self, history: ScanHistory, sample: WorkloadSample) -> WorkloadProcess | None:
+        """Return the process that has grown most, or None if none has or it must not be ended."""
         baseline, latest = history.baseline, history.latest
         own_growth = measure_growth(baseline, latest)
         growth = credit_leaders(self._files, latest, own_growth)
         if (largest := max(growth.values(), default=0)) < GROWTH_BYTES_MIN:
             return None
+
+        # The process that was reported last stays, unless another has clearly overtaken it.
         pid = self.processes[0].pid if self.processes else 0
         if growth.get(pid, 0) < largest * LEAD_FRACTION:
             pid = max(growth, key=growth.__getitem__)
+
         member = latest.members[pid]
         if (position := self._classify(latest, member, sample.scope)) is None:
             return None
+
         kept = find_long_lived(baseline, latest, member, position, sample.seconds)
         before_bytes = member.memory_bytes - own_growth[pid]
         return WorkloadProcess(
@@ -123,7 +131,7 @@ class WorkloadTracker:
         )
 
     def _classify(self, scan: Scan, member: Member, scope: Scope) -> Position | None:
-        """Remember the last result, because the kernel's socket tables are slow to read."""
+        """Return a process's position. It is cached, since the socket tables are slow to read."""
         identity = structs.replace(member, memory_bytes=0)
         if self._classified is None or self._classified[:2] != (identity, scope):
             self._classified = identity, scope, find_position(self._files, scan, member, scope)
