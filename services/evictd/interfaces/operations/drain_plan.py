@@ -60,7 +60,7 @@ def plan_drain(
     rules: Rules, workloads: NodeWorkloads, commands: Sequence[OperatorCommand], now: datetime
 ) -> list[DrainStep]:
     """Return a step for each running workload: dependents first, then lowest priority first."""
-    stopped = {pod.uid for pod in workloads.away}
+    stopped = {pod.uid for pod in workloads.unavailable}
     running = [pod for pod in workloads.pods if is_active(pod) and pod.uid not in stopped]
     running.sort(key=lambda pod: (pod.priority or 0, qualified_name(pod)))
     steps: list[DrainStep] = []
@@ -141,4 +141,4 @@ def predict_budget_refusals(
         if why := step.explain_blocked_dependent() or first_violation(budgets, step.pod, workloads):
             step.state, step.message = DrainState.BLOCKED, why
         else:
-            workloads = structs.replace(workloads, away=(*workloads.away, step.pod))
+            workloads = structs.replace(workloads, unavailable=(*workloads.unavailable, step.pod))

@@ -10,7 +10,7 @@ It is the last responder of every Eviction:
 
 An *order* comes directly from the evictor; `disk_reclaim` and `restore` execute them. A *lookup*
 reads a workload's present state from its runtime. After the *point of no return*, a withdrawal no
-longer cancels the stop. A *setback* is a failure that is retried.
+longer cancels the stop. A *hold* is an operator's pause on evictions.
 
 Beside this flow, `steering` guides the kernel's OOM killer, `image_gc` removes unused images, and
 `outage_monitor` and `address_monitor` follow what becomes of a workload. `hooks` has the responders

@@ -36,7 +36,7 @@ from evictd.messages.events.restores import AddressChanged, ProxyReloaded, Proxy
 from evictd.runtimes.interface import Proxy, ProxyLister, Runtime
 from evictd.system.storage.state_file import StateFile
 from evictd.workers.responder.policy import addresses, stale_proxies
-from evictd.workers.responder.policy.addresses import AddressState, Return
+from evictd.workers.responder.policy.addresses import AddressState, Move
 from evictd_schemas import AddressChange, Pod, PodReference, topics
 from evictd_schemas.outages import StaleProxy
 from evictd_schemas.topics import Role
@@ -69,6 +69,7 @@ class AddressMonitor:
         self._publisher = publisher
         self._listers = [runtime for runtime in runtimes if isinstance(runtime, ProxyLister)]
         self._file = StateFile(path, context.run_blocking)
+
         self._state = self._compared_state = AddressState()
         self._pods: Sequence[Pod] = ()
         self._observed: dict[str, Addresses] = {}
@@ -86,7 +87,7 @@ class AddressMonitor:
     def record_stop(
         self, name: str, uid: str, former: Addresses, time: datetime | None = None
     ) -> None:
-        """Wait for the return of `namespace/name`, which evictd stopped at `time` or just now."""
+        """Remember the addresses of `namespace/name`, which evictd stopped at `time` or now."""
         time = time or self._context.clock.now().utc
         self._update(addresses.record_stop(self._state, name, uid, former, time))
 
@@ -102,15 +103,16 @@ class AddressMonitor:
         return stale_proxies.list_stale(self._state.suspects.values())
 
     def compare_with_stop(self, name: str, new: Addresses) -> tuple[AddressChange, ...]:
-        """Return the changed addresses of a workload that has just started."""
+        """Move the changed addresses of a workload that has just started."""
         return addresses.compare_with_stop(self._state, name, new, self._pods)
 
     def observe(self, listed: Sequence[Pod], *, is_complete: bool) -> None:
-        """Take a live observation's workloads. Those that an incomplete one lacks still run."""
+        """Compare a live observation's addresses. Workloads that an incomplete one lacks remain."""
         known = listed if is_complete else (*self._pods, *listed)
         pods = list(filter(is_active, {qualified_name(pod): pod for pod in known}.values()))
         previous, self._observed = self._observed, {pod.uid: pod.addresses for pod in pods}
         self._pods = pods
+
         if self._observed.keys() - previous.keys():
             self._update(addresses.retry_reloads(self._state))
         if self._observed != previous or self._state is not self._compared_state:
@@ -118,8 +120,9 @@ class AddressMonitor:
             time = self._context.clock.now().utc
             self._update(addresses.detect_changes(self._state, pods, stopped, time))
             self._compared_state = self._state
+
         # A move back must first be merged, or it would count as a new move.
-        if is_complete and self._state.suspects and not self._state.returns:
+        if is_complete and self._state.suspects and not self._state.moves:
             self._set_suspects(stale_proxies.drop_resolved(self._state.suspects, pods))
         self._wake_if_due()
 
@@ -139,13 +142,16 @@ class AddressMonitor:
                 await anyio.sleep(PAUSE_SECONDS)
 
     def _dispatch(self, proxies: Sequence[Proxy], round_number: int, tasks: TaskGroup) -> None:
-        for returned in self._state.returns:
-            if returned.changes:
-                self._report_changes(returned, proxies)
+        """Report the new moves, and start the reloads that are due."""
+        for move in self._state.moves:
+            if move.changes:
+                self._report_changes(move, proxies)
+
         networks = {proxy.pod: proxy.networks for proxy in proxies}
         reloaded, time = {pod.uid for pod in networks}, self._context.clock.now().utc
         self._update(addresses.suspect_proxies(self._state, self._pods, reloaded, time))
         self._update(addresses.schedule_reloads(self._state, networks))
+
         for proxy in proxies:
             if self._is_due(uid := proxy.pod.uid):
                 self._attempts.append((uid, round_number))
@@ -167,8 +173,10 @@ class AddressMonitor:
     def _record_result(
         self, pod: PodReference, round_number: int, problem: str | None, *, has_timed_out: bool
     ) -> None:
+        """Record and report how a reload ended. A `problem` of None means success."""
         if (pending := self._state.reloads.get(pod.uid)) is None:
             return
+
         name = qualified_name(pod)
         if problem is None:
             self._update(addresses.complete_reload(self._state, pod.uid, round_number))
@@ -176,10 +184,12 @@ class AddressMonitor:
             message = f"The reloadCommand of {name} succeeded"
             self._emit(ProxyReloaded(message=message, pod=pod, recovered=pending.has_failed), pod)
             return
+
         self._update(addresses.fail_reload(self._state, pod.uid, has_timed_out=has_timed_out))
         if proxy := next((item for item in self._pods if item.uid == pod.uid), None):
             suspects, time = self._state.suspects, self._context.clock.now().utc
             self._set_suspects(stale_proxies.record_failure(suspects, proxy, problem, time))
+
         is_retried = pod.uid in self._state.reloads
         message = describe_reload_failure(name, problem, is_retried=is_retried)
         repeated = pending.has_failed and is_retried
@@ -187,21 +197,21 @@ class AddressMonitor:
             ProxyReloadFailed(message=message, pod=pod, problem=problem, repeated=repeated), pod
         )
 
-    def _report_changes(self, returned: Return, proxies: Sequence[Proxy]) -> None:
-        concerned = (item for item in proxies if returned.concerns(item.pod, item.networks))
+    def _report_changes(self, move: Move, proxies: Sequence[Proxy]) -> None:
+        concerned = (item for item in proxies if move.concerns(item.pod, item.networks))
         names = tuple(qualified_name(proxy.pod) for proxy in concerned)
-        name, is_harmless = qualified_name(returned.pod), returned.is_harmless
-        stale = returned.exposed.keys() - {proxy.pod.uid for proxy in proxies}
+        name, is_harmless = qualified_name(move.pod), move.is_harmless
+        stale = move.exposed.keys() - {proxy.pod.uid for proxy in proxies}
         data = AddressChanged(
-            message=describe_changes(name, returned.changes, names, is_harmless=is_harmless),
-            pod=returned.pod,
-            address_changes=returned.changes,
+            message=describe_changes(name, move.changes, names, is_harmless=is_harmless),
+            pod=move.pod,
+            address_changes=move.changes,
             proxies=names,
             stale_proxies=tuple(qualified_name(pod) for pod in self._pods if pod.uid in stale),
             is_harmless=is_harmless,
         )
-        moves = (format_key(change.network, change.new) for change in returned.changes)
-        self._emit(data, returned.pod, transition="|".join(moves))
+        keys = (format_key(change.network, change.new) for change in move.changes)
+        self._emit(data, move.pod, transition="|".join(keys))
 
     def _is_stopped(self, name: str) -> bool:
         """Whether a workload has a `Stopped` record."""
@@ -219,7 +229,7 @@ class AddressMonitor:
         return pending is not None and pending.is_due and running < OVERLAPPING_ATTEMPTS_MAX
 
     def _wake_if_due(self) -> None:
-        if self._state.returns or any(map(self._is_due, self._state.reloads)):
+        if self._state.moves or any(map(self._is_due, self._state.reloads)):
             self._work_added.set()
 
     def _set_suspects(self, suspects: stale_proxies.Suspects) -> None:
@@ -227,7 +237,7 @@ class AddressMonitor:
             self._update(structs.replace(self._state, suspects=suspects))
 
     def _update(self, state: AddressState) -> None:
-        if addresses.has_news(state, self._state):
+        if addresses.needs_saving(state, self._state):
             self._state_changed.set()
         self._state = state
 

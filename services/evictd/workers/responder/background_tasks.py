@@ -9,7 +9,7 @@ checked again just before a stop.
 """
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import anyio
 from anyio.abc import TaskGroup
@@ -73,6 +73,11 @@ def urgency_of(eviction: Eviction | None) -> Urgency:
     return Urgency.HARD_THRESHOLD if is_for_node_pressure(eviction) else Urgency.HARD
 
 
+class _RunningOrder(NamedTuple):
+    uid: str
+    scope: anyio.CancelScope
+
+
 class OrderTasks:
     """Runs the evictor's orders as background tasks.
 
@@ -98,7 +103,7 @@ class OrderTasks:
             context, publisher, reattacher, self.moment, addresses=addresses, outages=outages
         )
         self._holds = holds
-        self._scopes: dict[str, tuple[str, anyio.CancelScope]] = {}
+        self._running: dict[str, _RunningOrder] = {}
         self.boot_id: str | None = None
 
     def submit(self, name: str, order: Order | None, tasks: TaskGroup) -> None:
@@ -108,12 +113,12 @@ class OrderTasks:
         deletes its published status.
         """
         topic = topics.ORDER_STATUS.at(self._context.node, name=name)
-        uid, scope = self._scopes.get(name, ("", None))
-        if order is not None and uid == order.uid:
-            return
-        if scope is not None:
-            scope.cancel()
-            del self._scopes[name]
+        if (running := self._running.get(name)) is not None:
+            if order is not None and running.uid == order.uid:
+                return
+            running.scope.cancel()
+            del self._running[name]
+
         status = self._publisher.published.get(topic)
         if order is None:
             if status is not None:
@@ -128,13 +133,14 @@ class OrderTasks:
             if rules is None
             else orders.refusal_reason(rules, order)
         )
-        if reason is None and len(self._scopes) >= ORDERS_MAX:
+        if reason is None and len(self._running) >= ORDERS_MAX:
             reason = f"too many concurrent orders (limit {ORDERS_MAX})"
         if reason is not None and (rules is None or not orders.is_estimate(order)):
             self._publisher.publish(topic, orders.refused_status(order, reason, self.moment()))
             return
+
         scope = anyio.CancelScope()
-        self._scopes[name] = (order.uid, scope)
+        self._running[name] = _RunningOrder(order.uid, scope)
         tasks.start_soon(self._run_order, name, topic, order, scope)
 
     async def _run_order(
@@ -143,8 +149,8 @@ class OrderTasks:
         self._publisher.publish(topic, orders.running_status(order))
         with scope:
             self._publisher.publish(topic, await self._execute(order))
-        if self._scopes.get(name, ("", None))[1] is scope:
-            del self._scopes[name]
+        if name in self._running and self._running[name].scope is scope:
+            del self._running[name]
 
     async def _execute(self, order: Order) -> OrderStatus:
         if orders.is_estimate(order):
@@ -202,9 +208,12 @@ class RuntimeTasks:
         self._states = states
         self.statistics: Mapping[str, PodStatistics] = {}
         """The latest statistics of each workload, by UID."""
+        # The calls in progress. `_stopping` has the boot times at which their grace periods end.
         self._lookups: set[tuple[str, LookUpWorkload, Urgency]] = set()
         self._stopping: dict[tuple[str, str, Urgency], list[float]] = {}
         self._starting: set[tuple[str, str]] = set()
+
+        # What the latest observation shows.
         self._observed: set[tuple[str, str]] = set()
         self._addresses: dict[str, dict[str, str]] = {}
         """By UID. Only the collector notices that a running container has joined a network."""
@@ -218,10 +227,12 @@ class RuntimeTasks:
         self._pods = pods
         self._addresses = {pod.uid: pod.addresses for pod in pods}
         previous, self._observed = self._observed, {(pod.name, pod.uid) for pod in pods}
+
         self._needs_preload |= not self._observed <= previous
         if self._needs_preload and not self._preloading:
             self._needs_preload, self._preloading = False, True
             tasks.start_soon(self._preload, pods)
+
         if vanished := previous - self._observed:
             for key, state in self._states.items():
                 target = state.target
@@ -239,11 +250,13 @@ class RuntimeTasks:
         uid, grace_seconds = effect.pod.uid, effect.grace_seconds
         grace = float("inf") if grace_seconds is None else float(grace_seconds)
         deadline = self._context.clock.now().boot_seconds + grace
+
         identity = (key, uid, self._set_urgency(key))
         running = self._stopping.setdefault(identity, [])
         tolerance = SAME_DEADLINE_SECONDS if grace else 0  # A cutoff must kill at once.
         if any(other <= deadline + tolerance for other in running):
             return
+
         running.append(deadline)
         try:
             outcome = await self._stop_if_allowed(key, effect)
@@ -252,6 +265,7 @@ class RuntimeTasks:
             running.remove(deadline)
             if not running:
                 self._stopping.pop(identity, None)
+
         result = StopEnded(uid=uid, outcome=outcome, oom_killed=oom_killed)
         self._context.inbox.feed(key, result, slot=(StopEnded, uid, outcome.result))
 
@@ -276,6 +290,7 @@ class RuntimeTasks:
         identity = (key, effect, self._set_urgency(key))
         if identity in self._lookups:
             return
+
         self._lookups.add(identity)
         try:
             lookup = await self._query_runtimes(effect)
@@ -285,7 +300,7 @@ class RuntimeTasks:
                 pod = structs.replace(lookup.pod, addresses=addresses)
                 lookup = structs.replace(lookup, pod=pod)
             lookup = structs.replace(
-                lookup, held=await self._hold_reason(key, effect.pod, lookup.pod)
+                lookup, hold_reason=await self._hold_reason(key, effect.pod, lookup.pod)
             )
         finally:
             self._lookups.discard(identity)
@@ -317,11 +332,11 @@ class RuntimeTasks:
     async def _start_if_allowed(self, key: str, effect: Start) -> StartOutcome:
         if (reason := self._check_mode()) is not None:
             return StartOutcome(result=StartResult.REFUSED, why=reason)
+
         state = self._states.get(key)
         if state and (record := self._build_record(state)):
-            if not is_restart_requested(state) and (
-                wait := await self._restorer.check_wanted(record)
-            ):
+            is_automatic = not is_restart_requested(state)
+            if is_automatic and (wait := await self._restorer.check_wanted(record)):
                 return StartOutcome(result=StartResult.UNASKED, why=wait.message, wait=wait)
             name = qualified_name(effect.pod)
             if conflicts := find_address_conflicts(name, record, self._list_stopped(), self._pods):
@@ -345,16 +360,17 @@ class RuntimeTasks:
 
     async def _query_runtimes(self, effect: LookUpWorkload) -> LookupResult:
         statistics = self.statistics.get(effect.pod.uid)
-        if not effect.everyone:
+        if not effect.list_all:
             pod = await self._executor.look_up(effect.pod, statistics)
             return LookupResult(uid=effect.pod.uid, pod=pod)
+
         workloads = await self._executor.list_all()
         matches = (pod for pod in workloads.pods if refers_to(effect.pod, pod))
         target = next((structs.replace(pod, stats=statistics) for pod in matches), None)
         if target is None and effect.pod.namespace == BUILD_NAMESPACE:
             # Listing builds needs the host's cgroups, which a responder in a container lacks.
             target = await self._executor.look_up(effect.pod, statistics)
-        return LookupResult(uid=effect.pod.uid, pod=target, neighbours=workloads)
+        return LookupResult(uid=effect.pod.uid, pod=target, workloads=workloads)
 
     async def _hold_reason(
         self, key: str, target: PodReference, found: Pod | None = None

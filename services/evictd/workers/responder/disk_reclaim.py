@@ -47,7 +47,7 @@ SETTLE_POLL_SECONDS = 0.1
 
 FLOOD_POLL_SECONDS = 1.0
 FLOOD_SECONDS = 30.0
-"""Logs are truncated ahead of their turn if the disk would be full within this time."""
+"""Logs are truncated before the other steps end if the disk would be full within this time."""
 
 
 class FreeSpace(Struct, frozen=True, kw_only=True):
@@ -159,6 +159,7 @@ class ReclaimExecutor:
         outcomes: list[StepOutcome] = []
         truncations: list[StepOutcome] = []
         is_done = anyio.Event()
+
         async with anyio.create_task_group() as tasks:
             if TRUNCATE_LOGS in order.steps:
                 tasks.start_soon(self._truncate_in_flood, order, deadline, truncations, is_done)
@@ -169,6 +170,8 @@ class ReclaimExecutor:
                         break
                     if step == TRUNCATE_LOGS:
                         is_done.set()
+
+                    # Do not credit this step with what a truncation has freed in the meantime.
                     earlier = len(truncations)
                     outcome = await self._run_step(step, order, before, deadline)
                     overlap = sum(item.freed_bytes for item in truncations[earlier:])
@@ -186,10 +189,12 @@ class ReclaimExecutor:
             with anyio.move_on_after(FLOOD_POLL_SECONDS):
                 await is_done.wait()
                 return
+
             free = await self._disks.free_space(order.signal)
             if before is None or free is None or _has_enough(free, order):
                 continue
-            if (before.bytes - free.bytes) / FLOOD_POLL_SECONDS * FLOOD_SECONDS >= free.bytes:
+            bytes_per_second = (before.bytes - free.bytes) / FLOOD_POLL_SECONDS
+            if bytes_per_second * FLOOD_SECONDS >= free.bytes:
                 outcomes.append(await self._run_step(TRUNCATE_LOGS, order, free, deadline))
 
     async def estimate(self, order: Order) -> tuple[StepOutcome, ...]:
@@ -209,6 +214,7 @@ class ReclaimExecutor:
         runtime = self._find_runtime(step)
         if runtime is None:
             return self._unsupported(step)
+
         progress = StepProgress(self._disks, order, before)
         outcome = StepOutcome(step=step, error="reclaim step timed out")
         with anyio.CancelScope(deadline=deadline):
@@ -236,6 +242,7 @@ class ReclaimExecutor:
         after = await self._disks.free_space(order.signal)
         if before is None or after is None:
             return structs.replace(outcome, freed_bytes=outcome.listed_bytes)
+
         with anyio.move_on_after(SETTLE_SECONDS if outcome.listed_bytes else 0):
             while after.bytes <= before.bytes:
                 await anyio.sleep(SETTLE_POLL_SECONDS)

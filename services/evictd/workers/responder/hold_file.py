@@ -101,6 +101,7 @@ class Holds:
         problem = None if self._path is None else await self._refresh()
         if problem is not None and not hard:
             return f"postponed until the hold file {self._path} can be read: {problem}"
+
         hold = self.find_known_hold(workload, hard=hard)
         if hold is None:
             return None
@@ -114,7 +115,8 @@ class Holds:
             for _ in range(READ_WAITS):
                 if not self._reading.done():
                     await asyncio.wait([self._reading], timeout=READ_SECONDS / READ_WAITS)
-            if problem := self._reading.result() if self._reading.done() else TIMED_OUT:
+            problem = self._reading.result() if self._reading.done() else TIMED_OUT
+            if problem:
                 log.warning("failed to read hold file", path=str(self._path), problem=problem)
         return self._problem or (TIMED_OUT if self._holds is None else None)
 
@@ -130,6 +132,7 @@ class Holds:
             problem = error.strerror or str(error)
         except HostError as error:
             problem = str(error)
+
         if number > self._applied_number:
             self._applied_number, self._problem = number, problem
             if problem is None:

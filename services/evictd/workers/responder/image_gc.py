@@ -56,44 +56,62 @@ class ImageGarbageCollector:
         """The last errors and reasons for keeping images, which are not reported again."""
         self._reloaded = asyncio.Event()
 
+        # The back-off. Usage above `_tried_percent`, where the last attempt left it, ends it early.
+        self._tried_percent = 0
+        self._retry_at_seconds = 0.0
+        self._delay_seconds = RETRY_SECONDS
+
     def on_reload(self) -> None:
         """Try the new settings without waiting for a back-off to end."""
         self._reloaded.set()
 
     async def run(self) -> None:
         """Serve until cancelled. While image removal is disabled or unsupported, nothing polls."""
-        tried_percent, retry_at, delay = 0, 0.0, RETRY_SECONDS
         settings = None
         while True:
             if await self._wait_for_poll():
-                tried_percent = 0
+                self._tried_percent = 0
             rules = self._context.rules(self._context.node)  # a reload replaces them
             if rules is None:
                 continue
+
             if settings != (rules.mode, rules.image_gc):
                 settings = (rules.mode, rules.image_gc)
-                tried_percent, self._reported = 0, None
+                self._forget_attempts()
+
             signal, _ = signals_of(find_image_disk(self._disks.layout))
             is_enforced = mount_point_of(signal) in (None, *rules.enforced_disks)
-            if (policy := rules.image_gc) is None or not is_enforced:
-                continue
-            free = await self._disks.free_space(signal)
-            if free is None:
-                continue
-            if not policy.is_due(free.bytes, free.capacity):
-                tried_percent, self._reported = 0, None
-                continue
-            has_risen = usage_percent(free.bytes, free.capacity) > tried_percent
-            if not (has_risen or anyio.current_time() >= retry_at):
-                continue
-            if await self._holds.hold_reason(WHOLE_NODE, hard=True) is not None:
-                continue
-            after = await self._collect(signal, policy, rules.mode, free)
-            is_still_due = policy.is_due(after.bytes, after.capacity)
-            tried_percent = usage_percent(after.bytes, after.capacity) if is_still_due else 0
-            is_soon = has_risen or any(GRACE_PERIOD in kept for _, kept in self._reported or ())
-            delay = RETRY_SECONDS if is_soon else doubled_seconds(delay, RETRY_SECONDS_MAX, 1)
-            retry_at = anyio.current_time() + delay
+            if rules.image_gc is not None and is_enforced:
+                await self._collect_if_due(signal, rules.image_gc, rules.mode)
+
+    def _forget_attempts(self) -> None:
+        self._tried_percent = 0
+        self._reported = None
+
+    async def _collect_if_due(self, signal: str, policy: ImageGCPolicy, mode: Mode) -> None:
+        """Collect if usage is above the high threshold, unless the back-off or a hold says no."""
+        free = await self._disks.free_space(signal)
+        if free is None:
+            return
+        if not policy.is_due(free.bytes, free.capacity):
+            self._forget_attempts()
+            return
+
+        has_risen = usage_percent(free.bytes, free.capacity) > self._tried_percent
+        if not has_risen and anyio.current_time() < self._retry_at_seconds:
+            return
+        if await self._holds.hold_reason(WHOLE_NODE, hard=True) is not None:
+            return
+
+        after = await self._collect(signal, policy, mode, free)
+        is_still_due = policy.is_due(after.bytes, after.capacity)
+        self._tried_percent = usage_percent(after.bytes, after.capacity) if is_still_due else 0
+
+        if has_risen or any(GRACE_PERIOD in kept for _, kept in self._reported or ()):
+            self._delay_seconds = RETRY_SECONDS
+        else:
+            self._delay_seconds = doubled_seconds(self._delay_seconds, RETRY_SECONDS_MAX, 1)
+        self._retry_at_seconds = anyio.current_time() + self._delay_seconds
 
     async def _wait_for_poll(self) -> bool:
         """Wait until the disk is to be measured, and return whether a reload has happened."""
@@ -119,6 +137,7 @@ class ImageGarbageCollector:
         run = self._reclaimer.execute if mode is Mode.ACT else self._reclaimer.estimate
         steps = await run(order)
         after = await self._disks.free_space(signal) or before
+
         result = [(step.error, {item.reason for item in step.kept}) for step in steps]
         has_removed = mode is Mode.ACT and any(step.taken_total for step in steps)
         if has_removed or (steps and result != self._reported):
@@ -140,6 +159,7 @@ class ImageGarbageCollector:
         percent_after = usage_percent(after.bytes, before.capacity)
         is_enough = after.bytes >= policy.target_available(before.capacity)
         errors = tuple(f"{step.step}: {step.error}" for step in steps if step.error)
+
         parts = [describe_dry_run(steps), f"nothing was removed, mode is {mode}"]
         if mode is Mode.ACT:
             usage = f"usage is now {percent_after}%"
@@ -148,6 +168,7 @@ class ImageGarbageCollector:
             parts = [describe_freed(signal, steps), usage, *errors]
         if not is_enough and (kept := describe_kept(steps)):
             parts.append(kept)
+
         disk = describe_file_system(signal)
         breach = f"{disk} usage was {percent}%, and the high threshold is {policy.high_percent}%"
         data = ImageGCFinished(
@@ -161,6 +182,7 @@ class ImageGarbageCollector:
             errors=errors,
             steps=tuple(steps),
         )
+
         time = self._context.clock.now().utc
         effect = emit(
             data,

@@ -72,7 +72,7 @@ class OutageMonitor:
         self._saved = outages.select_saved(self.state)
 
     def track(self, before: StopState, update: ResponderInput | Tick, after: StopState) -> None:
-        """Take a step of the built-in responder, which may be restarting a workload."""
+        """Follow the restart that a step of the built-in responder begins or ends, if any."""
         if (pod := before.pod) is None:
             return
         if before.phase is not Phase.STARTING:
@@ -97,9 +97,10 @@ class OutageMonitor:
         self._update(structs.replace(self.state, followed=kept))
 
     def observe(self, observation: Observation) -> None:
-        """Take a live observation that lists workloads."""
+        """Follow a live observation's kills and the stopped workloads, and start their checks."""
         previous, self._pods = self._pods, list(filter(is_active, observation.pods or ()))
         self._is_complete = observation.pods_complete
+
         state = outages.follow_kills(self.state, observation.oom_kills)
         if records := self._list_records():
             now = self._context.clock.now()
@@ -124,11 +125,12 @@ class OutageMonitor:
         for watch in outages.list_queries(self.state, sample, self._list_records()):
             with anyio.move_on_after(QUERY_SECONDS):
                 statuses[watch] = await self._executor.read_exit(watch.pod, watch.runtime_id)
+
         before = self.state
         self._update(outages.advance(before, sample, self._list_records(), statuses))
         for watch in outages.list_failed_starts(before, self.state):
             self._report(watch, RestartFailure(watch.failure or ""))
-        for watch in outages.list_returns(before, self.state):
+        for watch in outages.list_running_again(before, self.state):
             message = f"{qualified_name(watch.pod)} is running again"
             self._emit(RunningAgain(message=message, pod=watch.pod), watch.pod, watch.latest_uid)
 

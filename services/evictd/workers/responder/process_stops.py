@@ -38,7 +38,7 @@ class ProcessStops:
             self.executor.assign(process.uid, self._runtime)
 
     def track(self, state: StopState) -> None:
-        """Note a stop that is under way. That of a whole workload publishes its own record."""
+        """Remember the stop of a process. A stop of its whole workload replaces that record."""
         if state.pod is None or state.phase is not Phase.STOPPING:
             return
         self._signalled.pop(state.pod.uid, None)

@@ -91,10 +91,12 @@ class RestoreExecutor:
                     is_unwanted = self._executor.is_unwanted_restart(pod)
                     updated = structs.replace(record, uid=pod.uid) if is_unwanted else None
                     self._update_record(topic, record, updated)
+
         due = anyio.current_time() - self._last_check_seconds >= EXISTENCE_CHECK_SECONDS
         if tasks is not None and due and not self._checking and records:
             self._last_check_seconds = anyio.current_time()
             tasks.start_soon(self._review_records)
+
         now_seconds = anyio.current_time()
         self._reminder_seconds = min(self._reminder_seconds, now_seconds + REMINDER_DELAY_SECONDS)
         if records and now_seconds >= self._reminder_seconds:
@@ -150,11 +152,13 @@ class RestoreExecutor:
         reason = orders.check_stopped_record(target, record)
         if record is None or reason is not None:
             return orders.refused_status(order, reason or "", self._moment())
+
         if order.automatic:
             record = self._record_wait(topic, record, await self.check_wanted(record))
             if record.wait is not None:
                 status = orders.refused_status(order, record.wait.message, self._moment())
                 return structs.replace(status, deferred=True)
+
         outcome = await self._start(order, target, record)
         status, updated = orders.restore_result(order, record, outcome, self._moment())
         self._update_record(topic, record, updated)
@@ -214,24 +218,32 @@ class RestoreExecutor:
         try:
             query = self._start_query()
             for topic, target, record in self._records():
-                exists = await self._executor.exists(target, record.runtime_id)
-                missed = self._missed.get(topic, 0) + 1 if exists is False else 0
-                self._missed[topic] = missed
-                surroundings = Surroundings()
-                if exists:
-                    surroundings = await self._executor.read_surroundings(record, query)
-                if self._publisher.published.get(topic) != record:
-                    continue
-                if exists:
-                    self._record_wait(topic, record, find_wait(record, surroundings))
-                is_replaced = is_superseded(record, surroundings, self._moment().time)
-                if is_replaced or missed >= MISSES_BEFORE_REMOVAL:
-                    self._publisher.retract(topic)
-                    self._addresses.forget_stop(qualified_name(target))
+                await self._review_record(topic, target, record, query)
         finally:
             self._checking = False
+
         stopped = {topic for topic, _, _ in self._records()}
         self._missed = {topic: missed for topic, missed in self._missed.items() if topic in stopped}
+
+    async def _review_record(
+        self, topic: str, target: PodReference, record: Stopped, query: SurroundingsQuery
+    ) -> None:
+        exists = await self._executor.exists(target, record.runtime_id)
+        is_missing = exists is False  # None means that no runtime has answered.
+        missed = self._missed[topic] = self._missed.get(topic, 0) + 1 if is_missing else 0
+
+        surroundings = Surroundings()
+        if exists:
+            surroundings = await self._executor.read_surroundings(record, query)
+        if self._publisher.published.get(topic) != record:  # It has changed during the queries.
+            return
+
+        if exists:
+            self._record_wait(topic, record, find_wait(record, surroundings))
+        is_replaced = is_superseded(record, surroundings, self._moment().time)
+        if is_replaced or missed >= MISSES_BEFORE_REMOVAL:
+            self._publisher.retract(topic)
+            self._addresses.forget_stop(qualified_name(target))
 
     def _records(self) -> list[tuple[str, PodReference, Stopped]]:
         """Return the topic, workload reference and `Stopped` record of each stopped workload."""

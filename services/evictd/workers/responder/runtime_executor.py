@@ -166,6 +166,7 @@ class RuntimeExecutor:
         async with anyio.create_task_group() as tasks:
             for runtime in self._runtimes:
                 tasks.start_soon(query, runtime)
+
         missing = [
             f"workload list from {name} is incomplete"
             + "".join(f": {text}" for text in listing.problems)
@@ -256,8 +257,8 @@ class RuntimeExecutor:
             if isinstance(runtime, NetworkSharer)
         ]
         return DetachedWorkloads(
-            pods=tuple(dependent for result in results for dependent in result.pods),
-            problems=tuple(problem for result in results for problem in result.problems),
+            pods=tuple(*result.pods for result in results),
+            problems=tuple(*result.problems for result in results),
         )
 
     async def _find(self, runtime: Runtime, pod: PodReference) -> Pod | None:
@@ -282,6 +283,7 @@ class RuntimeExecutor:
             problem = f"listing timed out after {LIST_TIMEOUT_SECONDS:g} s"
         except EvictdError as error:
             problem = str(error)
+
         if problem and problem != self._problems.get(runtime.name):
             log.warning("failed to list workloads", runtime=runtime.name, problem=problem)
         self._problems[runtime.name] = problem
@@ -297,7 +299,7 @@ def is_reattach_key(key: str) -> bool:
 
 
 class _PendingRestart:
-    """Tracks a container's restart to rejoin another container's network namespace."""
+    """Tracks the restart that reattaches a container to another one's network namespace."""
 
     def __init__(self) -> None:
         self.finished = anyio.Event()
@@ -336,6 +338,7 @@ class NetworkReattacher:
         )
         with anyio.CancelScope(shield=True, deadline=anyio.current_time() + LIST_TIMEOUT_SECONDS):
             detached = await self.executor.find_detached(pod, runtime_id)
+
         waiting = {
             REATTACH_KEY_PREFIX + qualified_name(dependent): (dependent, _PendingRestart())
             for dependent in detached.pods
@@ -343,6 +346,7 @@ class NetworkReattacher:
         for key, (dependent, wait) in waiting.items():
             self._waiting[key] = wait
             self._inbox.feed(key, ReattachNetwork(pod=dependent))
+
         with anyio.move_on_after(REATTACH_WAIT_SECONDS):
             for _, wait in waiting.values():
                 await wait.finished.wait()
@@ -350,7 +354,7 @@ class NetworkReattacher:
         return "; ".join(sorted((*detached.problems, *descriptions)))
 
     def track(self, key: str, update: ResponderInput | Tick) -> None:
-        """Wake the task that awaits a container's restart to rejoin a shared network.
+        """Wake the task that awaits a container's restart to reattach a shared network.
 
         Updates other than a failed stop or a finished start are ignored.
         """

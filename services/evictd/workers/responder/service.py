@@ -1,6 +1,6 @@
 """The built-in responder worker, which stops workloads and executes the evictor's orders.
 
-It validates incoming messages, feeds them to the state machine in `policy.step`, and performs the
+It validates incoming messages, feeds them to the state machine in `policy`, and performs the
 resulting effects. Each stop runs in its own task, so a hard eviction never waits for a soft one.
 The worker serves only the local node.
 """
@@ -89,7 +89,7 @@ class UnavailableWorkloads:
         Called after every state change, so that two concurrent evictions cannot each count the
         other's target as healthy.
         """
-        if state.going and state.pod is not None and not is_process(state.pod):
+        if state.is_unavailable and state.pod is not None and not is_process(state.pod):
             self._stopping[key] = state
         else:
             self._stopping.pop(key, None)
@@ -124,7 +124,7 @@ class UnavailableWorkloads:
             for state in self._stopping.values()
             if (pod := find_unavailable(state, now)) is not None and pod.uid not in self._settled
         )
-        return structs.replace(workloads, away=(*stopping, *stopped))
+        return structs.replace(workloads, unavailable=(*stopping, *stopped))
 
     def runtime_ids(self) -> frozenset[str] | None:
         """Return the runtime IDs of stopped and stopping workloads, or None until synced."""
@@ -158,6 +158,7 @@ def validate_message(parsed_topic: ParsedTopic[Any], message: Any) -> Sequence[P
 
 def _eviction_problems(parsed_topic: ParsedTopic[Any], eviction: Eviction) -> Sequence[Problem]:
     metadata, pod = eviction.metadata, eviction.spec.target.pod
+
     expected = {
         "metadata.namespace": (metadata.namespace, parsed_topic.names["namespace"]),
         "metadata.name": (metadata.name, parsed_topic.names["name"]),
@@ -167,6 +168,7 @@ def _eviction_problems(parsed_topic: ParsedTopic[Any], eviction: Eviction) -> Se
         for field, (actual, from_topic) in expected.items()
         if actual != from_topic
     ]
+
     if not metadata.uid:
         errors.append(Problem(field="metadata.uid", reason="must not be empty"))
     if pod is None or not pod.name:
@@ -214,6 +216,8 @@ class DefaultResponder:
             Role.RESPONDER, self.publisher, context.clock, validate_message
         )
         self.decoder.notices = Notices(context.node, Role.RESPONDER, self.publisher, context.clock)
+
+        # Access to the runtimes, and what may forbid a stop.
         self._process_stops = ProcessStops(context, runtimes)
         self.executor = self._process_stops.executor
         self.states: dict[str, StopState] = {}
@@ -222,6 +226,8 @@ class DefaultResponder:
         self._holds = Holds(hold_file, context.run_blocking, context.clock, self._bus_holds)
         self.reattacher = NetworkReattacher(context, self.executor)
         self.unavailable = UnavailableWorkloads(self.publisher.published)
+
+        # Disk cleanup.
         self._disks = disks = disks or Disks(None)
         self.reclaimer = ReclaimExecutor(
             runtimes, disks, self.unavailable.runtime_ids, self.unavailable.list_stopped_for_disk
@@ -229,6 +235,8 @@ class DefaultResponder:
         self._image_gc = ImageGarbageCollector(
             context, self.publisher, self.reclaimer, disks, self._holds
         )
+
+        # The background work.
         self._addresses = AddressMonitor(context, self.publisher, runtimes, addresses_file)
         self._outages = OutageMonitor(context, self.publisher, self.executor, restarts_file)
         self.order_tasks = OrderTasks(
@@ -244,6 +252,7 @@ class DefaultResponder:
             context, self.reattacher, self._holds, self.states, self.order_tasks.restorer
         )
         self._steering = Steering(context, self.publisher, self._holds, scores_file)
+
         self.refused = 0
         """Number of Evictions ignored because `EVICTIONS_MAX` was reached."""
         self._assigned: set[str] = set()
@@ -297,11 +306,13 @@ class DefaultResponder:
         records = await self._context.journal.records()
         await self._addresses.load()
         await self._outages.load()
+
         self._journalled = {row.key for row in rows}
         for row in rows:
             self.unavailable.track(row.key, row.state or StopState())
             if is_reattach_key(row.key):
                 self._context.inbox.feed(row.key, Tick())  # timers do not survive a reboot
+
         async with anyio.create_task_group() as tasks:
             self._tasks = tasks
             tasks.start_soon(self.reclaimer.track_usage)
@@ -310,6 +321,7 @@ class DefaultResponder:
             tasks.start_soon(self._steering.run)
             tasks.start_soon(self._addresses.run)
             tasks.start_soon(self._outages.run)
+
             self._context.bus.attach(self)
             self._republish_records(records)
             try:
@@ -397,6 +409,7 @@ class DefaultResponder:
             return
         else:
             self._assigned.add(key)
+
         if urgency_of(eviction) is Urgency.HARD_THRESHOLD:
             self._context.inbox.urgent_keys.add(key)
         else:
@@ -409,23 +422,27 @@ class DefaultResponder:
         A retained Observation may be stale, so only a live one can show that a workload restarted.
         """
         observation: Observation | None = decoded.message
-        if observation is not None and observation.pods is not None:
-            self.runtime_tasks.statistics = {
-                pod.uid: pod.stats for pod in observation.pods if pod.stats is not None
-            }
-            self._steering.observe(observation)
-            self._process_stops.observe(observation)
-            self._disks.layout = observation.layout or self._disks.layout
-            self.order_tasks.boot_id = observation.boot_id
-            if self._tasks is not None:
-                self.runtime_tasks.observe(observation.pods, self._tasks)
-            if not decoded.is_retained:
-                self.unavailable.observe(observation.pods)
-                self._outages.observe(observation)
-                is_unwanted = self.executor.is_unwanted_restart
-                wanted = [pod for pod in observation.pods if not is_unwanted(pod)]
-                self._addresses.observe(wanted, is_complete=observation.pods_complete)
-                self.order_tasks.restorer.observe(observation, self._tasks)
+        if observation is None or observation.pods is None:
+            return
+
+        pods = observation.pods
+        self.runtime_tasks.statistics = {
+            pod.uid: pod.stats for pod in pods if pod.stats is not None
+        }
+        self._steering.observe(observation)
+        self._process_stops.observe(observation)
+        self._disks.layout = observation.layout or self._disks.layout
+        self.order_tasks.boot_id = observation.boot_id
+        if self._tasks is not None:
+            self.runtime_tasks.observe(pods, self._tasks)
+        if decoded.is_retained:
+            return
+
+        self.unavailable.observe(pods)
+        self._outages.observe(observation)
+        wanted = [pod for pod in pods if not self.executor.is_unwanted_restart(pod)]
+        self._addresses.observe(wanted, is_complete=observation.pods_complete)
+        self.order_tasks.restorer.observe(observation, self._tasks)
 
     def _receive_order(self, decoded: DecodedMessage) -> None:
         name, order = decoded.parsed_topic.names["name"], decoded.message
@@ -457,12 +474,15 @@ class DefaultResponder:
         rules = self._context.rules(self._context.node)
         if rules is None:
             return state, ()
-        if isinstance(update, LookupResult) and update.neighbours is not None:
+
+        # A budget also counts the workloads that evictd has stopped, which no runtime lists.
+        if isinstance(update, LookupResult) and update.workloads is not None:
             pod = update.pod
             if pod is None or any(budget.covers(pod) for budget in rules.budgets):
                 update = structs.replace(
-                    update, neighbours=self.unavailable.add_to(update.neighbours, now)
+                    update, workloads=self.unavailable.add_to(update.workloads, now)
                 )
+
         after, effects = respond(rules, state, update, now)
         self.unavailable.track(key, after)
         self._process_stops.track(after)
@@ -471,7 +491,8 @@ class DefaultResponder:
             self._spawn(partial(self.runtime_tasks.note_running, key, after.target))
         if is_reattach_key(key):
             self.reattacher.track(key, update)
-        if key in self._context.inbox.urgent_keys:
+
+        if key in self._context.inbox.urgent_keys:  # The stop goes out before its report.
             return after, sorted(effects, key=lambda effect: not isinstance(effect, Stop))
         return after, effects
 

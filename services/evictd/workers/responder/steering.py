@@ -42,7 +42,7 @@ RECHECK_SECONDS = 5.0
 DECISION_SECONDS_MAX = 600.0
 """Scores are restored if the evictor is silent for longer than a thrashing host would stall it."""
 RAISE_PASSES = 3
-"""A child that is forked during a pass, before its parent's turn, has the original score."""
+"""A child that is forked during a pass, before its parent is raised, has the original score."""
 WRITE_WAIT_SECONDS = 0.1
 """The longest that a slow disk may delay a raise. The write then finishes in the background."""
 FILE_SECONDS = 5.0
@@ -76,6 +76,7 @@ class Steering:
         self._is_enabled = path is not None
         self._file = StateFile(path, context.run_blocking)
         self._proc = proc
+
         self._boot_id = ""
         self._raised: list[RaisedScore] = []
         self._reported: set[tuple[str, str]] = set()
@@ -152,29 +153,32 @@ class Steering:
         return self._context.rules(self._context.node) or Rules(node=self._context.node)
 
     async def _reconcile(self, targets: Sequence[tuple[Pod, Cause]]) -> None:
-        """Restore first, so that a new cause does not keep a score that it has inherited."""
+        """Raise the scores of the targets, and restore all others."""
+        # Restore first, so that a new cause does not keep a score that it has inherited.
         wanted = {pod.uid for pod, _ in targets}
         for target in {item.target for item in self._raised if item.target.uid not in wanted}:
             try:
                 await self._restore(target)
             except (OSError, HostError) as error:
                 self._report_failure("restore", target, error)
+
         for pod, cause in targets:
             try:
                 await self._raise(pod, cause)
             except (OSError, HostError) as error:
                 self._report_failure("raise", pod, error)
+
         wanted |= {item.target.uid for item in self._raised}
         self._reported = {(action, uid) for action, uid in self._reported if uid in wanted}
 
     async def _raise(self, pod: Pod, cause: Cause) -> None:
-        run, arguments = (
-            self._context.run_blocking,
-            (self._proc, pod, self._rules.last_resort_exclude),
-        )
+        """Record the original scores of a workload's processes, then raise them and report it."""
+        run = self._context.run_blocking
+        arguments = (self._proc, pod, self._rules.last_resort_exclude)
         if planned := await run(partial(plan_scores, *arguments, self._raised)):
             self._raised = [*self._raised, *planned]
             await self._save()
+
         count = 0
         for _ in range(RAISE_PASSES):
             # A cancelled thread would go on, and could raise a score after the last restore.
@@ -183,6 +187,7 @@ class Steering:
             if not changed:
                 break
             count += changed
+
         if count:
             message = (
                 f"raised the OOM score of {qualified_name(pod)}, so that the kernel kills it "

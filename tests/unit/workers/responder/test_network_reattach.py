@@ -196,7 +196,7 @@ async def test_pending_restart_counts_as_stopped_for_reclaim_and_budgets() -> No
         await asyncio.sleep(10)
         assert len(pending_restarts(node)) == 2
         assert responder.unavailable.runtime_ids() == {pod.runtime_id for pod in sharers}
-        away = responder.unavailable.add_to(NodeWorkloads(), LoopClock().now()).away
+        away = responder.unavailable.add_to(NodeWorkloads(), LoopClock().now()).unavailable
         assert {pod.uid for pod in away} == {pod.uid for pod in sharers}
         runtime.start_failure = None
         await asyncio.sleep(70)

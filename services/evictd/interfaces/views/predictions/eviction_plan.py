@@ -78,7 +78,9 @@ def list_node_workloads(cache: Cache, node: str) -> NodeWorkloads:
     )
     return NodeWorkloads(
         pods=() if observation is None else observation.pods or (),
-        away=tuple(stopped_pod(entry.parsed_topic.names, entry.message) for entry in stopped),
+        unavailable=tuple(
+            stopped_pod(entry.parsed_topic.names, entry.message) for entry in stopped
+        ),
         problem=None if complete else "the latest observation has an incomplete workload list",
     )
 

@@ -60,6 +60,7 @@ def _build_responder(
                 engine_address=engine_address,
                 broker=broker,
             )
+
     return Responder(
         name=entry.name,
         respond=handler.respond,

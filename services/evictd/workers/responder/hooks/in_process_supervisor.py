@@ -123,12 +123,15 @@ class _Supervisor:
         watch = _RegistrationWatch(self._node, self._responder.name)
         router.attach(watch)
         self.is_ready = lambda: link.connected.is_set() and self._is_served_by(watch.registration)
+
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(link.run)
             await link.connected.wait()
             if self._standby_seconds(watch.registration):
                 log.info("another process is registered as this responder; standing by")
                 self.started.set()
+
+            # The name is free once its registration has not been renewed for the standby time.
             while watch.updated.is_set() or not link.connected.is_set():
                 await link.connected.wait()
                 watch.updated.clear()
@@ -226,6 +229,7 @@ class _EmbeddedPresence(ResponderPresence):
             self._previous = None  # overwritten: if it appears again, its process is alive
             self._registered.set()
             return verdict
+
         if other is None or other.status not in ONLINE_STATUSES or other == self._previous:
             return StatusVerdict.OVERWRITE
         if other.embedded and other.epoch < self.epoch.epoch:

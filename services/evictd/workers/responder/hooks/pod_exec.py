@@ -54,7 +54,7 @@ class PodCommand(Command):
         """The pod's UID for each command that is being followed."""
 
     async def is_running(self, work: Work, status: ResponderStatus) -> bool:
-        """A command whose connection a restart has closed counts as running until its timeout."""
+        """Whether the command still runs. After a restart, that is assumed until its timeout."""
         if work.pod.uid in self._connections.values():
             return True
         if not work.resumed or status.completion_time or status.heartbeat_time is None:
@@ -75,10 +75,13 @@ class PodCommand(Command):
         try:
             with anyio.fail_after(self._timeout_seconds + self._linger_seconds):
                 name = (await select_container(client, work.pod, self._container)).name
+
+                # Find out whether the container has `env`.
                 try:
                     code = await execute(client, work.pod, name, ("env", "-i"), lambda _: None)
                 except StartError:
                     code = None
+
                 # Check the UID again just before starting.
                 target = await select_container(client, work.pod, name)
                 identity = Container(id=target.container_id.rpartition("://")[2], name=name)

@@ -195,6 +195,7 @@ class WorkloadTopic:
         topic_pair = _render_topics(self._topic_pair, work)
         last_message = f"sent eviction notice to {topic_pair.question}; no reply yet"
         work.progress(last_message, expected_completion=timedelta(seconds=self._timeout_seconds))
+
         with work.subscribe(topic_pair.answer) as subscription:
             conversation = _Conversation(work, topic_pair, subscription, last_message)
             try:
@@ -205,6 +206,7 @@ class WorkloadTopic:
             except TimeoutError as error:
                 reason = f"timed out after {self._timeout_seconds:g} s: {conversation.last_message}"
                 raise TimeoutError(reason) from error
+
         if reply.failed:
             raise PeerError(reply.message or "the workload reported a failure")
         return reply.message or "done"

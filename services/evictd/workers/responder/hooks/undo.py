@@ -40,7 +40,10 @@ class Undo:
     broker: Address | None
 
     async def restore(self, work: Work) -> None:
-        """Raises `HostError` or `TimeoutError` if the command fails or cannot be run in time."""
+        """Run the undo command, unless the original command changed nothing.
+
+        Raises `HostError` or `TimeoutError` if the command fails or cannot be run in time.
+        """
         if work.dry_run or (work in self.original.queued and not work.resumed):
             return
         if await self._wait_until_due(work):
@@ -50,7 +53,10 @@ class Undo:
             log.info("undo command skipped: the instance has exited", pod=qualified_name(work.pod))
 
     async def _wait_until_due(self, work: Work) -> bool:
-        """Return False if the instance has exited, or if this process is shutting down."""
+        """Wait for the original command to end, and return whether the undo is still needed.
+
+        It is not if the instance has exited, or if this process is shutting down.
+        """
         status = responder_status(work.eviction.status.responders, self.responder)
         problem = "the original command is still running"
         with anyio.move_on_after(self.deadline_seconds):

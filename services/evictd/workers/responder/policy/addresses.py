@@ -2,13 +2,13 @@
 
 A stopped workload can return at another address, and a neighbor can take the address that it
 freed. Observations show both, so it does not matter whether evictd, an operator or the engine
-started a workload. The state is stored, so its field names must not change.
+started a workload. The state is stored, so its encoded field names must not change.
 """
 
 from collections.abc import Container, Iterator, Sequence
 from datetime import datetime
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from evictd.core import structs
 from evictd.core.bounded import keep_newest, store_recent
@@ -57,7 +57,7 @@ class LastSeen(Struct, frozen=True, kw_only=True, rename="camel"):
     time: datetime
 
 
-class Return(Struct, frozen=True, kw_only=True, rename="camel"):
+class Move(Struct, frozen=True, kw_only=True, rename="camel"):
     """A new instance that the proxies on `networks` do not know at its address."""
 
     pod: PodReference
@@ -87,13 +87,13 @@ class AddressState(Struct, frozen=True, kw_only=True, rename="camel"):
     - `stops`, `last_seen`: by `namespace/name`.
     - `owners`, `last_used`: by `network/address`, its last workload and when that was seen there.
     - `freed`: the unused addresses that a returned workload or a neighbor has left behind.
-    - `returns`: those that have not been reported yet.
+    - `moves`: the instances at new addresses that have not been reported yet.
     - `reloads`, `suspects`: by the proxy's UID.
     """
 
     stops: dict[str, LastStop] = {}
     owners: dict[str, str] = {}
-    returns: tuple[Return, ...] = ()
+    moves: tuple[Move, ...] = field(default=(), name="returns")
     reloads: dict[str, PendingReload] = {}
     last_seen: dict[str, LastSeen] = {}
     last_used: dict[str, datetime] = {}
@@ -101,7 +101,7 @@ class AddressState(Struct, frozen=True, kw_only=True, rename="camel"):
     suspects: Suspects = {}
 
 
-def has_news(state: AddressState, stored: AddressState) -> bool:
+def needs_saving(state: AddressState, stored: AddressState) -> bool:
     """Whether the state differs in more than what every observation renews."""
     return stored != structs.replace(
         state, owners=stored.owners, last_seen=stored.last_seen, last_used=stored.last_used
@@ -156,54 +156,66 @@ def detect_changes(
     awaited = list_awaited(state)
     ended = {stop.uid for stop in awaited.values()}  # An observation can be late.
     running = [pod for pod in pods if pod.uid not in ended]
-    state, returned = _detect_returns(state, running)
-    neighbors = [pod for pod in running if pod.uid not in returned]
+
+    state, restarted = _detect_restarts(state, running)
+    neighbors = [pod for pod in running if pod.uid not in restarted]
     moves = tuple(_detect_neighbors(state, neighbors, running, stopped))
-    state = structs.replace(state, returns=(*state.returns, *moves)[-WORKLOADS_MAX:])
+    state = structs.replace(state, moves=(*state.moves, *moves)[-WORKLOADS_MAX:])
+
     # While a workload is stopped, each move leaves a gap for the next. Later moves are not
     # followed, or a service that alternates between two addresses would be reported forever.
     gaps = {*awaited[name].addresses for name in awaited if name in stopped}
     changes = [change for name in awaited for change in state.stops[name].changes or ()]
     changes += (change for item in moves for change in item.changes if change.network in gaps)
+
     state = _record_freed(_record_neighbors(state, running), changes, running)
     return _record_owners(state, [(qualified_name(pod), pod.addresses) for pod in pods], time)
 
 
-def _detect_returns(state: AddressState, pods: Sequence[Pod]) -> tuple[AddressState, set[str]]:
-    """Record the returns of stopped workloads. Also return the UIDs of their new instances."""
+def _detect_restarts(state: AddressState, pods: Sequence[Pod]) -> tuple[AddressState, set[str]]:
+    """Record the stopped workloads that run again. Also return the UIDs of their new instances."""
     running = index_by_name(pod for pod in pods if pod.addresses)
-    stops, returns, returned = dict(state.stops), list(state.returns), set()
+    stops = dict(state.stops)
+    moves = list(state.moves)
+    restarted = set()
+
     for name, stop in list_awaited(state).items():
         if name not in running:
             continue
         pod = running[name][0]
-        returned.add(pod.uid)
+        restarted.add(pod.uid)
         changes = compare_with_stop(state, name, pod.addresses, pods)
         stops[name] = structs.replace(stop, changes=changes, neighbors=())
+
         if changes or stop.missed_reload:
-            item = _build_return(state, pod, changes, state.last_seen.get(name), pods)
-            networks = frozenset(pod.addresses) if stop.missed_reload else item.networks
-            returns.append(structs.replace(item, networks=networks))
-    return structs.replace(state, stops=stops, returns=tuple(returns)), returned
+            move = _build_move(state, pod, changes, state.last_seen.get(name), pods)
+            networks = frozenset(pod.addresses) if stop.missed_reload else move.networks
+            moves.append(structs.replace(move, networks=networks))
+    return structs.replace(state, stops=stops, moves=tuple(moves)), restarted
 
 
 def _detect_neighbors(
     state: AddressState, neighbors: Sequence[Pod], pods: Sequence[Pod], stopped: Container[str]
-) -> Iterator[Return]:
+) -> Iterator[Move]:
     """Yield the workloads that have moved to a freed address, or are new at a stopped one's."""
     awaited = list_awaited(state)
     vacated = index_addresses((name, stop.addresses) for name, stop in awaited.items())
     reserved = {key: name for key, name in vacated.items() if name in stopped}
     freed = {*vacated, *state.freed}
+
     for pod in neighbors:
         keys = {network: format_key(network, address) for network, address in pod.addresses.items()}
         if freed.isdisjoint(keys.values()):
             continue
+
+        # A known workload has moved on the networks where its address differs from the last one.
         name = qualified_name(pod)
         seen = state.last_seen.get(name) or state.last_seen.get(find_former_name(pod) or "")
         owners = _index_other_owners(state, name) | reserved
         former = seen.addresses if seen and not is_unnamed_job(pod) else {}
         changes = {item.network: item for item in find_changes(former, pod.addresses, owners, pods)}
+
+        # On the other networks, it may be new at the address of a workload that is still stopped.
         for network in keys.keys() - changes.keys():
             owner = reserved.get(keys[network])
             if owner and _name_neighbor(pod) not in awaited[owner].neighbors:
@@ -211,21 +223,23 @@ def _detect_neighbors(
                 changes[network] = AddressChange(
                     network=network, former="", new=new, taken_from=owner
                 )
+
         if any(keys[network] in freed for network in changes):
             ordered = tuple(changes[network] for network in sorted(changes))
-            yield _build_return(state, pod, ordered, seen, pods)
+            yield _build_move(state, pod, ordered, seen, pods)
 
 
-def _build_return(
+def _build_move(
     state: AddressState,
     pod: Pod,
     changes: AddressChanges,
     seen: LastSeen | None,
     pods: Sequence[Pod],
-) -> Return:
+) -> Move:
     """Describe a workload's changes. `seen` tells until when it had its former addresses."""
 
     def is_harmless(change: AddressChange) -> bool:
+        """Whether every peer has started too late to know the outdated address."""
         times = [seen.time if seen else None] if change.former else []
         if change.taken_from:
             times.append(state.last_used.get(format_key(change.network, change.new)))
@@ -233,10 +247,12 @@ def _build_return(
         return all(_has_started_after(peer, time) for peer in peers for time in times)
 
     def list_known(proxy: Pod) -> dict[str, dict[str, str]]:
+        """Return the outdated addresses that a proxy may have, by workload and network."""
         known: dict[str, dict[str, str]] = {}
         for change in (item for item in changes if _may_reach(proxy, pod, item.network)):
             if change.former and not _has_started_after(proxy, seen.time if seen else None):
                 known.setdefault(qualified_name(pod), {})[change.network] = change.former
+
             stop = state.stops.get(change.taken_from)
             used = state.last_used.get(format_key(change.network, change.new))
             if stop and stop.changes is None and not _has_started_after(proxy, used):
@@ -244,7 +260,7 @@ def _build_return(
         return known
 
     exposed = {proxy.uid: list_known(proxy) for proxy in filter(keeps_addresses, pods)}
-    return Return(
+    return Move(
         pod=pod_reference(pod),
         networks=frozenset(change.network for change in changes),
         changes=changes,
@@ -300,9 +316,9 @@ def retry_reloads(state: AddressState) -> AddressState:
 def suspect_proxies(
     state: AddressState, pods: Sequence[Pod], reloaded: Container[str], time: datetime
 ) -> AddressState:
-    """Record the proxies that the returns concern. `reloaded` has the UIDs that evictd reloads."""
+    """Record the proxies that the moves concern. `reloaded` has the UIDs that evictd reloads."""
     suspects = state.suspects
-    for item in state.returns:
+    for item in state.moves:
         for pod in pods:
             if known := item.exposed.get(pod.uid):
                 suspects = suspect(suspects, pod, known, time, is_reloaded=pod.uid in reloaded)
@@ -312,18 +328,18 @@ def suspect_proxies(
 def schedule_reloads(
     state: AddressState, proxies: dict[PodReference, frozenset[str]]
 ) -> AddressState:
-    """Turn the returns into reloads, given the running proxies with their networks.
+    """Turn the moves into reloads, given the running proxies with their networks.
 
     A proxy that has restarted has resolved its names again, so its pending reload is dropped.
     """
     reloads = {}
     for proxy, networks in proxies.items():
         pending = state.reloads.get(proxy.uid)
-        if any(item.concerns(proxy, networks) for item in state.returns):
+        if any(item.concerns(proxy, networks) for item in state.moves):
             pending = structs.replace(pending or PendingReload(), is_due=True)
         if pending is not None:
             reloads[proxy.uid] = pending
-    return structs.replace(state, returns=(), reloads=reloads)
+    return structs.replace(state, moves=(), reloads=reloads)
 
 
 def begin_reload(state: AddressState, uid: str, attempt: int) -> AddressState:
@@ -368,6 +384,7 @@ def _record_owners(
     older = {key: name for key, name in state.owners.items() if key not in recent}
     owners = keep_newest(older | recent, ADDRESSES_MAX)
     last_used = {key: used for key, used in state.last_used.items() if key in owners}
+
     last_seen = dict(state.last_seen)
     for name, addresses in workloads:
         if addresses:

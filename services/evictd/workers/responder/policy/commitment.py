@@ -22,7 +22,8 @@ def needs_agreement(state: StopState) -> bool:
     """Return whether a withdrawal could still cancel the stop, unknown to the responder.
 
     The evictor's requests never wait. Neither does a stop that has sent a signal, or an Eviction
-    that is past its point of no return. A refused attempt ends that of a custom responder.
+    that is past its point of no return. A custom responder's point of no return counts only until
+    an attempt to stop the workload is refused.
     """
     if state.eviction is None or state.signalled:
         return False

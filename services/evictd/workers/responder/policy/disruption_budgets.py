@@ -6,7 +6,7 @@ workload anyway, and the ranking makes a better choice than the OOM killer.
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from evictd.core import structs
 from evictd.core.compiled_config import Budget, Rules
@@ -24,13 +24,13 @@ PENDING = "Pending"
 class NodeWorkloads(Struct, frozen=True, kw_only=True):
     """A snapshot of the node's workloads, used to evaluate disruption budgets.
 
-    `away` lists workloads that evictd has stopped or is stopping. They count as expected but
+    `unavailable` lists workloads that evictd has stopped or is stopping. They count as expected but
     unhealthy, even if they also appear in `pods`. `problem` explains why the snapshot is
     incomplete, or is None if it is complete.
     """
 
     pods: tuple[Pod, ...] = ()
-    away: tuple[Pod, ...] = ()
+    unavailable: tuple[Pod, ...] = field(default=(), name="away")
     problem: str | None = None
 
 
@@ -81,11 +81,9 @@ def describe_ignored(rules: Rules, eviction: Eviction | None, pod: Pod) -> str:
     The text is empty if none is bypassed.
     """
     names = ", ".join(str(budget) for budget in rules.budgets if budget.covers(pod))
-    return (
-        f"; node pressure ignores budget {names}"
-        if names and not are_enforced(rules, eviction)
-        else ""
-    )
+    if not names or are_enforced(rules, eviction):
+        return ""
+    return f"; node pressure ignores budget {names}"
 
 
 def first_violation(budgets: Sequence[Budget], pod: Pod, workloads: NodeWorkloads) -> str | None:
@@ -115,9 +113,10 @@ def _check_budget(budget: Budget, pod: Pod, workloads: NodeWorkloads) -> str | N
     """
     if workloads.problem is not None:
         return f"disruption budget {budget} cannot be evaluated: {workloads.problem}"
+
     listed = [other for other in workloads.pods if is_active(other) and budget.covers(other)]
-    expected = count_expected(listed, filter(budget.covers, workloads.away))
-    remaining = count_healthy(listed, (pod, *workloads.away))
+    expected = count_expected(listed, filter(budget.covers, workloads.unavailable))
+    remaining = count_healthy(listed, (pod, *workloads.unavailable))
     needed = budget.healthy_needed(expected)
     if remaining >= needed:
         return None

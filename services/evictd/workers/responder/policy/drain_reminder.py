@@ -19,6 +19,8 @@ def remind_of_drain(
     """Yield `StillDrained` if it is due, and the records that keep it from being repeated."""
     if not (boot_id := observation.boot_id):
         return
+
+    # A drain is due for a reminder if its record still has the ID of an earlier boot.
     due = {
         name: structs.replace(record, drain=structs.replace(record.drain, boot_id=boot_id))
         for name, record in records.items()
@@ -26,6 +28,7 @@ def remind_of_drain(
     }
     if not due:
         return
+
     message = f"After the reboot, {describe_drain(due)}; run `{format_restore_command(node)}`"
     yield emit(
         StillDrained(message=message, workloads=tuple(sorted(due))),
@@ -35,6 +38,7 @@ def remind_of_drain(
         about=node,
         transition=boot_id,
     )
+
     for qualified, record in due.items():
         namespace, _, name = qualified.partition("/")
         yield Publish(topic=topics.STOPPED.at(node, namespace=namespace, name=name), message=record)

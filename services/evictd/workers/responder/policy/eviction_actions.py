@@ -38,13 +38,16 @@ def wait_for_webhook_stop(state: StopState, pod: Pod, now: Now) -> StopState:
     A hard eviction during the wait can still stop it. Completing lets the evictor move on to the
     next workload.
     """
-    since = now.boot_seconds if state.left_boot_seconds is None else state.left_boot_seconds
-    state = structs.replace(state, left_boot_seconds=since)
+    if (since := state.webhook_wait_boot_seconds) is None:
+        since = now.boot_seconds
+    state = structs.replace(state, webhook_wait_boot_seconds=since)
+
     name = qualified_name(pod)
     end = since + WEBHOOK_EXIT_SECONDS
     if progress_reports.is_due(end, WEBHOOK_EXIT_SECONDS, now):
         message = f"{name} was not stopped by its webhook; evictd stops it only in a hard eviction"
         return progress_reports.report_completion(state, message, now, gone=False)
+
     message = f"waiting for a webhook to stop {name}; evictd stops it only in a hard eviction"
     pause_seconds = min(WEBHOOK_POLL_SECONDS, end - now.boot_seconds)
     return progress_reports.report_waiting(state, message, now, pause_seconds=pause_seconds)
@@ -57,9 +60,9 @@ def is_restart_requested(state: StopState) -> bool:
 def should_restart(state: StopState, outcome: StopOutcome) -> bool:
     """Whether the workload that was just stopped must be restarted immediately.
 
-    A requested restart also follows a stop whose result a crash has lost, because no automatic
-    restore would make up for it. So does that of a workload with `protect: unless-cause`, which
-    must not wait for one.
+    Normally that needs a confirmed stop. Two workloads are restarted even if a crash has lost the
+    result of their stop: one whose restart was requested, since no automatic restore would follow,
+    and one with `protect: unless-cause`, which must not wait for a restore.
     """
     pod, eviction = state.pod, state.eviction
     if pod is None or eviction is None:

@@ -38,7 +38,7 @@ def begin_reattach(pod: Pod, now: Now) -> Step:
 
 
 def advance_reattach(state: StopState, update: ResponderInput | Tick, now: Now) -> Step:
-    """Choose the next stop, start or retry for a container that must rejoin a shared network.
+    """Choose the next stop, start or retry for a container that has lost its shared network.
 
     The restart ends when the container runs, is removed or exhausts its retries.
     """
@@ -90,7 +90,8 @@ def _pending_effects(state: StopState, now: Now) -> tuple[ResponderEffect, ...]:
     target = pod_reference(state.pod)
     match state.phase:
         case Phase.STOPPING:
-            return (Stop(pod=target, grace_seconds=state.rest_seconds(now.boot_seconds)),)
+            grace_seconds = state.remaining_grace_seconds(now.boot_seconds)
+            return (Stop(pod=target, grace_seconds=grace_seconds),)
         case Phase.STARTING:
             return (Start(pod=target, runtime_id=state.pod.runtime_id),)
         case _:

@@ -99,6 +99,7 @@ def restore_result(
     """
     if outcome.runs:
         return structs.replace(finished_status(order, (), at), message=outcome.why), None
+
     untried = outcome.result in (StartResult.REFUSED, StartResult.UNASKED)
     state = OrderState.REFUSED if untried else OrderState.FAILED
     status = OrderStatus(order_uid=order.uid, state=state, finished=at, message=outcome.why)
@@ -109,6 +110,7 @@ def restore_result(
     if outcome.result is StartResult.REFUSED:
         status = structs.replace(status, unstartable=True)
         return status, structs.replace(record, restore=RestorePolicy.MANUAL)
+
     attempts = record.attempts + 1
     next_try_time = at.time + timedelta(seconds=back_off_seconds(attempts))
     return status, structs.replace(

@@ -60,7 +60,9 @@ def decode_state(content: bytes) -> OutageState:
     """Decode the state file. Raises `msgspec.DecodeError`."""
     saved = msgspec.json.decode(content, type=SavedState | tuple[Watch, ...])
     if not isinstance(saved, SavedState):
-        watches = (structs.replace(w, since=w.time) if w.failure else w for w in saved)
+        watches = (
+            structs.replace(watch, since=watch.time) if watch.failure else watch for watch in saved
+        )
         saved = SavedState(watches=tuple(watches))
     followed = {qualified_name(watch.pod): Progress(watch=watch) for watch in saved.watches}
     return OutageState(
@@ -76,14 +78,20 @@ def select_saved(state: OutageState) -> SavedState:
 
 
 def record_health(state: OutageState, pods: Sequence[Pod]) -> OutageState:
-    """Remember, until they pass, the health checks that fail for no start and no kill."""
-    failing = {p.runtime_id: p.uid for p in pods if p.unhealthy and not _find_watch(state, p)}
+    """Remember the failing health checks of workloads without a watch, until they pass.
+
+    A check that was already failing must not make a later restart look like a failure.
+    """
+    failing = {
+        pod.runtime_id: pod.uid for pod in pods if pod.unhealthy and not _find_watch(state, pod)
+    }
     passing = {pod.runtime_id for pod in pods if pod.ready}
     checks = {
         key: uid for key, uid in (failing | state.failing_checks).items() if key not in passing
     }
     if checks == state.failing_checks:
         return state
+
     # A removed container's entry must be the first to make room.
     present = {pod.runtime_id for pod in pods}
     checks = dict(sorted(checks.items(), key=lambda item: item[0] in present))
@@ -111,14 +119,18 @@ def follow_kills(state: OutageState, kills: Iterable[OomKill]) -> OutageState:
     for kill in kills:
         if not (kill.pod and kill.listed and kill.ended) or kill.pod.uid in state.kills:
             continue
+
         uid = kill.pod.uid
         state = structs.replace(state, kills=(*state.kills, uid)[-KILLS_MAX:])
         pod = Pod(
             namespace=kill.pod.namespace, name=kill.pod.name, uid=uid, runtime_id=kill.runtime_id
         )
+
+        # Keep a watch that has already seen this instance end, or that began after the kill.
         watch = _find_watch(state, pod)
         if watch and (watch.pod.uid == uid or watch.time > kill.time):
             continue
+
         if not watch or watch.cause is OutageCause.STOP or watch.runtime_id != kill.runtime_id:
             watch = Watch(
                 pod=kill.pod,
@@ -129,7 +141,8 @@ def follow_kills(state: OutageState, kills: Iterable[OomKill]) -> OutageState:
                 runtime_name=kill.runtime_name,
                 likely=kill.likely,
             )
-        watch = watch if kill.likely else structs.replace(watch, failed_uid=uid, likely=False)
+        if not kill.likely:
+            watch = structs.replace(watch, failed_uid=uid, likely=False)
         state = _put(drop_workload(state, pod), Progress(watch=watch))
     return state
 
@@ -169,7 +182,9 @@ def follow_stops(
 
 def drop_workload(state: OutageState, pod: Pod) -> OutageState:
     """Stop following a workload, under whichever of its names."""
-    kept = {key: p for key, p in state.followed.items() if not is_same_workload(p.watch, pod)}
+    kept = {
+        key: item for key, item in state.followed.items() if not is_same_workload(item.watch, pod)
+    }
     return structs.replace(state, followed=kept)
 
 
@@ -187,9 +202,13 @@ def advance(
 ) -> OutageState:
     """Apply a sample. `stopped` names the workloads that have a `Stopped` record."""
     watches = {name: item.watch for name, item in state.followed.items()}
-    victims = {name for name, w in watches.items() if w.failure or w.cause is OutageCause.STOP}
+    victims = {
+        name for name, watch in watches.items() if watch.failure or watch.cause is OutageCause.STOP
+    }
     victims.update(stopped)
-    sample = structs.replace(sample, pods=[_ignore_failing_check(state, p) for p in sample.pods])
+    sample = structs.replace(
+        sample, pods=[_ignore_failing_check(state, item) for item in sample.pods]
+    )
 
     def advance_one(name: str, progress: Progress) -> Progress | None:
         if name in stopped:
@@ -205,15 +224,25 @@ def advance(
 def list_failed_starts(before: OutageState, after: OutageState) -> list[Watch]:
     """Return the starts that have just failed for the first time."""
     failed = {item.watch.pod for item in before.followed.values() if item.watch.failure}
-    starts = (p.watch for p in after.followed.values() if p.watch.cause is OutageCause.START)
-    return [w for w in starts if w.failure and w.pod not in failed and not w.has_recovered]
+    starts = (
+        item.watch for item in after.followed.values() if item.watch.cause is OutageCause.START
+    )
+    return [
+        watch
+        for watch in starts
+        if watch.failure and watch.pod not in failed and not watch.has_recovered
+    ]
 
 
-def list_returns(before: OutageState, after: OutageState) -> list[Watch]:
+def list_running_again(before: OutageState, after: OutageState) -> list[Watch]:
     """Return the workloads that were down, and that have just been found running."""
     down = {item.pod for item in list_outages(before) if not item.recovering}
     running = (item.watch for item in after.followed.values() if item.is_recovering)
-    return [w for w in running if w.pod in down and w.failure is not OutageFailure.CRASHING]
+    return [
+        watch
+        for watch in running
+        if watch.pod in down and watch.failure is not OutageFailure.CRASHING
+    ]
 
 
 def list_outages(state: OutageState) -> tuple[Outage, ...]:
@@ -245,7 +274,7 @@ def list_unready_restarts(state: OutageState) -> tuple[UnreadyRestart, ...]:
 
 
 def _ignore_failing_check(state: OutageState, pod: Pod) -> Pod:
-    """A health check that an earlier instance already failed says nothing about a restart."""
+    """Hide a health check that an earlier instance failed, as it says nothing about a restart."""
     if state.failing_checks.get(pod.runtime_id, pod.uid) == pod.uid:
         return pod
     return structs.replace(pod, ready=not pod.restarting, unhealthy=False, has_health_check=False)
@@ -279,8 +308,14 @@ def _find_watch(state: OutageState, pod: Pod) -> Watch | None:
 
 
 def _put(state: OutageState, progress: Progress) -> OutageState:
-    followed, name = dict(state.followed), qualified_name(progress.watch.pod)
+    """Add or replace a watch. At the limit, drop the oldest, if possible one that is not urgent."""
+    followed = dict(state.followed)
+    name = qualified_name(progress.watch.pod)
+
+    def is_urgent(key: str) -> bool:
+        watch = followed[key].watch
+        return bool(watch.failure) and not watch.project_stopped
+
     if name not in followed and len(followed) >= WATCHES_MAX:
-        urgent = {k for k, p in followed.items() if p.watch.failure and not p.watch.project_stopped}
-        del followed[min(followed, key=urgent.__contains__)]
+        del followed[min(followed, key=is_urgent)]
     return structs.replace(state, followed=followed | {name: progress})

@@ -33,6 +33,7 @@ def begin(state: StopState, now: Now) -> StopState:
     result = sync_eviction(_with_latest_message(state), state.pod, None, now.utc)
     if not result.call or state.eviction is None:
         return _apply(state, result, now)
+
     # A retry keeps the last refusal, whose message holds the attempt count.
     report = state.report or Report(
         eviction_uid=state.eviction.metadata.uid, message="calling the Eviction API"
@@ -49,6 +50,7 @@ def awaits_controller(state: StopState) -> bool:
         return False
     if state.eviction is None or state.report is None:
         return False
+
     entry = responder_status(state.eviction.status.responders, DEFAULT_RESPONDER)
     if entry is None or not entry.point_of_no_return:
         return True
@@ -68,21 +70,31 @@ def handle_outcome(state: StopState, outcome: StopOutcome, now: Now) -> StopStat
         outcome = PodEvictionOutcome(result=outcome.result, why=outcome.why)
     if not state.active:
         return structs.replace(state, phase=Phase.IDLE)
+
     eviction = _with_latest_message(state)
     if outcome.ended:
         done = structs.replace(state, phase=Phase.DONE)
         done = _apply(done, sync_eviction(eviction, outcome.pod, None, now.utc), now)
         report = done.report and structs.replace(done.report, killed=outcome.killed)
         return structs.replace(done, report=report)
+
     response = EvictionResponse(
         accepted=outcome.result is StopResult.TERMINATING,
         error=outcome.why,
         retry_after_seconds=min(outcome.retry_after_seconds, PAUSE_MAX_SECONDS),
     )
     result = handle_response(eviction, response, now.utc)
-    if response.accepted:  # The repeated `Stop` effect waits for the pod to terminate.
-        stopping = structs.replace(state, phase=Phase.STOPPING)
-        return _expect_termination(_apply(stopping, result, now), now)
+    if not response.accepted:
+        return _schedule_retry(state, result, outcome, now)
+
+    # The repeated `Stop` effect waits for the pod to terminate.
+    stopping = structs.replace(state, phase=Phase.STOPPING)
+    return _expect_termination(_apply(stopping, result, now), now)
+
+
+def _schedule_retry(
+    state: StopState, result: SyncResult, outcome: PodEvictionOutcome, now: Now
+) -> StopState:
     pause = result.retry_seconds or PAUSE_BASE_SECONDS
     state = structs.replace(
         state,
@@ -90,6 +102,7 @@ def handle_outcome(state: StopState, outcome: StopOutcome, now: Now) -> StopStat
         attempts=state.attempts + 1,
         next_boot_seconds=now.boot_seconds + pause,
     )
+
     retry_time = truncate_to_second(now.utc + timedelta(seconds=pause))
     failure = RetryableFailure(
         cause=outcome.cause, attempts=state.attempts, next_try_time=retry_time
@@ -121,8 +134,10 @@ def _with_latest_message(state: StopState) -> Eviction:
 def _apply(
     state: StopState, result: SyncResult, now: Now, failure: RetryableFailure | None = None
 ) -> StopState:
+    """Turn the status entry that Kubernetes' default responder would write into a report."""
     if (entry := result.write) is None or state.eviction is None:
         return state
+
     time, expected = truncate_to_second(now.utc), entry.expected_completion_time
     is_gone = entry.completion_time is not None
     terminating = state.terminating or failure is None
@@ -136,6 +151,7 @@ def _apply(
         target_gone=is_gone,
         retryable_failure=failure,
     )
+
     phase = Phase.DONE if is_gone else state.phase
     return structs.replace(
         state,

@@ -79,10 +79,10 @@ def renew_heartbeat(state: StopState, now: Now) -> StopState:
     """Renew the report's heartbeat every three minutes, unless the stop is finished or overdue."""
     if state.phase not in (Phase.STOPPING, Phase.PAUSING, Phase.LOOKING) or state.report is None:
         return state
-    if not is_due(_next_heartbeat_seconds(state), HEARTBEAT_SECONDS, now) or _is_overdue(
-        state, now
-    ):
+    is_heartbeat_due = is_due(_next_heartbeat_seconds(state), HEARTBEAT_SECONDS, now)
+    if not is_heartbeat_due or _is_overdue(state, now):
         return state
+
     report = structs.replace(state.report, heartbeat_time=truncate_to_second(now.utc))
     return structs.replace(state, report=report, heartbeat_boot_seconds=now.boot_seconds)
 
@@ -228,6 +228,7 @@ def record_stopped(
     pod = state.pod
     if state.eviction is None or pod is None or is_process(pod) or is_replaced(pod):
         return ()
+
     stopped = build_record(state, state.eviction, pod, now)
     if failure is not None and failure.wait is not None:
         stopped = structs.replace(stopped, wait=failure.wait)
@@ -235,6 +236,7 @@ def record_stopped(
         stopped = structs.replace(stopped, restart_pending=True)
     elif failure is not None:
         stopped = structs.replace(stopped, attempts=1, start_error=describe_start_error(failure))
+
     topic = topics.STOPPED.at(rules.node, namespace=pod.namespace, name=pod.name)
     return (Publish(topic=topic, message=stopped),)
 

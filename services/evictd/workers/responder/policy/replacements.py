@@ -20,7 +20,7 @@ it starts on another node, and this node cannot tell those cases from a slow sta
 
 def find_unavailable(state: StopState, now: Now) -> Pod | None:
     """Return the workload if budgets count it as unavailable, with the time its stop began."""
-    if state.pod is None or not state.going:
+    if state.pod is None or not state.is_unavailable:
         return None
     if state.ended and state.phase is Phase.DONE and not remaining_seconds(state, now):
         return None

@@ -1,6 +1,6 @@
 """Count the replicas that a disruption budget expects, and those that are healthy.
 
-A replica is a place in a service, which successive instances fill. Counting places instead of names
+A replica is a slot in a service, which successive instances fill. Counting slots instead of names
 keeps the total stable while scaling renames a workload or its replacement starts.
 """
 
@@ -13,7 +13,7 @@ from evictd_schemas import Pod
 
 
 def replica_key(pod: Pod) -> tuple[str, str]:
-    """Return the pod's service and its place in it, which its successor has too."""
+    """Return the pod's service and its slot in it, which its successor has too."""
     service, name = service_key(pod), qualified_name(pod)
     if task := pod.labels.get(SWARM_TASK_LABEL):
         return service, task.rpartition(".")[0]
@@ -24,20 +24,21 @@ def is_healthy(pod: Pod) -> bool:
     return pod.phase == "Running" and pod.ready and pod.deletion_time is None
 
 
-def count_healthy(listed: Iterable[Pod], away: Iterable[Pod]) -> int:
-    """Return the number of replicas that have a healthy instance outside `away`."""
-    uids = {pod.uid for pod in away}
+def count_healthy(listed: Iterable[Pod], unavailable: Iterable[Pod]) -> int:
+    """Return the number of replicas that have a healthy instance outside `unavailable`."""
+    uids = {pod.uid for pod in unavailable}
     return len({replica_key(pod) for pod in listed if pod.uid not in uids and is_healthy(pod)})
 
 
-def count_expected(listed: Sequence[Pod], away: Iterable[Pod]) -> int:
+def count_expected(listed: Sequence[Pod], unavailable: Iterable[Pod]) -> int:
     """Return the number of replicas that are listed, or were stopped and not replaced."""
     seen = {*_identify(pod) for pod in listed}
     missing = []
-    for pod in away:
+    for pod in unavailable:
         if seen.isdisjoint(_identify(pod)):
             missing.append(pod)
         seen.update(_identify(pod))
+
     services = group_by_service(listed)
     replaced = sum(
         _count_replaced(pods, services.get(key, ()))

@@ -1,12 +1,12 @@
 """State, inputs and effects of the built-in responder's state machine.
 
-State and effects are journaled, so their field names and tags must not change.
+State and effects are journaled, so their encoded field names and tags must not change.
 """
 
 from enum import StrEnum
 from math import ceil
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from evictd.core.effects import Assigned, BusEffect, StartOutcome, Stop, StopOutcome
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, ResponderState
@@ -44,11 +44,11 @@ class StopState(Struct, frozen=True, kw_only=True):
     - `is_tentative`: the stop waits for the controller; see `commitment`.
     - `signalled`: an earlier, failed stop may have delivered a signal.
     - `terminating`: the API server has marked the Kubernetes pod for deletion.
-    - `withheld`: a disruption budget blocked the last attempt.
-    - `held`: an operator's hold blocked the last attempt while the eviction was soft.
+    - `blocked_by_budget`: a disruption budget blocked the last attempt.
+    - `blocked_by_hold`: an operator's hold blocked the last attempt while the eviction was soft.
     - `found_gone`: the workload had already exited before evictd tried to stop it.
-    - `left_boot_seconds`: when the wait for a webhook to stop the workload began.
-    - `dismissed`: the Eviction was deleted while the stop was in progress or a budget counted it.
+    - `webhook_wait_boot_seconds`: when the wait for a webhook to stop the workload began.
+    - `eviction_deleted`: the Eviction was deleted during the stop, or while a budget counted it.
     """
 
     eviction: Eviction | None = None
@@ -62,12 +62,12 @@ class StopState(Struct, frozen=True, kw_only=True):
     is_tentative: bool = False
     signalled: bool = False
     terminating: bool = False
-    withheld: bool = False
-    held: bool = False
+    blocked_by_budget: bool = field(default=False, name="withheld")
+    blocked_by_hold: bool = field(default=False, name="held")
     found_gone: bool = False
-    left_boot_seconds: float | None = None
+    webhook_wait_boot_seconds: float | None = field(default=None, name="left_boot_seconds")
     report: Report | None = None
-    dismissed: bool = False
+    eviction_deleted: bool = field(default=False, name="dismissed")
 
     @property
     def target(self) -> PodReference | None:
@@ -79,7 +79,7 @@ class StopState(Struct, frozen=True, kw_only=True):
     @property
     def active(self) -> bool:
         """Whether the built-in responder is Active and its completion is not yet recorded."""
-        if self.eviction is None or self.dismissed:
+        if self.eviction is None or self.eviction_deleted:
             return False
         status = self.eviction.status
         is_active = any(
@@ -95,13 +95,13 @@ class StopState(Struct, frozen=True, kw_only=True):
     @property
     def awaits_stop(self) -> bool:
         """Whether a real Eviction is running and evictd has not signalled its target."""
-        if self.eviction is None or self.dismissed or self.going:
+        if self.eviction is None or self.eviction_deleted or self.is_unavailable:
             return False
         status = self.eviction.status
         return not (status.dry_run or is_eviction_finished(status.conditions))
 
     @property
-    def is_rejoining(self) -> bool:
+    def is_reattaching(self) -> bool:
         """Whether this state tracks a restart to reattach a shared network."""
         return self.eviction is None and self.pod is not None
 
@@ -110,7 +110,7 @@ class StopState(Struct, frozen=True, kw_only=True):
         """Whether the target is stopped through the Eviction API."""
         return self.pod is not None and self.pod.runtime == KUBERNETES_RUNTIME
 
-    def rest_seconds(self, boot_seconds: float) -> int | None:
+    def remaining_grace_seconds(self, boot_seconds: float) -> int | None:
         """Return the remaining grace period, so that a worker restart does not reset it.
 
         None means the workload's own grace period. For a pod, the API server keeps the time.
@@ -122,10 +122,10 @@ class StopState(Struct, frozen=True, kw_only=True):
         return ceil(max(0.0, self.grace_seconds - max(0.0, elapsed_seconds)))
 
     @property
-    def going(self) -> bool:
+    def is_unavailable(self) -> bool:
         """Whether the workload is stopping or stopped, and so unhealthy for budgets."""
         begun = self.signalled or self.phase is Phase.STOPPING
-        return self.ended or begun or self.is_rejoining
+        return self.ended or begun or self.is_reattaching
 
     @property
     def has_unconfirmed_stop(self) -> bool:
@@ -144,14 +144,14 @@ class StopState(Struct, frozen=True, kw_only=True):
 class LookupResult(Struct, frozen=True, kw_only=True, tag="Listed"):
     """The result of searching the local runtimes for the workload to evict.
 
-    `pod` is None if no runtime lists the UID. `neighbours` lists all workloads, if that was
-    requested. `held` describes an operator's pause on evicting the workload, if there is one.
+    `pod` is None if no runtime lists the UID. `workloads` lists all of them, if that was
+    requested. `hold_reason` describes an operator's hold on the workload, if there is one.
     """
 
     uid: str
     pod: Pod | None
-    neighbours: NodeWorkloads | None = None
-    held: str | None = None
+    workloads: NodeWorkloads | None = field(default=None, name="neighbours")
+    hold_reason: str | None = field(default=None, name="held")
 
 
 class StopEnded(Struct, frozen=True, kw_only=True, tag="StopEnded"):
@@ -191,11 +191,11 @@ class Start(Struct, frozen=True, kw_only=True, tag="Start"):
 class LookUpWorkload(Struct, frozen=True, kw_only=True, tag="Look"):
     """Effect: find a workload instance in the runtimes. The result arrives as `LookupResult`.
 
-    With `everyone`, wait for every runtime and return all workloads, as budget checks require.
+    With `list_all`, wait for every runtime and return all workloads, as budget checks require.
     """
 
     pod: PodReference
-    everyone: bool = False
+    list_all: bool = field(default=False, name="everyone")
 
 
 type ResponderInput = Assigned | LookupResult | StopEnded | StartEnded | ReattachNetwork | OomKilled

@@ -54,6 +54,7 @@ from evictd.workers.responder.policy.state import (
     StopEnded,
     StopState,
 )
+from evictd.workers.responder.policy.unconfirmed_stops import Liveness
 from evictd_schemas import Eviction, Pod
 
 Step = tuple[StopState, tuple[ResponderEffect, ...]]
@@ -99,7 +100,7 @@ def _transfer_progress(state: StopState, eviction: Eviction, now: Now) -> StopSt
     return structs.replace(
         state,
         eviction=eviction,
-        dismissed=False,
+        eviction_deleted=False,
         report=report,
         heartbeat_boot_seconds=now.boot_seconds,
     )
@@ -111,7 +112,7 @@ def respond(rules: Rules, state: StopState, update: ResponderInput | Tick, now: 
     `state` is the progress so far, and `update` a changed Eviction, a runtime's result or a timer.
     Return the new state and the actions for the caller to perform.
     """
-    if state.is_rejoining:
+    if state.is_reattaching:
         return network_reattach.advance_reattach(state, update, now)
     match update:
         case ReattachNetwork(pod=pod):
@@ -146,31 +147,36 @@ def _on_eviction(rules: Rules, state: StopState, eviction: Eviction | None, now:
     """React to an Eviction update by looking up its workload, hurrying its stop or going idle."""
     if eviction is None:
         return _on_eviction_deleted(rules, state, now)
+
+    # 1. Store the Eviction, unless it is for another node or names no pod.
     was_unconfirmed = state.has_unconfirmed_stop
     if state.eviction is None or state.eviction.metadata.uid != eviction.metadata.uid:
         state = _replace_eviction(state, eviction, now)
     is_extended = _has_expired(state.eviction, now) and not _has_expired(eviction, now)
-    state = structs.replace(state, eviction=eviction, dismissed=False)
-    other_node = eviction.status.node not in ("", rules.node)
-    if other_node or state.target is None:
+    state = structs.replace(state, eviction=eviction, eviction_deleted=False)
+    if eviction.status.node not in ("", rules.node) or state.target is None:
         return StopState(), ()
+
+    # 2. A stop or a start that has begun continues, even if the responder is no longer Active.
     if state.phase is Phase.STOPPING and state.is_tentative and state.active:
         state = _follow_agreement(state, now)
     if state.phase is Phase.STOPPING and (state.active or not commitment.awaits_controller(state)):
         return _reconcile(rules, _shorten_grace_period(rules, state, now), now)
     if state.phase is Phase.STARTING:
         return _reconcile(rules, state, now)
+
+    # 3. Otherwise an inactive responder only follows a failed stop that may still take effect.
     if not state.active and (state.phase is not Phase.DONE or state.has_unconfirmed_stop):
         idle = structs.replace(state, phase=Phase.IDLE)
-        return (
-            _track_unconfirmed_stop(rules, idle, now) if idle.has_unconfirmed_stop else (idle, ())
-        )
-    if (
-        was_unconfirmed
-        or state.phase is Phase.IDLE
-        or (state.phase is Phase.PAUSING and is_extended)
-        or (state.phase is Phase.PAUSING and _should_retry_now(rules, state, eviction))
-    ):
+        if idle.has_unconfirmed_stop:
+            return _track_unconfirmed_stop(rules, idle, now)
+        return idle, ()
+
+    # 4. Look the workload up if the responder has just become Active, or may retry early.
+    ends_pause = state.phase is Phase.PAUSING and (
+        is_extended or _should_retry_now(rules, state, eviction)
+    )
+    if was_unconfirmed or state.phase is Phase.IDLE or ends_pause:
         state = structs.replace(state, phase=Phase.LOOKING)
     return _reconcile(rules, state, now)
 
@@ -191,8 +197,8 @@ def _on_eviction_deleted(rules: Rules, state: StopState, now: Now) -> Step:
     if state.eviction is None:
         return StopState(), ()
     if state.phase in (Phase.STOPPING, Phase.STARTING) and not commitment.awaits_controller(state):
-        return _reconcile(rules, structs.replace(state, dismissed=True), now)
-    deleted = structs.replace(state, dismissed=True)
+        return _reconcile(rules, structs.replace(state, eviction_deleted=True), now)
+    deleted = structs.replace(state, eviction_deleted=True)
     if deleted.has_unconfirmed_stop:
         return _track_unconfirmed_stop(rules, deleted, now)
     return _release(rules, deleted, now)
@@ -219,95 +225,93 @@ def _on_lookup(rules: Rules, state: StopState, lookup: LookupResult, now: Now) -
         return _resolve_unconfirmed_stop(rules, state, lookup, now)
     if not state.active:
         return _reconcile(rules, state, now)
+
     # If the instance was listed earlier, go on to stop it so that the runtime confirms its exit.
     pod = state.pod if lookup.pod is None else lookup.pod
     if pod is None or pod.uid != uid:
         return _reconcile(rules, progress_reports.back_off(state, now), now)
-    return _try_stop(rules, structs.replace(state, pod=pod), pod, lookup, now)
+
+    state = _try_stop(rules, structs.replace(state, pod=pod), pod, lookup, now)
+    return _reconcile(rules, state, now)
 
 
-def _try_stop(rules: Rules, state: StopState, pod: Pod, lookup: LookupResult, now: Now) -> Step:
+def _try_stop(
+    rules: Rules, state: StopState, pod: Pod, lookup: LookupResult, now: Now
+) -> StopState:
     """Begin the stop unless a dry run, expiry, protection, budget, webhook or hold prevents it."""
-    assert state.eviction is not None  # noqa: S101 - the responder is Active
+    eviction = state.eviction
+    assert eviction is not None  # noqa: S101 - the responder is Active
     name = qualified_name(pod)
-    refusal = _protection_reason(state.eviction, pod)
     gone = lookup.pod is None
+
+    refusal = _protection_reason(eviction, pod)
     budget_reason = disruption_budgets.blocking_reason(
-        rules, state.eviction, pod, lookup.neighbours, gone=gone
+        rules, eviction, pod, lookup.workloads, gone=gone
     )
-    hold_reason = None if gone else lookup.held
-    dry_run_reason = _dry_run_reason(rules, state.eviction)
-    if dry_run_reason is not None:
+    hold_reason = None if gone else lookup.hold_reason
+
+    # 1. A dry run only reports what would happen.
+    if (dry_run_reason := _dry_run_reason(rules, eviction)) is not None:
         blocker = _name_reason(name, refusal) or budget_reason or _name_reason(name, hold_reason)
-        description = (
-            eviction_actions.describe_dry_run(state, pod)
-            if blocker is None
-            else f"would not stop {blocker}"
-        )
-        return _reconcile(
-            rules,
-            progress_reports.report_completion(
-                state, f"{description}; {dry_run_reason}", now, gone=False
-            ),
-            now,
-        )
-    if _has_expired(state.eviction, now) and not (state.signalled or gone):
+        if blocker is None:
+            message = f"{eviction_actions.describe_dry_run(state, pod)}; {dry_run_reason}"
+        else:
+            message = f"would not stop {blocker}; {dry_run_reason}"
+        return progress_reports.report_completion(state, message, now, gone=False)
+
+    # 2. An expired request begins no stop. The controller is about to cancel it.
+    if _has_expired(eviction, now) and not (state.signalled or gone):
         message = f"not stopping {name}: the request has expired"
-        return _reconcile(
-            rules,
-            progress_reports.report_waiting(
-                state, message, now, pause_seconds=EXPIRED_RECHECK_SECONDS
-            ),
-            now,
+        return progress_reports.report_waiting(
+            state, message, now, pause_seconds=EXPIRED_RECHECK_SECONDS
         )
-    soft = not eviction_actions.is_hard(state.eviction)
+
+    # 3. Report the first obstacle. `_should_retry_now` notices when it no longer applies.
     state = structs.replace(
         state,
-        withheld=refusal is None and budget_reason is not None,
-        held=hold_reason is not None and soft,
+        blocked_by_budget=refusal is None and budget_reason is not None,
+        blocked_by_hold=hold_reason is not None and not eviction_actions.is_hard(eviction),
     )
     if refusal is not None:
-        return _reconcile(
-            rules,
-            progress_reports.report_failure(state, RetryCause.REFUSED, name, refusal, now),
-            now,
-        )
+        return progress_reports.report_failure(state, RetryCause.REFUSED, name, refusal, now)
     if budget_reason is not None:
-        return _reconcile(
-            rules, progress_reports.report_budget_refusal(state, budget_reason, now), now
-        )
+        return progress_reports.report_budget_refusal(state, budget_reason, now)
     if eviction_actions.is_delegated_to_webhook(state, pod):
-        return _reconcile(rules, eviction_actions.wait_for_webhook_stop(state, pod, now), now)
-    requested = _requested_grace_seconds(state)
-    grace = known_grace_seconds(pod) if requested is None else requested
+        return eviction_actions.wait_for_webhook_stop(state, pod, now)
     if hold_reason is not None:
-        postponed = structs.replace(state, grace_seconds=grace)
-        return _reconcile(
-            rules,
-            progress_reports.report_failure(postponed, RetryCause.REFUSED, name, hold_reason, now),
-            now,
-        )
+        state = structs.replace(state, grace_seconds=_choose_grace_seconds(state, pod))
+        return progress_reports.report_failure(state, RetryCause.REFUSED, name, hold_reason, now)
+
+    # 4. Nothing prevents the stop.
+    return _begin_stop(rules, state, pod, now, gone=gone)
+
+
+def _begin_stop(rules: Rules, state: StopState, pod: Pod, now: Now, *, gone: bool) -> StopState:
+    """Enter the stopping phase, and report it. The runtime confirms a workload that is `gone`."""
+    grace = _choose_grace_seconds(state, pod)
     stopping = structs.replace(
         state,
         phase=Phase.STOPPING,
         grace_seconds=grace,
         began_boot_seconds=now.boot_seconds,
         found_gone=gone and not state.signalled,
-        left_boot_seconds=None,
+        webhook_wait_boot_seconds=None,
         is_tentative=not (gone or state.is_kubernetes_pod) and commitment.needs_agreement(state),
     )
-    if state.is_kubernetes_pod:
-        stopping = structs.replace(stopping, grace_seconds=requested)
-        return _reconcile(rules, pod_eviction.begin(stopping, now), now)
+    if state.is_kubernetes_pod:  # The API server applies the pod's own grace period.
+        stopping = structs.replace(stopping, grace_seconds=_requested_grace_seconds(state))
+        return pod_eviction.begin(stopping, now)
+
     grace_text = "its own grace period" if grace is None else f"a grace period of {grace} s"
     ignored = disruption_budgets.describe_ignored(rules, stopping.eviction, pod)
-    return _reconcile(
-        rules,
-        progress_reports.report_stopping(
-            stopping, f"stopping {name} with {grace_text}{ignored}", now
-        ),
-        now,
-    )
+    message = f"stopping {qualified_name(pod)} with {grace_text}{ignored}"
+    return progress_reports.report_stopping(stopping, message, now)
+
+
+def _choose_grace_seconds(state: StopState, pod: Pod) -> int | None:
+    """Return the requested grace period, or else the workload's own; None if that is unknown."""
+    requested = _requested_grace_seconds(state)
+    return known_grace_seconds(pod) if requested is None else requested
 
 
 def _has_expired(eviction: Eviction | None, now: Now) -> bool:
@@ -336,16 +340,18 @@ def _on_stop_result(rules: Rules, state: StopState, result: StopEnded, now: Now)
     Success counts even after a failure or once the responder is no longer Active, because one of
     two overlapping stops may fail while the other continues.
     """
-    target, uid, outcome, oom_killed = state.target, result.uid, result.outcome, result.oom_killed
-    if state.ended or state.pod is None or target is None or target.uid != uid:
+    target = state.target
+    outcome = result.outcome
+    if state.ended or state.pod is None or target is None or target.uid != result.uid:
         return _reconcile(rules, state, now)
     if state.is_kubernetes_pod:
         return _on_pod_eviction_result(rules, state, outcome, now)
     if not outcome.ended:
         return _on_stop_failure(rules, state, state.pod, outcome, now)
+
     message = (
         progress_reports.describe_oom_kill(target)
-        if oom_killed
+        if result.oom_killed
         else progress_reports.describe_exit(target, outcome)
     )
     is_own = _was_stopped_by_evictd(state, state.pod, result)
@@ -358,10 +364,11 @@ def _on_stop_result(rules: Rules, state: StopState, result: StopEnded, now: Now)
         now,
         gone=True,
         restarting=restarting,
-        oom_killed=oom_killed,
+        oom_killed=result.oom_killed,
         killed=outcome.killed,
         skips_restore=not is_own,
     )
+
     if restarting:
         return _reconcile(rules, structs.replace(state, phase=Phase.STARTING, attempts=0), now)
     record = progress_reports.record_stopped(rules, state, now) if is_own else ()
@@ -374,25 +381,28 @@ def _on_stop_failure(
 ) -> Step:
     if state.phase is not Phase.STOPPING:
         return _reconcile(rules, state, now)
+
     was_tried = outcome.result is StopResult.FAILED
     name = qualified_name(state.target or pod)
     if was_tried and is_workload_process(pod):  # The evictor falls back, so there is no retry.
         state = progress_reports.report_completion(state, f"{name}: {outcome.why}", now, gone=False)
         return _reconcile(rules, state, now)
+
     cause = RetryCause.FAILED if was_tried else RetryCause.REFUSED
     state = structs.replace(state, signalled=state.signalled or was_tried)
     if not state.signalled:
         state = commitment.without_agreement(state)
     state = progress_reports.report_failure(state, cause, name, outcome.why, now)
+
     if state.has_unconfirmed_stop:
         return _track_unconfirmed_stop(rules, state, now)
-    if state.dismissed:
+    if state.eviction_deleted:
         return StopState(), progress_reports.retract_report(rules, state)
     return _reconcile(rules, state, now)
 
 
 def _on_pod_eviction_result(rules: Rules, state: StopState, outcome: StopOutcome, now: Now) -> Step:
-    if state.dismissed:
+    if state.eviction_deleted:
         return StopState(), progress_reports.retract_report(rules, state)
     return _reconcile(rules, pod_eviction.handle_outcome(state, outcome, now), now)
 
@@ -411,8 +421,8 @@ def _was_stopped_by_evictd(state: StopState, pod: Pod, result: StopEnded) -> boo
 
 def _track_unconfirmed_stop(rules: Rules, state: StopState, now: Now) -> Step:
     """Poll whether a workload exits after all, following a failed stop that is not retried."""
-    retracted = progress_reports.retract_report(rules, state) if state.dismissed else ()
-    report = None if state.dismissed else state.report
+    retracted = progress_reports.retract_report(rules, state) if state.eviction_deleted else ()
+    report = None if state.eviction_deleted else state.report
     looking = structs.replace(state, phase=Phase.LOOKING, report=report)
     state, effects = _reconcile(rules, looking, now)
     return state, (*retracted, *effects)
@@ -424,14 +434,15 @@ def _resolve_unconfirmed_stop(
     """Publish a `Stopped` record if the workload has exited; otherwise poll until the timeout."""
     if not unconfirmed_stops.is_polling_finished(state, lookup, now):
         return _reconcile(rules, unconfirmed_stops.schedule_poll(state, now), now)
-    is_stopped = unconfirmed_stops.has_exited(lookup) and unconfirmed_stops.is_name_unused(
-        state, lookup
-    )
+
+    has_exited = unconfirmed_stops.find_liveness(lookup) is Liveness.EXITED
+    is_stopped = has_exited and unconfirmed_stops.is_name_unused(state, lookup)
     if is_stopped and eviction_actions.is_restart_requested(state):
         result = StopEnded(uid=lookup.uid, outcome=StopOutcome(result=StopResult.GONE))
         return _on_stop_result(rules, state, result, now)
+
     record = progress_reports.record_stopped(rules, state, now) if is_stopped else ()
-    if state.dismissed:
+    if state.eviction_deleted:
         return StopState(), record
     return structs.replace(state, phase=Phase.IDLE, signalled=False), record
 
@@ -459,65 +470,76 @@ def _reconcile(rules: Rules, state: StopState, now: Now) -> Step:
     Retries and heartbeats that are due are applied first. The progress report is published only
     while the responder is Active.
     """
-    if state.dismissed and state.phase is Phase.DONE:
+    if state.eviction_deleted and state.phase is Phase.DONE:
         return _release(rules, state, now)
+
     waits = state.active or state.has_unconfirmed_stop
     if state.phase is Phase.PAUSING and waits and progress_reports.is_retry_due(state, now):
         state = structs.replace(state, phase=Phase.LOOKING)
     state = progress_reports.renew_heartbeat(progress_reports.adjust_for_reboot(state, now), now)
+
     effects: list[ResponderEffect] = []
-    target = state.target
     if state.active and state.report is not None:
-        effects.append(
-            Publish(topic=progress_reports.report_topic_of(rules, state), message=state.report)
-        )
-    if state.phase is Phase.LOOKING and target is not None:
-        list_all = state.has_unconfirmed_stop or disruption_budgets.are_enforced(
-            rules, state.eviction
-        )
-        effects.append(LookUpWorkload(pod=target, everyone=list_all))
-    if state.phase is Phase.STOPPING and target and not commitment.awaits_controller(state):
-        remaining = state.rest_seconds(now.boot_seconds)
-        effects.append(
-            Stop(pod=target, grace_seconds=remaining, signal=progress_reports.signal_of(state))
-        )
-    if state.phase is Phase.STARTING and target is not None and state.pod is not None:
-        effects.append(Start(pod=target, runtime_id=state.pod.runtime_id))
+        topic = progress_reports.report_topic_of(rules, state)
+        effects.append(Publish(topic=topic, message=state.report))
+    if (call := _choose_runtime_call(rules, state, now)) is not None:
+        effects.append(call)
     if (wake := progress_reports.wake_boot_seconds(state, now)) is not None:
         effects.append(WakeAt(boot_seconds=wake))
     return state, tuple(effects)
 
 
+def _choose_runtime_call(
+    rules: Rules, state: StopState, now: Now
+) -> LookUpWorkload | Stop | Start | None:
+    """Return the call that the current phase waits for, if it has one."""
+    if (target := state.target) is None:
+        return None
+
+    match state.phase:
+        case Phase.LOOKING:
+            checks_budgets = disruption_budgets.are_enforced(rules, state.eviction)
+            return LookUpWorkload(pod=target, list_all=state.has_unconfirmed_stop or checks_budgets)
+        case Phase.STOPPING if not commitment.awaits_controller(state):
+            return Stop(
+                pod=target,
+                grace_seconds=state.remaining_grace_seconds(now.boot_seconds),
+                signal=progress_reports.signal_of(state),
+            )
+        case Phase.STARTING if state.pod is not None:
+            return Start(pod=target, runtime_id=state.pod.runtime_id)
+        case _:
+            return None
+
+
 def _shorten_grace_period(rules: Rules, state: StopState, now: Now) -> StopState:
     """Apply a shorter grace period to a stop in progress. A longer one is ignored."""
-    requested, remaining = _requested_grace_seconds(state), state.rest_seconds(now.boot_seconds)
+    # An Eviction that cannot stop the workload cannot hurry the stop either.
+    if state.eviction is None or not state.active or _dry_run_reason(rules, state.eviction):
+        return state
+
     target = state.target
-    if (
-        state.eviction is None
-        or not state.active
-        or _dry_run_reason(rules, state.eviction) is not None
-    ):
-        return state  # an Eviction that cannot stop the workload cannot hurry the stop either
+    requested = _requested_grace_seconds(state)
+    remaining = state.remaining_grace_seconds(now.boot_seconds)
     if requested is None or target is None or (remaining is not None and requested >= remaining):
         return state
-    name = qualified_name(target)
+
     shorter = structs.replace(state, grace_seconds=requested, began_boot_seconds=now.boot_seconds)
-    return progress_reports.report_stopping(
-        shorter, f"stopping {name}; grace period shortened to {requested} s", now
-    )
+    message = f"stopping {qualified_name(target)}; grace period shortened to {requested} s"
+    return progress_reports.report_stopping(shorter, message, now)
 
 
 def _should_retry_now(rules: Rules, state: StopState, eviction: Eviction) -> bool:
     """Whether to skip the back-off, because the grace period shrank or a blocker is gone."""
-    budget_blocks = state.withheld and disruption_budgets.are_enforced(rules, eviction)
-    webhook_blocks = state.left_boot_seconds is not None and not eviction_actions.is_hard(eviction)
-    was_blocked = state.withheld or state.left_boot_seconds is not None
-    forced = state.held and eviction_actions.is_hard(eviction)
-    return (
-        _has_shorter_grace_period(state)
-        or forced
-        or (was_blocked and not budget_blocks and not webhook_blocks)
-    )
+    is_hard = eviction_actions.is_hard(eviction)
+    if _has_shorter_grace_period(state) or (state.blocked_by_hold and is_hard):
+        return True
+
+    awaited_webhook = state.webhook_wait_boot_seconds is not None
+    was_blocked = state.blocked_by_budget or awaited_webhook
+    budget_blocks = state.blocked_by_budget and disruption_budgets.are_enforced(rules, eviction)
+    webhook_blocks = awaited_webhook and not is_hard
+    return was_blocked and not budget_blocks and not webhook_blocks
 
 
 def _has_shorter_grace_period(state: StopState) -> bool:
@@ -554,14 +576,16 @@ def _protection_reason(eviction: Eviction, pod: Pod) -> str | None:
         return f"a {kind} process is stopped only for node pressure"
     if is_process(pod) and pod.protected:
         return pod.protected_reason or "the process is protected"
-    is_explicit = any(item.name not in PRESSURE_REQUESTERS for item in eviction.status.requesters)
-    if is_never_evicted(pod) if is_explicit else is_critical(pod):
-        return "the workload is critical"
+
     requesters = [item.name for item in eviction.status.requesters]
+    is_explicit = any(name not in PRESSURE_REQUESTERS for name in requesters)
+    is_untouchable = is_never_evicted(pod) if is_explicit else is_critical(pod)
+    if is_untouchable:
+        return "the workload is critical"
     if is_protected_from(pod, requesters, eviction.status.reason):
-        return "the workload is protected" + (
-            f", managed by {pod.managed_by}" if pod.managed_by else ""
-        )
+        manager = f", managed by {pod.managed_by}" if pod.managed_by else ""
+        return f"the workload is protected{manager}"
+
     if eviction.status.restart and (why := explain_unrestartable(pod)):
         return f"it cannot be restarted, because {why}"
     return None

@@ -5,6 +5,8 @@ recorded as `Stopped`. The workload is polled until it exits or a timeout expire
 stops a workload.
 """
 
+from enum import Enum, auto
+
 from evictd.core import structs
 from evictd.core.time import Now
 from evictd.core.workloads.pods import DEFAULT_GRACE_SECONDS
@@ -21,18 +23,26 @@ UNRESPONSIVE_RUNTIME_SECONDS = 3600.0
 """How long to keep polling an unresponsive runtime after the grace period ends."""
 
 
-def has_exited(lookup: LookupResult) -> bool | None:
-    """Whether the workload instance has exited, or None if the listing is incomplete."""
+class Liveness(Enum):
+    """What a lookup shows about the workload instance."""
+
+    RUNNING = auto()
+    EXITED = auto()
+    UNKNOWN = auto()
+    """It is not listed, but the listing is incomplete."""
+
+
+def find_liveness(lookup: LookupResult) -> Liveness:
     if lookup.pod is not None:
-        return False
-    if lookup.neighbours is None or lookup.neighbours.problem is not None:
-        return None
-    return True
+        return Liveness.RUNNING
+    if lookup.workloads is None or lookup.workloads.problem is not None:
+        return Liveness.UNKNOWN
+    return Liveness.EXITED
 
 
 def is_name_unused(state: StopState, lookup: LookupResult) -> bool:
     """Whether no workload is listed under the target's namespace and name."""
-    pod, workloads = state.pod, lookup.neighbours
+    pod, workloads = state.pod, lookup.workloads
     if pod is None or workloads is None:
         return False
     return (pod.namespace, pod.name) not in {
@@ -42,14 +52,14 @@ def is_name_unused(state: StopState, lookup: LookupResult) -> bool:
 
 def is_polling_finished(state: StopState, lookup: LookupResult, now: Now) -> bool:
     """Whether the workload has exited or the wait for its exit has timed out."""
-    is_gone = has_exited(lookup)
-    if is_gone:
+    liveness = find_liveness(lookup)
+    if liveness is Liveness.EXITED:
         return True
+
     grace_seconds = DEFAULT_GRACE_SECONDS if state.grace_seconds is None else state.grace_seconds
-    timeout_seconds = grace_seconds + (
-        UNRESPONSIVE_RUNTIME_SECONDS if is_gone is None else LATE_EXIT_SECONDS
-    )
-    return now.boot_seconds - began_boot_seconds(state, now) >= timeout_seconds
+    is_unknown = liveness is Liveness.UNKNOWN
+    wait_seconds = UNRESPONSIVE_RUNTIME_SECONDS if is_unknown else LATE_EXIT_SECONDS
+    return now.boot_seconds - began_boot_seconds(state, now) >= grace_seconds + wait_seconds
 
 
 def schedule_poll(state: StopState, now: Now) -> StopState:

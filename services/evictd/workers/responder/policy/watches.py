@@ -82,7 +82,7 @@ class Sample(Struct, frozen=True, kw_only=True):
 
 
 def is_same_workload(watch: Watch, pod: Pod) -> bool:
-    """The runtime's ID outlasts a change of scale, and the name a new container."""
+    """Match by runtime ID, which survives a rename, or by name, which survives a recreation."""
     has_same_id = bool(watch.runtime_id) and pod.runtime_id == watch.runtime_id
     return has_same_id or qualified_name(watch.pod) in (qualified_name(pod), find_former_name(pod))
 
@@ -112,8 +112,8 @@ def advance_running(
     if pod.uid == watch.pod.uid and not pod.restarting:  # The sample is older than the exit.
         return progress
 
-    # A worker may exit cleanly after some work, and leave the next start to its restart policy.
-    # A brief run is no crash, but no proof of work either: the policy's back-off decides below.
+    # A program may exit cleanly after some work, and leave the next start to its restart policy.
+    # After only a brief run, such an exit counts neither as a success nor as a crash.
     is_clean = status is not None and status.follows_clean_exit
     if status and is_clean and not status.follows_brief_run:
         return _record_success(structs.replace(watch, latest_uid=pod.uid, crashes=0), now, None)
@@ -135,7 +135,10 @@ def advance_running(
 def advance_stopped(
     progress: Progress, sample: Sample, status: ExitStatus | None, victims: Collection[str]
 ) -> Progress | None:
-    """Apply a sample after the `Stopped` record is gone. `victims` are down through no operator."""
+    """Apply a sample after the workload's `Stopped` record is gone.
+
+    `victims` names the workloads that evictd or a failure has stopped, rather than an operator.
+    """
     watch, now = progress.watch, sample.now
     if any(_is_successor(watch, pod) for pod in sample.pods):
         return None
@@ -181,13 +184,21 @@ def _record_instance(watch: Watch, pod: Pod, now: Now, *, is_clean: bool) -> Pro
 
 
 def _advance_ready(progress: Progress, pod: Pod, now: Now) -> Progress | None:
-    watch, since = progress.watch, _keep_start(progress.ready_since_seconds, now)
-    seconds, is_looping = now.boot_seconds - since, watch.failure == OutageFailure.CRASHING
-    needed = STABLE_SECONDS if pod.has_health_check else UNCHECKED_STABLE_SECONDS
-    if seconds < (CRASH_LOOP_STABLE_SECONDS if is_looping else needed):
-        is_recovering = seconds >= SETTLE_SECONDS or not is_looping
-        return Progress(watch=watch, ready_since_seconds=since, is_recovering=is_recovering)
-    return _record_success(watch, now, since)
+    """Wait until a ready instance has stayed ready for long enough to count as a success."""
+    watch = progress.watch
+    is_looping = watch.failure == OutageFailure.CRASHING
+    if is_looping:
+        needed_seconds = CRASH_LOOP_STABLE_SECONDS
+    else:
+        needed_seconds = STABLE_SECONDS if pod.has_health_check else UNCHECKED_STABLE_SECONDS
+
+    since = _keep_start(progress.ready_since_seconds, now)
+    ready_seconds = now.boot_seconds - since
+    if ready_seconds >= needed_seconds:
+        return _record_success(watch, now, since)
+
+    is_recovering = ready_seconds >= SETTLE_SECONDS or not is_looping
+    return Progress(watch=watch, ready_since_seconds=since, is_recovering=is_recovering)
 
 
 def _record_success(watch: Watch, now: Now, ready_since_seconds: float | None) -> Progress | None:
@@ -204,27 +215,28 @@ def _record_success(watch: Watch, now: Now, ready_since_seconds: float | None) -
 def _advance_absent(
     progress: Progress, sample: Sample, status: ExitStatus | None
 ) -> Progress | None:
+    """Decide from the runtime's answer whether a workload that the sample lacks has failed."""
     watch, now = progress.watch, sample.now
     if status is None:
         return _wait_for_answer(progress, sample)
     if status.kind in (ExitKind.REMOVED, ExitKind.REPLACED):
         return None
     if status.kind is ExitKind.RUNNING:
-        return (
-            None if sample.is_complete and _is_old(watch, now) and not watch.failure else progress
-        )
+        is_finished = sample.is_complete and _is_old(watch, now) and not watch.failure
+        return None if is_finished else progress
 
     progress, has_settled = _record_absence(progress, now)
     lacks_evidence = status.kind is ExitKind.ENDED or status.is_presumed
     is_known = lacks_evidence and bool(status.uid) and status.uid == watch.failed_uid
     if status.kind is not ExitKind.FAILED and not is_known:
         return None if has_settled else structs.replace(progress, is_starting=False)
+
     progress = structs.replace(progress, watch=structs.replace(watch, failed_uid=status.uid))
     return _with_failure(progress, OutageFailure.EXITED, now) if has_settled else progress
 
 
 def _wait_for_answer(progress: Progress, sample: Sample) -> Progress | None:
-    """Change nothing, unless no runtime has explained an absence although all of them respond."""
+    """Keep waiting for an exit status, but end the watch if responsive runtimes never give one."""
     if not sample.is_complete or progress.watch.failure:
         return progress
     since = _keep_start(progress.absent_since_seconds, sample.now)
@@ -233,7 +245,7 @@ def _wait_for_answer(progress: Progress, sample: Sample) -> Progress | None:
 
 
 def _record_absence(progress: Progress, now: Now) -> tuple[Progress, bool]:
-    """Also return whether the absence has lasted for `SETTLE_SECONDS`."""
+    """Note that the workload is not running, and return whether that has lasted long enough."""
     watch, since = progress.watch, _keep_start(progress.absent_since_seconds, now)
     progress = Progress(watch=watch, absent_since_seconds=since, is_starting=not watch.was_stable)
     return progress, now.boot_seconds - since >= SETTLE_SECONDS
@@ -249,5 +261,5 @@ def _keep_start(since_seconds: float | None, now: Now) -> float:
 
 
 def _is_old(watch: Watch, now: Now) -> bool:
-    """Uses the wall clock, since the time is stored. That clock may have been set back."""
+    """Whether `FOLLOW_TIME` has passed. The stored time is the wall clock's, which can go back."""
     return abs(now.utc - watch.time) >= FOLLOW_TIME

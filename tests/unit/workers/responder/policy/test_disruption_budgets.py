@@ -75,7 +75,7 @@ def test_budget_limits_consecutive_evictions(budget: Budget, count: int, free: i
     pods = [pod(number) for number in range(count)]
     unavailable: list[Pod] = []
     for candidate in pods:
-        workloads = NodeWorkloads(pods=tuple(pods), away=tuple(unavailable))
+        workloads = NodeWorkloads(pods=tuple(pods), unavailable=tuple(unavailable))
         if first_violation([budget], candidate, workloads) is None:
             unavailable.append(candidate)
     assert len(unavailable) == free
@@ -120,7 +120,7 @@ def test_non_running_or_terminating_pod_is_always_evictable(target: Pod) -> None
 def test_stopped_pods_still_count_as_expected() -> None:
     """Otherwise each stop would shrink the total, and all pods could be stopped one by one."""
     stopped = pod(1)
-    workloads = NodeWorkloads(pods=(pod(2), pod(3)), away=(stopped,))
+    workloads = NodeWorkloads(pods=(pod(2), pod(3)), unavailable=(stopped,))
     assert first_violation([at_most(1)], pod(2), workloads) is not None
     again = structs.replace(stopped, uid=str(UUID(int=99)))
     back = structs.replace(workloads, pods=(again, pod(2), pod(3)))
@@ -171,7 +171,9 @@ def test_no_eviction_sequence_violates_a_budget(
         elif action == "gone" and number in unavailable:
             del listed[number]
         elif action == "evict" and number not in unavailable:
-            workloads = NodeWorkloads(pods=tuple(listed.values()), away=tuple(unavailable.values()))
+            workloads = NodeWorkloads(
+                pods=tuple(listed.values()), unavailable=tuple(unavailable.values())
+            )
             if first_violation([budget], listed[number], workloads) is None:
                 unavailable[number] = listed[number]
                 left = [
@@ -184,7 +186,7 @@ def test_no_eviction_sequence_violates_a_budget(
 
 LABELLED = structs.replace(POD, labels=WEB)
 WITH_BUDGET = structs.replace(ACT, budgets=(at_least(1),))
-ALONE = LookupResult(uid=UID, pod=LABELLED, neighbours=NodeWorkloads(pods=(LABELLED,)))
+ALONE = LookupResult(uid=UID, pod=LABELLED, workloads=NodeWorkloads(pods=(LABELLED,)))
 
 
 def requested_by(*requesters: str, kind: str = "Soft", dry_run: bool = False) -> Assigned:
@@ -200,7 +202,7 @@ def test_budget_refusal_is_reported_and_retried_with_backoff() -> None:
     """Backoff doubles from 5 s to 10 min, with a heartbeat every 3 min."""
     responder = StepDriver(WITH_BUDGET)
     assert responder(requested_by("acme.io/mover")) == (
-        LookUpWorkload(pod=responder.state.target, everyone=True),
+        LookUpWorkload(pod=responder.state.target, list_all=True),
     )
     pauses = []
     for attempt in range(1, 10):
@@ -230,14 +232,14 @@ def test_retry_succeeds_once_enough_pods_are_healthy() -> None:
     responder(ALONE)
     responder(Tick(), after=5)
     both = NodeWorkloads(pods=(LABELLED, pod(2)))
-    effects = responder(LookupResult(uid=UID, pod=LABELLED, neighbours=both))
+    effects = responder(LookupResult(uid=UID, pod=LABELLED, workloads=both))
     assert report(effects).point_of_no_return
 
 
 def test_node_pressure_ignores_budgets_and_reports_it() -> None:
     responder = StepDriver(WITH_BUDGET)
     lookup = responder(requested_by("acme.io/mover", "evictd.io/node-pressure"))
-    assert lookup == (LookUpWorkload(pod=responder.state.target, everyone=False),)
+    assert lookup == (LookUpWorkload(pod=responder.state.target, list_all=False),)
     effects = responder(LookupResult(uid=UID, pod=LABELLED))
     assert len(only(effects, Stop)) == 1
     assert report(effects).message == (
@@ -284,7 +286,7 @@ def test_budget_does_not_block_exited_pod() -> None:
     responder(requested_by("acme.io/mover"))
     responder(ALONE)
     responder(Tick(), after=5)
-    effects = responder(LookupResult(uid=UID, pod=None, neighbours=NodeWorkloads()))
+    effects = responder(LookupResult(uid=UID, pod=None, workloads=NodeWorkloads()))
     assert len(only(effects, Stop)) == 1
 
 
@@ -295,4 +297,4 @@ def test_budget_blocks_pod_missing_from_incomplete_listing() -> None:
     responder(ALONE)
     responder(Tick(), after=5)
     missing = NodeWorkloads(problem="workload list from docker is incomplete")
-    assert only(responder(LookupResult(uid=UID, pod=None, neighbours=missing)), Stop) == []
+    assert only(responder(LookupResult(uid=UID, pod=None, workloads=missing)), Stop) == []

@@ -76,7 +76,7 @@ def test_restart_action_starts_workload_without_stopped_record() -> None:
     )
     assert only(effects, Start) == [Start(pod=responder.state.target, runtime_id="3fa9")]
     assert responder.state.phase is Phase.STARTING
-    assert responder.state.going
+    assert responder.state.is_unavailable
     assert records(effects) == []
     assert records(responder(STARTED)) == []
     assert responder.state.phase is Phase.DONE

@@ -26,7 +26,7 @@ def test_stop_begins_before_the_time() -> None:
 def test_hold_that_ends_too_late_stops_nothing_until_another_request_joins() -> None:
     responder = StepDriver()
     assign(responder, 60)
-    responder(structs.replace(FOUND, held="on hold"))
+    responder(structs.replace(FOUND, hold_reason="on hold"))
     responder(Tick(), after=60)
     effects = responder(FOUND)
     assert not only(effects, Stop)

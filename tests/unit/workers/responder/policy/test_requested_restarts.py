@@ -64,7 +64,7 @@ def test_stop_that_is_requested_during_the_grace_period_wins(stopping):
 def test_start_follows_a_stop_that_seemed_to_fail(stopping):
     stopping(StopEnded(uid=UID, outcome=StopOutcome(result=StopResult.FAILED)))
     assign(stopping, "Interrupted")
-    assert only(stopping(LookupResult(uid=UID, pod=None, neighbours=NodeWorkloads(pods=()))), Start)
+    assert only(stopping(LookupResult(uid=UID, pod=None, workloads=NodeWorkloads(pods=()))), Start)
 
 
 def test_unresponsive_engine_is_asked_again_for_a_limited_time(stopping):

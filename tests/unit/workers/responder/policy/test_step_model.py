@@ -248,8 +248,8 @@ class NodeModel(RuleBasedStateMachine):
         lookup = self.lookups.pop(0)
         pod = self.pod if is_listed and self.exists(lookup.pod.uid) else None
         everyone = NodeWorkloads(pods=(self.pod,) if self.running else ())
-        neighbours = everyone if lookup.everyone else None
-        self.feed(LookupResult(uid=lookup.pod.uid, pod=pod, held=held, neighbours=neighbours))
+        workloads = everyone if lookup.list_all else None
+        self.feed(LookupResult(uid=lookup.pod.uid, pod=pod, hold_reason=held, workloads=workloads))
 
     @precondition(lambda self: self.stops)
     @rule(

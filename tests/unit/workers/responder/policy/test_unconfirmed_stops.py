@@ -49,13 +49,13 @@ def assert_polls(effects: tuple[ResponderEffect, ...]) -> None:
     """Assert that the effects list all workloads and stop none."""
     (lookup,) = only(effects, LookUpWorkload)
     assert isinstance(lookup, LookUpWorkload)
-    assert lookup.everyone
+    assert lookup.list_all
     assert only(effects, Stop) == []
 
 
 def lookup_result(*pods: Pod, problem: str | None = None) -> LookupResult:
     target = next((pod for pod in pods if pod.uid == UID), None)
-    return LookupResult(uid=UID, pod=target, neighbours=NodeWorkloads(pods=pods, problem=problem))
+    return LookupResult(uid=UID, pod=target, workloads=NodeWorkloads(pods=pods, problem=problem))
 
 
 def stopped_uids(effects: tuple[ResponderEffect, ...]) -> list[str]:
