@@ -32,7 +32,7 @@ PROGRAM = textwrap.dedent("""\
                 await asyncio.sleep(0.05)
                 work.progress("draining")
         except asyncio.CancelledError:
-            trace(f"{work.ending} {work.pod.name}")
+            trace(f"{work.cancel_reason} {work.pod.name}")
             raise
         trace(f"end {work.pod.name}")
         return "done"

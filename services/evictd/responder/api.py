@@ -45,25 +45,20 @@ class Work:
         eviction: Eviction,
         *,
         resumed: bool,
-        tell: Callable[[str, Expected], None],
+        report_progress: Callable[[str, Expected], None],
         commit: Callable[[], Awaitable[None]],
-        foreign: ExternalTopics,
+        external_topics: ExternalTopics,
     ) -> None:
         self.node = node
         self.eviction = eviction
         """The latest known version of the Eviction."""
         self.resumed = resumed
         """True if a crash, restart or lost connection interrupted an earlier attempt."""
-        self.ending: CancelReason | None = None
+        self.cancel_reason: CancelReason | None = None
         """Why the handler was cancelled, or None if it was not."""
-        self._report_progress = tell
+        self._report_progress = report_progress
         self._commit = commit
-        self._external_topics = foreign
-
-    @property
-    def cancel_reason(self) -> CancelReason | None:
-        """Why the handler was cancelled, or None if it was not. An alias of `ending`."""
-        return self.ending
+        self._external_topics = external_topics
 
     @property
     def pod(self) -> PodReference:
@@ -190,6 +185,7 @@ class Responder:
         if problems:
             details = "; ".join(f"{problem.field}: {problem.reason}" for problem in problems)
             raise InputError(f"responder {self.name!r}: {details}")
+
         for topic_filter in self.subscriptions:
             if (problem := filter_problem(topic_filter)) is not None:
                 raise InputError(

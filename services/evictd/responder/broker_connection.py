@@ -249,15 +249,16 @@ async def _monitor_connection(
     await link.connected.wait()
     if presence.replaces_live_process:
         await anyio.sleep(TAKEOVER_DELAY_SECONDS)
+
     last_connected_seconds = anyio.current_time()
     while True:
         now_seconds = anyio.current_time()
         presence.is_connected = link.connected.is_set() and not link.stalled
         if presence.is_connected:
             last_connected_seconds = now_seconds
-            runner.contact(present=True)
+            runner.set_broker_reachable(reachable=True)
         elif now_seconds - last_connected_seconds > DISCONNECT_TIMEOUT_SECONDS:
-            runner.contact(present=False)
+            runner.set_broker_reachable(reachable=False)
         await anyio.sleep(POLL_SECONDS)
 
 

@@ -1,6 +1,6 @@
 """Run one responder's handlers on one node.
 
-The runner feeds Evictions to the state machine in `step` and performs its effects: starting and
+The runner feeds Evictions to `handler_state_machine` and performs its effects: starting and
 cancelling handlers, and publishing reports. It has no journal. After a restart it recovers from its
 retained reports, so handlers must be safe to run again.
 """
@@ -65,7 +65,7 @@ class _Job:
 
     def cancel(self, cancel_reason: CancelReason) -> None:
         """Record the reason and request cancellation, without waiting for the handler to exit."""
-        self.work.ending = cancel_reason
+        self.work.cancel_reason = cancel_reason
         self.scope.cancel()
 
 
@@ -73,7 +73,7 @@ class ResponderRunner:
     """A bus listener that runs a responder's handler for each Eviction in which it is Active.
 
     With `linked`, the bus is bridged to a broker and the caller reports connectivity through
-    `contact`. Otherwise the runner starts once the retained messages are delivered.
+    `set_broker_reachable`. Otherwise the runner starts once the retained messages are delivered.
     """
 
     def __init__(
@@ -91,18 +91,23 @@ class ResponderRunner:
         self._bus = bus
         self._clock = clock
         self._epoch = epoch
+
         self._inbox: Inbox[ActivationInput] = Inbox(clock)
         self._publisher = Publisher(bus, epoch, self, self._inbox.wake_at)
         self._decoder = MessageDecoder(Role.ANY_RESPONDER, self._publisher, clock, lambda *_: ())
         self._external_topics = ExternalTopics(bus, responder.subscriptions)
+
         self._jobs: dict[str, _Job] = {}
         self._target_locks: dict[tuple[str, str], anyio.Lock] = {}
+
         self._linked = linked
         self._broker_reachable = False
         self._connected = False
+        """The value of `_broker_reachable` that the state machine has seen."""
+
         self._closing = anyio.Event()
         self._tasks: TaskGroup | None = None
-        self.turns: dict[str, ActivationState] = {}
+        self.activations: dict[str, ActivationState] = {}
         """The state of each Eviction, keyed by `namespace/name`."""
         self.refused = 0
         """Number of Evictions ignored because `EVICTIONS_MAX` was reached."""
@@ -147,22 +152,25 @@ class ResponderRunner:
                 await self._closing.wait()
         self._inbox.close()
 
-    def contact(self, *, present: bool) -> None:
+    def set_broker_reachable(self, *, reachable: bool) -> None:
         """Set whether the broker is reachable. Without it, all cancellable handlers are cancelled.
 
         The change takes effect after the messages that are already queued.
         """
-        if present != self._broker_reachable:
-            self._broker_reachable = present
+        if reachable != self._broker_reachable:
+            self._broker_reachable = reachable
             self._inbox.feed("", Tick())
 
     async def _process_batch(self, batch: Sequence[tuple[str, ActivationInput | Tick]]) -> None:
         for key, update in batch:
             await self._step(key, update)
+
         if self._broker_reachable != self._connected:
             self._connected = self._broker_reachable
             # A `restore` that is outstanding must precede a newer handler for the same workload.
-            for key in sorted(self.turns, key=lambda key: is_active(self._rules, self.turns[key])):
+            for key in sorted(
+                self.activations, key=lambda key: is_active(self._rules, self.activations[key])
+            ):
                 await self._step(key, Tick())
 
     def deliver(self, delivery: Delivery) -> None:
@@ -183,29 +191,30 @@ class ResponderRunner:
     def on_snapshot(self, listing: RetainedSnapshot) -> None:  # noqa: ARG002 - Listener interface
         """Allow handlers to start on an in-memory bus, now that retained messages are delivered."""
         if not self._linked:
-            self.contact(present=True)
+            self.set_broker_reachable(reachable=True)
 
     def _assign(self, key: str, decoded: DecodedMessage) -> None:
         eviction = decoded.message
         if isinstance(eviction, Eviction):
             if eviction.spec.target.pod is None or not self._is_relevant(key, eviction):
                 return
-            if key not in self.turns and len(self.turns) >= EVICTIONS_MAX:
+            if key not in self.activations and len(self.activations) >= EVICTIONS_MAX:
                 self.refused += 1
                 return
         self._inbox.feed(key, Assigned(eviction=eviction))
 
     def _is_relevant(self, key: str, eviction: Eviction) -> bool:
         chain = eviction.status.target_responders
-        return key in self.turns or any(item.name == self._responder.name for item in chain)
+        return key in self.activations or any(item.name == self._responder.name for item in chain)
 
     async def _step(self, key: str, update: ActivationInput | Tick) -> None:
-        before = self.turns.get(key, ActivationState())
+        before = self.activations.get(key, ActivationState())
         state, effects = advance(self._rules, before, update, self._clock.now())
         if state == ActivationState():
-            self.turns.pop(key, None)
+            self.activations.pop(key, None)
         else:
-            self.turns[key] = state
+            self.activations[key] = state
+
         self._update_work(state)
         for effect in effects:
             await self._perform(key, effect)
@@ -254,11 +263,11 @@ class ResponderRunner:
             self._node,
             eviction,
             resumed=resumed,
-            tell=partial(self._progress, key, uid),
+            report_progress=partial(self._progress, key, uid),
             commit=partial(self._commit, key, uid),
-            foreign=self._external_topics,
+            external_topics=self._external_topics,
         )
-        work.ending = cancel_reason
+        work.cancel_reason = cancel_reason
         self._jobs[uid] = _Job(work)
         assert self._tasks is not None  # noqa: S101 - set by `run`
         self._tasks.start_soon(self._run_job, key, uid, self._jobs[uid])
@@ -267,10 +276,12 @@ class ResponderRunner:
         job = self._jobs.get(uid)
         if job is None:
             return  # called by a task that outlived the handler
+
         if isinstance(expected, timedelta):
             expected = self._clock.now().utc + expected
         if expected is not None and expected - self._clock.now().utc > EXPECTED_MAX:
             raise ValueError("expected_completion is more than ten years in the future")
+
         job.expected = expected or job.expected
         update = Progressed(uid=uid, message=redact(message), expected_completion_time=job.expected)
         self._inbox.feed(key, update)
@@ -286,6 +297,7 @@ class ResponderRunner:
             "eviction": job.work.eviction.metadata.name,
         }
         log.info("responder handler started", **log_fields, dry_run=job.work.dry_run)
+
         try:
             with job.scope, self._target_lock(job.work) as target:
                 async with target:

@@ -7,7 +7,7 @@ For any order of activations, cancellations, interruptions and lost connections:
   its point of no return.
 - Completion is reported once.
 
-`runner` supplies the inputs and performs the effects.
+`handler_runner` supplies the inputs and performs the effects.
 """
 
 from datetime import datetime
@@ -50,7 +50,7 @@ DRY_RUN_UNSUPPORTED_MESSAGE = "skipped: this responder does not support dry runs
 
 
 class CancelReason(StrEnum):
-    """The reason why a handler was cancelled. Also exported as `CancelReason`."""
+    """The reason why a handler was cancelled."""
 
     CANCELED = "canceled"
     """All requesters withdrew the eviction. The `restore` callback runs next."""
@@ -221,11 +221,14 @@ def _on_eviction(state: ActivationState, eviction: Eviction, now: Now) -> Activa
     current = state.eviction
     if current is not None and _is_older(eviction, state.replacement or current):
         return state
+
+    # A new Eviction with the same name waits for the old one's handler to exit.
     if current is not None and current.metadata.uid != eviction.metadata.uid:
         if state.phase in (Phase.WORKING, Phase.CANCELLING):
             gone = now.boot_seconds if state.gone_boot_seconds is None else state.gone_boot_seconds
             return structs.replace(state, gone_boot_seconds=gone, replacement=eviction)
         state = ActivationState()
+
     state = structs.replace(state, eviction=eviction, gone_boot_seconds=None, replacement=None)
     return _check_recovered_report(state)
 
@@ -339,26 +342,36 @@ def _reconcile(rules: ActivationRules, state: ActivationState, now: Now) -> Step
 
 
 def _reconcile_handler(rules: ActivationRules, state: ActivationState, now: Now) -> Step:
+    """Start, cancel or undo the handler, as the Eviction and the handler's phase require."""
     if (eviction := state.eviction) is None:
         return state, ()
-    uid, entry = eviction.metadata.uid, _status_entry(rules, state)
+
+    entry = _status_entry(rules, state)
     if entry and entry.heartbeat_time and not is_eviction_finished(eviction.status.conditions):
         state = structs.replace(state, has_started=True)
+
     if state.phase is Phase.WORKING:
-        if _is_committed(rules, state):
-            return state, (ConfirmCommit(uid=uid),)
-        cancel_reason = _cancel_reason(rules, state)
-        if cancel_reason is None:
-            return state, ()
-        cancelling = structs.replace(
-            state, phase=Phase.CANCELLING, undone=cancel_reason is CancelReason.CANCELED
-        )
-        return cancelling, (CancelHandler(uid=uid, reason=cancel_reason),)
-    if state.phase is not Phase.CANCELLING and rules.connected:
-        if state.phase is Phase.IDLE and is_active(rules, state):
-            return _start_handler(rules, state, eviction, now)
-        return _restore_if_withdrawn(rules, state, eviction)
-    return state, ()
+        return _confirm_or_cancel(rules, state, eviction.metadata.uid)
+    if state.phase is Phase.CANCELLING or not rules.connected:
+        return state, ()
+    if state.phase is Phase.IDLE and is_active(rules, state):
+        return _start_handler(rules, state, eviction, now)
+    return _restore_if_withdrawn(rules, state, eviction)
+
+
+def _confirm_or_cancel(rules: ActivationRules, state: ActivationState, uid: str) -> Step:
+    """Confirm a running handler's point of no return, or cancel it if it may not continue."""
+    if _is_committed(rules, state):
+        return state, (ConfirmCommit(uid=uid),)
+
+    cancel_reason = _cancel_reason(rules, state)
+    if cancel_reason is None:
+        return state, ()
+
+    cancelling = structs.replace(
+        state, phase=Phase.CANCELLING, undone=cancel_reason is CancelReason.CANCELED
+    )
+    return cancelling, (CancelHandler(uid=uid, reason=cancel_reason),)
 
 
 def _restore_if_withdrawn(
@@ -375,9 +388,9 @@ def _restore_if_withdrawn(
         return cleared, (Retract(topic=_topic(rules, state)),)
     if not _is_canceled(rules, state, eviction) or _is_committed(rules, state):
         return state, ()
-    return structs.replace(state, phase=Phase.CANCELLING, undone=True), (
-        RunRestore(eviction=eviction),
-    )
+
+    restoring = structs.replace(state, phase=Phase.CANCELLING, undone=True)
+    return restoring, (RunRestore(eviction=eviction),)
 
 
 def _is_canceled(rules: ActivationRules, state: ActivationState, eviction: Eviction) -> bool:
@@ -396,8 +409,10 @@ def _start_handler(
     previous = state.report or Report(eviction_uid=eviction.metadata.uid, message=STARTED_MESSAGE)
     report = structs.replace(previous, heartbeat_time=truncate_to_second(now.utc))
     started = _mark_report_urgent(structs.replace(state, phase=Phase.WORKING, report=report))
+
     if eviction.status.dry_run and not rules.supports_dry_run:
         return _complete(rules, started, DRY_RUN_UNSUPPORTED_MESSAGE, now), ()
+
     effects: tuple[ActivationEffect, ...] = (StartHandler(eviction=eviction, resumed=resumed),)
     if _is_committed(rules, started):
         effects = (*effects, ConfirmCommit(uid=eviction.metadata.uid))
@@ -411,12 +426,14 @@ def _publish_report(rules: ActivationRules, state: ActivationState, now: Now) ->
     """
     if not state.report_pending or state.report is None or not is_active(rules, state):
         return state, ()
+
     interval_seconds = _report_interval_seconds(rules, state)
     if state.report.message != state.published_message:
         interval_seconds = min(interval_seconds, NEW_MESSAGE_SECONDS)
     due_seconds = state.reported_boot_seconds + interval_seconds
     if due_seconds > now.boot_seconds:
         return state, (WakeAt(boot_seconds=due_seconds),)
+
     publish = Publish(topic=_topic(rules, state), message=state.report)
     published = structs.replace(
         state,

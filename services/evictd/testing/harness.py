@@ -80,7 +80,7 @@ class ResponderHarness:
         self._responder_scope: anyio.CancelScope | None = None
         self._responder_exited = anyio.Event()
         self._presence = self._create_presence()
-        self.turns = self._create_runner()
+        self.runner = self._create_runner()
         """The runner that calls the responder's handlers."""
 
     def eviction(self, name: str) -> Eviction | None:
@@ -173,12 +173,12 @@ class ResponderHarness:
 
     async def lose_contact(self) -> None:
         """Simulate a broker outage long enough to cancel the responder's handlers."""
-        self.turns.contact(present=False)
+        self.runner.set_broker_reachable(reachable=False)
         await self.settle()
 
     async def find_contact(self) -> None:
         """Simulate reconnecting to the broker."""
-        self.turns.contact(present=True)
+        self.runner.set_broker_reachable(reachable=True)
         await self.settle()
 
     async def die(self) -> None:
@@ -191,7 +191,7 @@ class ResponderHarness:
         """Shut the responder down cleanly, if it is running, and start it with empty state."""
         await self._stop_responder()
         self._presence = self._create_presence()
-        self.turns = self._create_runner()
+        self.runner = self._create_runner()
         await self.play()
 
     async def play(self) -> None:
@@ -223,7 +223,7 @@ class ResponderHarness:
     async def _run_responder(self, *, task_status: anyio.abc.TaskStatus[anyio.CancelScope]) -> None:
         with anyio.CancelScope() as scope:
             task_status.started(scope)
-            await self.turns.run()
+            await self.runner.run()
         self._responder_exited.set()
 
     async def _stop_responder(self) -> None:

@@ -19,7 +19,7 @@ def make_work(pod: str, bus: Bus | None = None) -> Work:
         "edge-7",
         eviction,
         resumed=False,
-        tell=lambda *_: None,
+        report_progress=lambda *_: None,
         commit=_commit,
-        foreign=ExternalTopics(bus or Router(), ()),
+        external_topics=ExternalTopics(bus or Router(), ()),
     )

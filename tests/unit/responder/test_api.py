@@ -277,7 +277,7 @@ async def test_withdrawal_wins_over_unconfirmed_point_of_no_return() -> None:
             await work.point_of_no_return()
             reached.append("committed")
         finally:
-            reached.append(str(work.ending))
+            reached.append(str(work.cancel_reason))
 
     async with responder_harness(Responder(name=DRAIN, respond=respond)) as harness:
         await harness.evict("web")
