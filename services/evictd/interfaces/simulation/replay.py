@@ -232,7 +232,7 @@ class _NodeReplay:
         previous, self._decision = self._decision, message
         if line.is_retained:
             if self._recovery is not None:
-                self._recovery.decision(message)
+                self._recovery.add_decision(message)
             return
         if previous is not None and _is_same_pass(previous, message):
             return
@@ -309,9 +309,9 @@ class _NodeReplay:
         """Simulate an evictor restart, recovering from its retained Decision and requests."""
         self._evictor_state, self._pending_decisions = EvictorState(), []
         recovery = Recovery()
-        recovery.decision(previous)
+        recovery.add_decision(previous)
         for topic, request in self._requests.items():
-            recovery.request(topic, request)
+            recovery.add_request(topic, request)
         for _, update in recovery.complete():
             self._step(update, now)
 
@@ -329,7 +329,7 @@ class _NodeReplay:
         else:
             self._requests[line.topic] = message
             if line.is_retained and self._recovery is not None:
-                self._recovery.request(line.topic, message)
+                self._recovery.add_request(line.topic, message)
 
     def _on_other_message(
         self, line: RecordedMessage, parsed: ParsedTopic[Any], message: Any
@@ -344,7 +344,7 @@ class _NodeReplay:
         if isinstance(update, OrderStatusUpdate) and update.status is not None:
             self._evaluate(ReclaimUpdate(status=update.status), _receipt_time(line))
         if line.is_retained and is_status_update(update) and self._recovery is not None:
-            self._recovery.status(line.topic, update)
+            self._recovery.add_status(line.topic, update)
         else:
             self._step(update, _receipt_time(line))
             for inferred in self._lost_statuses.infer(

@@ -67,18 +67,20 @@ def explain_ignored_input(
         causes["MissingUsage"] = _describe_missing_usage(rules, observation)
         if observation.layout is None and (previous is None or previous.layout is None):
             causes["MissingLayout"] = _describe_missing_layout(observation)
+
     for cause, explanations in causes.items():
         if text := "; ".join(islice(explanations, EXPLANATIONS_MAX)):
             yield cause, text
 
 
 def _describe_unused_signals(rules: Rules, observation: Observation) -> Iterator[str]:
-    """Name the signals without a threshold: any on a demo node, and elsewhere only if all are."""
+    """Name the signals that lack a threshold. A real node is reported only if all of them do."""
     thresholds = rules.thresholds
     if observation.layout is not None:
         thresholds = with_containerfs(thresholds, observation.layout).thresholds
     used = {item.signal for item in thresholds}
     used |= {part.signal for item in thresholds for part in (*item.all_of, *item.any_of)}
+
     unused = [name for name in SIGNALS if name in observation.signals and name not in used]
     if unused and (rules.simulated or used.isdisjoint(observation.signals)):
         others = ", ".join(name for name in SIGNALS if name in used) or "no signal"
@@ -206,14 +208,17 @@ def _check_pod(pod: Pod) -> Iterator[tuple[str, str]]:
     for field, choices in CHOICES.items():
         if (value := getattr(pod, field)) not in choices:
             yield field, f"{value[:80]!r} is not one of {', '.join(choices)}"
+
     if pod.restart_above:
         try:
             parse_restart_level(pod.restart_above)
         except RestartLevelError as error:
             yield "restartAbove", str(error)
+
     for name in pod.depends_on:
         if "/" not in name:
             yield "dependsOn", f"{name[:80]!r} is not in the form namespace/name"
+
     for field, amounts in _list_amounts(pod):
         for name in islice(amounts, EXPLANATIONS_MAX):
             if name in STANDARD_RESOURCES or "/" in name or name.startswith("hugepages-"):

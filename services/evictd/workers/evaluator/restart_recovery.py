@@ -24,9 +24,11 @@ def recover_state(rules: Rules, state: EvaluatorState, pressure: Pressure) -> Ev
     """
     if state.pressure is not None:
         return state
+
     pairs = _match_thresholds(rules, pressure)
     evaluated = _recover_observation(pressure)
     known = [observation for observation in (state.last, evaluated) if observation is not None]
+
     recovered = structs.replace(
         state,
         last=max(known, key=sequence_of, default=None),
@@ -55,6 +57,7 @@ def _match_thresholds(rules: Rules, pressure: Pressure) -> list[tuple[Threshold,
 
 
 def _list_possible_thresholds(rules: Rules) -> tuple[Threshold, ...]:
+    """Return the configured thresholds, and those that any file system layout derives from them."""
     thresholds = rules.thresholds
     for dedicated in (False, True):
         derived = with_containerfs(rules.thresholds, Layout(dedicated_image_fs=dedicated))

@@ -25,7 +25,7 @@ from evictd_schemas import AcceptedHolds, OperatorCommand, topics
 RETRY_SECONDS = 1.0
 SLOW_SECONDS = 5.0
 """A read or write that takes longer is reported."""
-UPKEEP_SECONDS = 5.0
+RECHECK_SECONDS = 5.0
 """Interval for retrying to reserve space, and for checking whether a damaged file was deleted."""
 
 
@@ -41,9 +41,12 @@ class HoldStore:
         self._path = path
         self._run_blocking = run_blocking
         self._file = StateFile(path, run_blocking, bytes_max=FILE_BYTES_MAX, durable=True)
+
         self._pending: dict[str, AcceptedHolds] | None = None
+        """The holds that have yet to be written, or None if the file is current."""
         self._stored: Mapping[str, AcceptedHolds] = {}
         self._is_reserved = False
+
         self._changed = asyncio.Event()
         self._written = asyncio.Event()
         self._written.set()
@@ -57,7 +60,9 @@ class HoldStore:
 
     @property
     def _write_failure(self) -> str:
-        return self._file.write_problem and f"cannot write {self._path}: {self._file.write_problem}"
+        """Why the last write failed; empty if it did not."""
+        problem = self._file.write_problem
+        return f"cannot write {self._path}: {problem}" if problem else ""
 
     def describe_problems(self) -> list[str]:
         """Describe what endangers the stored holds, for the worker's status."""
@@ -111,7 +116,8 @@ class HoldStore:
                 with suppress(OSError, HostError):
                     await self._run_blocking(partial(reserved_file.reserve, self._path, b"{}"))
                     self._is_reserved = True
-            idle_seconds = UPKEEP_SECONDS if self._damaged or not self._is_reserved else None
+
+            idle_seconds = RECHECK_SECONDS if self._damaged or not self._is_reserved else None
             with anyio.move_on_after(RETRY_SECONDS if self._write_failure else idle_seconds):
                 await self._changed.wait()
             self._changed.clear()
@@ -123,9 +129,10 @@ class HoldStore:
         was_unreadable = self._file.is_unreadable
         await self._file.write(partial(msgspec.json.encode, holds))
         self._busy_since = None
+
         if not self._write_failure:
             self._stored = holds
-        if self._pending is holds:
+        if self._pending is holds:  # No newer change has been queued during the write.
             self._pending = holds if self._write_failure else None
             self._written.set()
         if was_unreadable:

@@ -64,6 +64,8 @@ def _recover_records(rules: Rules, state: EvictorState, decision: Decision, now:
     before = structs.replace(state.restores, records={})
     for key, part in import_records(decision, now):
         before = before.with_record(key, before.record_of(key).merge(part, now))
+
+    # Stops since startup may complete an eviction loop that began earlier.
     restores = before
     effects: list[BusEffect] = []
     for key, record in state.restores.records.items():

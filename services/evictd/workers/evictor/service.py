@@ -97,7 +97,7 @@ def to_input(topic: str, parsed: ParsedTopic[Any], message: Any) -> EvictorInput
 
 
 def is_status_update(update: EvictorInput) -> bool:
-    """Return whether the input is another worker's progress report on something the evictor asked.
+    """Return whether the input is the status of one of the evictor's requests or orders.
 
     On startup these are buffered until the evictor has read back its own retained requests.
     """
@@ -185,15 +185,15 @@ class Recovery:
         self._requests: dict[str, EvictionRequest] = {}
         self._statuses: dict[Hashable, EvictorInput] = {}
 
-    def decision(self, decision: Decision) -> None:
+    def add_decision(self, decision: Decision) -> None:
         """Store the Decision retained by the previous evictor process."""
         self._decision = decision
 
-    def request(self, topic: str, request: EvictionRequest) -> None:
+    def add_request(self, topic: str, request: EvictionRequest) -> None:
         """Store an EvictionRequest retained by the previous evictor process."""
         self._requests[topic] = request
 
-    def status(self, slot: Hashable, update: EvictorInput) -> None:
+    def add_status(self, slot: Hashable, update: EvictorInput) -> None:
         """Buffer a retained status message until the evictor has read back its own requests."""
         self._statuses[slot] = update
 
@@ -230,10 +230,10 @@ class Evictor:
         self.decoder = MessageDecoder(Role.EVICTOR, self.publisher, context.clock, self._validate)
         self.decoder.notices = Notices(context.node, Role.EVICTOR, self.publisher, context.clock)
 
-        self.plans: dict[str, EvictorState] = {}
+        self.states: dict[str, EvictorState] = {}
         """The evictor's current state for each node, exposed for inspection."""
-        self._pairings: dict[str, PressureJoiner] = {}
-        self.served = ServedNodes(context.node, context.rules, self._pairings)
+        self._joiners: dict[str, PressureJoiner] = {}
+        self.served = ServedNodes(context.node, context.rules, self._joiners)
 
         self._recoveries: dict[str, Recovery] = {}
         self._snapshot_count = 0
@@ -293,7 +293,7 @@ class Evictor:
             await self._load_holds(tasks)
             with attached(self._context.bus, self):
                 perform = partial(self._perform, tasks)
-                await run_steps(self._step, EvictorState(), self._context, perform, self.plans)
+                await run_steps(self._step, EvictorState(), self._context, perform, self.states)
             await self._hold_store.wait_until_written(HOLDS_WAIT_SECONDS)
             tasks.cancel_scope.cancel()
 
@@ -318,14 +318,13 @@ class Evictor:
         node, run_blocking = self._context.node, self._context.run_blocking
         await SnapshotFile(path, usage_history.encode, usage_history.decode, run_blocking).keep(
             lambda histories: self._feed(node, SavedUsage(histories=histories)),
-            lambda: self.plans.get(node, EvictorState()).usage.histories or None,
+            lambda: self.states.get(node, EvictorState()).usage.histories or None,
         )
 
     async def _perform(self, tasks: TaskGroup, node: str, effect: BusEffect) -> None:
         """Perform an effect. Only the reply to a command waits until the holds are on disk."""
-        if not (
-            isinstance(effect, Emit) and isinstance(data := read_data(effect.event), WishAnswered)
-        ):
+        data = read_data(effect.event) if isinstance(effect, Emit) else None
+        if not isinstance(effect, Emit) or not isinstance(data, WishAnswered):
             await self.publisher.perform(node, effect)
         elif self._hold_store.is_writing:
             tasks.start_soon(self._reply_when_stored, node, effect, data)
@@ -339,12 +338,12 @@ class Evictor:
     def _reply(self, node: str, effect: Emit, data: WishAnswered) -> None:
         """Publish the reply to a command, with a warning if its hold is not stored."""
         event = effect.event
-        answer = data.command
-        if (
-            answer
-            and answer.state == CommandState.IN_FORCE
-            and (warning := self._holds.describe_unstored(node, answer.command))
-        ):
+        command = data.command
+        warning = ""
+        if command and command.state == CommandState.IN_FORCE:
+            warning = self._holds.describe_unstored(node, command.command)
+
+        if warning:
             data = structs.replace(
                 data,
                 message=f"{data.message} ({warning})",
@@ -361,7 +360,7 @@ class Evictor:
     def statistics(self) -> Mapping[str, float]:
         """Return the counters published in the worker's status."""
         return {
-            "nodes": len(self._pairings),
+            "nodes": len(self._joiners),
             "refused": self.served.refused,
             "rejected": self.decoder.rejected,
         }
@@ -402,20 +401,20 @@ class Evictor:
     def _handle_observation(self, _topic: str, decoded: DecodedMessage) -> None:
         node = decoded.parsed_topic.node
         if decoded.message is not None:
-            pairing = self._pairings.setdefault(node, PressureJoiner())
+            joiner = self._joiners.setdefault(node, PressureJoiner())
             self._feed_if_ready(
-                node, pairing.add_observation(decoded.message, is_retained=decoded.is_retained)
+                node, joiner.add_observation(decoded.message, is_retained=decoded.is_retained)
             )
 
     def _handle_pressure(self, _topic: str, decoded: DecodedMessage) -> None:
         node = decoded.parsed_topic.node
         if decoded.message is not None:
-            pairing = self._pairings.setdefault(node, PressureJoiner())
+            joiner = self._joiners.setdefault(node, PressureJoiner())
             self._feed_if_ready(
-                node, pairing.add_pressure(decoded.message, is_retained=decoded.is_retained)
+                node, joiner.add_pressure(decoded.message, is_retained=decoded.is_retained)
             )
         elif node != self._context.node:  # the evaluator has expired a remote node
-            self._pairings.pop(node, None)
+            self._joiners.pop(node, None)
             self._feed(node, NodeRemoved())
 
     def _admit_registration(self, delivery: Delivery) -> bool:
@@ -455,7 +454,7 @@ class Evictor:
         if update is None:
             return
         if decoded.is_retained and is_status_update(update):
-            self._recovery(decoded.parsed_topic.node).status(topic, update)
+            self._recovery(decoded.parsed_topic.node).add_status(topic, update)
         else:
             self._feed(decoded.parsed_topic.node, update, topic)
 
@@ -465,24 +464,23 @@ class Evictor:
         Live messages from a competing publisher are left to the MQTT connection to handle.
         """
         if self._adopt_if_from_previous_run(topic, decoded):
-            self._recovery(decoded.parsed_topic.node).decision(decoded.message)
+            self._recovery(decoded.parsed_topic.node).add_decision(decoded.message)
 
     def _recover_superseded(self, payloads: Mapping[str, bytes]) -> None:
         """Save the previous process's Decisions if a pass ran before the broker was reached."""
         for topic, payload in payloads.items():
             decoded = self.decoder.open(Delivery(topic=topic, payload=payload, is_retained=True))
             if decoded is not None and decoded.message is not None:
-                self._recovery(decoded.parsed_topic.node).decision(decoded.message)
+                self._recovery(decoded.parsed_topic.node).add_decision(decoded.message)
 
     def _recover_request(self, topic: str, decoded: DecodedMessage) -> None:
         if self._adopt_if_from_previous_run(topic, decoded):
-            self._recovery(decoded.parsed_topic.node).request(topic, decoded.message)
+            self._recovery(decoded.parsed_topic.node).add_request(topic, decoded.message)
 
     def _adopt_if_from_previous_run(self, topic: str, decoded: DecodedMessage) -> bool:
         """Return whether an earlier evictor process left this retained MQTT message.
 
-        If so, raise this process's epoch so that its own messages count as
-        newer.
+        If so, raise this process's epoch so that its own messages count as newer.
         """
         if not decoded.is_retained or decoded.message is None or topic in self.publisher.published:
             return False
@@ -497,9 +495,9 @@ class Evictor:
 
     def _validate(self, parsed: ParsedTopic[Any], message: Any) -> Sequence[Problem]:
         if parsed.kind is topics.OBSERVATION:
-            pairing = self._pairings.get(parsed.node)
+            joiner = self._joiners.get(parsed.node)
             return observation_problems(
-                parsed.node, message, None if pairing is None else pairing.view
+                parsed.node, message, None if joiner is None else joiner.view
             )
         if parsed.kind is topics.OPERATOR_COMMAND:
             return tuple(command_problems(parsed.participant, message))

@@ -131,6 +131,7 @@ def _store(
         return structs.replace(
             state, restores=structs.replace(state.restores, reported=update.uids)
         )
+
     responders = {name: item for name, item in state.responders.items() if name != update.name}
     if update.registration is not None and update.name != DEFAULT_RESPONDER:
         responders[update.name] = update.registration

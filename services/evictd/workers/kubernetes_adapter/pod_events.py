@@ -79,6 +79,7 @@ def _list_milestones(eviction: Eviction) -> Iterator[_Milestone]:
     cause = "" if status.reason is None else status.reason.message
     message = f"{kind} requested by {requesters}. {cause}".strip()
     yield _Milestone(EvictionRequested.reason, message, eviction.metadata.creation_timestamp)
+
     for entry in status.responders:
         name, time = entry.name, entry.heartbeat_time or entry.start_time
         if name != DEFAULT_RESPONDER:
@@ -92,6 +93,7 @@ def _list_milestones(eviction: Eviction) -> Iterator[_Milestone]:
             yield _Milestone(RESPONDER_FAILED, f"{name}: {entry.message}", ended, name)
         if entry.retryable_failure is not None:
             yield _Milestone(BLOCKED, entry.message, time, name)
+
     for condition in status.conditions:
         if condition.status == ConditionStatus.TRUE:
             is_evicted = condition.type == RequestConditionType.TARGET_EVICTED

@@ -116,6 +116,7 @@ def to_request(resource: Resource, rules: ControllerRules) -> EvictionRequest:
         raise ValueError(f"spec: {error}") from error
     if f".{spec.requester.partition('/')[0]}".endswith(f".{GROUP}"):
         raise ValueError(f"spec.requester: {GROUP} is reserved; use your own domain")
+
     metadata = Metadata(namespace=namespace, name=name)
     request = EvictionRequest(metadata=metadata, spec=spec)
     for problem in published_request_problems(
@@ -181,6 +182,7 @@ def build_eviction(
         for item in requests
         if (item["metadata"]["namespace"], item["spec"]["target"]) == (namespace, spec["target"])
     ]
+
     if node_uid is not None:
         owners.append({"apiVersion": "v1", "kind": "Node", "name": node, "uid": node_uid})
     metadata = {
@@ -196,11 +198,13 @@ def build_eviction_status(resource: Resource, eviction: Eviction) -> Resource:
     """Return the controller's status, keeping what the Active responder wrote to the resource."""
     status: Resource = _to_json(eviction.status)
     status["conditions"] = _merge_conditions(resource, eviction.status.conditions)
+
     name, written = _find_active_name(eviction), _read_progress(resource, eviction)
     active = active_responder(eviction.status.target_responders)
     for entry in status.get("responders", ()):
         if active is None or entry["name"] != active.name:
             entry.pop("setback", None)  # kubectl's BLOCKED column cannot filter by state
+
         if entry["name"] == name and written:
             for field in PROGRESS_FIELDS:
                 entry.pop(field, None)
@@ -235,6 +239,7 @@ def _find_active_name(eviction: Eviction) -> str | None:
 
 
 def _read_progress(resource: Resource, eviction: Eviction) -> Resource:
+    """Return the fields that the Active responder has written to the resource, if any."""
     name = _find_active_name(eviction)
     for entry in resource["status"].get("responders", ()):
         if entry["name"] == name and "startTime" in entry and not entry.get(FROM_BUS):

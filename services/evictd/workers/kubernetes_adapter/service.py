@@ -116,19 +116,23 @@ class Adapter:
         self._get_rules = get_rules
         self._health = health
         self._changed = asyncio.Event()
+
         router = Router()
         self._link = MqttLink(router, broker)
         self._bus = _BusCache(router, self._node, self._changed)
         router.attach(self._bus)
+
         self._selector = {"labelSelector": f"{NODE_LABEL}={resources.node_label(self._node)}"}
         self._requests = Informer(self._client, REQUESTS, resources.parse_resource, api=API_VERSION)
         self._evictions = Informer(
             self._client, EVICTIONS, resources.parse_resource, api=API_VERSION, query=self._selector
         )
+
         self._lookups: dict[str, _Lookup] = {}
         self._outdated: dict[str, tuple[str, int]] = {}
         """By request name, the UID and generation of the status that predates its last edit."""
         self._node_uid: str | UnsetType | None = UNSET
+        """`UNSET` until this pass has read the Node, and None if that failed."""
         self._recorded_events: set[str] = set()
         self._errors: set[str] = set()
 
@@ -139,10 +143,12 @@ class Adapter:
                 tasks.start_soon(task)
             for informer in (self._requests, self._evictions, self._runtime.pods):
                 tasks.start_soon(self._wake_on_change, informer)
+
             while True:
                 with anyio.move_on_after(RESYNC_SECONDS):
                     await self._changed.wait()
                 self._changed.clear()
+
                 self._errors = {
                     str(item.error) for item in (self._requests, self._evictions) if item.error
                 }
@@ -163,6 +169,7 @@ class Adapter:
             self._changed.set()
 
     async def _synchronize(self) -> None:
+        """Run one pass over the cluster's requests and this node's Evictions."""
         requests = {
             resources.request_name(item): item
             for _, item in sorted(self._requests.objects.items())
@@ -175,7 +182,11 @@ class Adapter:
         }
         self._outdated = {name: value for name, value in self._outdated.items() if name in own}
         self._lookups = {name: item for name, item in self._lookups.items() if name in requests}
+
+        # 1. Forward the responders' reports, which must precede any withdrawal.
         rejections = await self._forward_reports(own)
+
+        # 2. Forward this node's requests, and claim those of the others that have become its own.
         self._withdraw(lambda name: name not in own)
         for name, request in requests.items():
             if name in own:
@@ -183,6 +194,7 @@ class Adapter:
             elif not (resources.is_settled(request) or resources.is_canceled(request)):
                 await self._attempt(self._claim(name, request))
 
+        # 3. Copy the Evictions to the cluster, and delete the copies of those that are gone.
         evictions = [
             resources.confine_reason(entry.message) for entry in self._bus.objects(topics.EVICTION)
         ]
@@ -193,6 +205,8 @@ class Adapter:
             current = set(map(_resource_key, evictions))
             for namespace, name in self._evictions.objects.keys() - current:
                 await self._delete_eviction(namespace, name)
+
+        # 4. Show their progress as Events of the pods.
         await self._record_events(evictions, rejections)
 
     async def _delete_eviction(self, namespace: str, name: str) -> bool:
@@ -311,15 +325,17 @@ class Adapter:
         names = _topic_names(request.spec.requester, metadata)
         published = self._bus.get(topics.REQUEST, self._node, **names)
         status = self._bus.get(topics.REQUEST_STATUS, self._node, **names)
+
         if published is not None:
-            if status is None or self._outdated.get(metadata.name) == (
-                status.uid,
-                status.observed_generation,
-            ):
+            if status is None:
+                return None
+            version = (status.uid, status.observed_generation)
+            if self._outdated.get(metadata.name) == version:
                 return None
             if published.spec == request.spec:
                 return status
-            self._outdated[metadata.name] = (status.uid, status.observed_generation)
+            self._outdated[metadata.name] = version
+
         self._bus.publish(topics.REQUEST, request, self._node, **names)
         return None
 
@@ -379,6 +395,7 @@ class Adapter:
         return self._node_uid
 
     async def _sync_eviction(self, eviction: Eviction, requests: list[Resource]) -> None:
+        """Create an Eviction's resource, or update its metadata and its status."""
         resource = self._evictions.objects.get(_resource_key(eviction))
         node_uid = None if resource is None else resources.find_node_owner(resource)
         desired = resources.build_eviction(
@@ -387,6 +404,7 @@ class Adapter:
         if resource is None:
             await self._write("create", EVICTIONS, desired)
             return
+
         metadata = desired["metadata"]
         metadata["labels"] = merge_labels(resource["metadata"]["labels"], metadata["labels"])
         if any(resource["metadata"].get(key) != value for key, value in metadata.items()):

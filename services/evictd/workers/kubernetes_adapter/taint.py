@@ -45,7 +45,10 @@ class PressureCache(Cache):
 
     @property
     def has_pressure(self) -> bool | None:
-        """None until the first evaluation, so that a restart during pressure keeps the taint."""
+        """Whether a pressure condition is True, and recently confirmed.
+
+        It is None until the first evaluation, so that a restart during pressure keeps the taint.
+        """
         is_stale = anyio.current_time() - self._updated_seconds > self._valid_seconds
         return False if is_stale else self._has_pressure
 
@@ -102,12 +105,16 @@ class NodeTaint:
             await asyncio.wait([task])
 
     async def _reconcile(self, cache: PressureCache, is_enabled: Callable[[], bool]) -> None:
-        is_absent = False  # confirmed, so a node without pressure makes no requests
+        is_removed = False  # Once that is confirmed, a node without pressure makes no requests.
         while True:
             cache.changed.clear()
-            present = is_enabled() and cache.has_pressure
-            if present or (present is False and not is_absent):
-                is_absent = await self._update(present=present) and not present
+            is_wanted = is_enabled() and cache.has_pressure
+            if is_wanted:
+                is_removed = False
+                await self._update(present=True)
+            elif is_wanted is not None and not is_removed:
+                is_removed = await self._update(present=False)
+
             with anyio.move_on_after(RESYNC_SECONDS):
                 await cache.changed.wait()
 

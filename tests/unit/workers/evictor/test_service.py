@@ -170,7 +170,7 @@ async def test_nodes_are_decided_independently() -> None:
         await settle()
         assert recorder.decisions("demo-1")[-1].action == "Evict"
         assert recorder.decisions("edge")[-1].action == "None"
-        assert set(worker.plans) == {"demo-1", "edge"}
+        assert set(worker.states) == {"demo-1", "edge"}
 
 
 async def test_cleared_pressure_removes_remote_node() -> None:
@@ -181,7 +181,7 @@ async def test_cleared_pressure_removes_remote_node() -> None:
         await settle()
         publish(router, topics.PRESSURE.at("demo-1"), b"")
         await settle()
-        assert "demo-1" not in worker.plans
+        assert "demo-1" not in worker.states
         assert not [topic for topic in router.retained if "/decision" in topic]
         assert not [topic for topic in router.retained if "/evictionrequests/" in topic]
 
@@ -343,10 +343,10 @@ async def test_registrations_of_responders_are_followed():
     async with serving(router) as evictor:
         publish(router, topic, b'{"status": "ready"}')
         await settle()
-        assert list(evictor.plans["edge"].responders) == ["acme.io/drain"]
+        assert list(evictor.states["edge"].responders) == ["acme.io/drain"]
         publish(router, topic, b"")
         await settle()
-        assert "edge" not in evictor.plans
+        assert "edge" not in evictor.states
 
 
 async def test_hold_file_of_the_responder_pauses_evictions_like_any_hold():
