@@ -229,7 +229,8 @@ async def serve_registered(
     orders progress reports across restarts; by default it is independent of the registration's
     epoch.
     """
-    router, epoch = Router(), report_epoch or _new_epoch()
+    router = Router()
+    epoch = report_epoch or _new_epoch()
     node = presence.identity.node
     runner = ResponderRunner(presence.responder, node, router, SystemClock(), epoch, linked=True)
     link = MqttLink(router, address, presence, filters=runner.filters)

@@ -114,7 +114,9 @@ class Probe[T]:
             self.value = None
             self._fail(str(error) or type(error).__name__)
         else:
-            self.value, self.taken, self.failure = value, started, None
+            self.value = value
+            self.taken = started
+            self.failure = None
 
         self.duration_seconds = self._clock.now().boot_seconds - started.boot_seconds
         self._started = None

@@ -9,7 +9,8 @@ from evictd.core import structs
 from evictd.core.signals.data_disks import mount_point_of
 from evictd.workers.collector.sources.disk import FileSystem
 
-GROWTH_BYTES, GROWTH_INODES = 1 << 20, 100
+GROWTH_BYTES = 1 << 20
+GROWTH_INODES = 100
 """A disk is filling while its usage keeps exceeding its last peak by one of these."""
 CLEANUP_FRACTION = 0.01
 """If free space rises by this fraction, a new peak starts, and earlier sizes are renewed."""

@@ -108,7 +108,8 @@ class ProcessScanner:
         now_seconds = self._clock.now().boot_seconds
         rest_seconds = min(self._scan_cpu_seconds / BUSY_FRACTION, NEAR_INTERVAL_SECONDS)
         if now_seconds - self._started_seconds >= max(interval_seconds, rest_seconds):
-            self._started_seconds, self._workloads = now_seconds, workloads
+            self._started_seconds = now_seconds
+            self._workloads = workloads
             self._least_unexplained = unexplained
             self._scans.start(tasks)
 

@@ -38,7 +38,8 @@ async def sample_node(runtime: KubernetesRuntime, clock: Clock) -> Sample:
     """Read the Summary and the cached pods. If one of them fails, the other is still reported."""
     failures = {}
     diagnoses = {}
-    summary, listing = SummaryResponse(node=NodeSummary()), Listing(complete=False)
+    summary = SummaryResponse(node=NodeSummary())
+    listing = Listing(complete=False)
     try:
         summary = await _read_summary(runtime)
     except PeerError as error:
@@ -126,7 +127,8 @@ class KubeletCollector(Collector):
             self._publish_inventory(self._accountant.build(survey))
 
     async def _run_loop(self) -> None:
-        clock, interval = self._context.clock, self._sources.interval_seconds
+        clock = self._context.clock
+        interval = self._sources.interval_seconds
         pause = max(min(PAUSE_SECONDS, interval), self._sources.minimum_interval_seconds)
 
         async with anyio.create_task_group() as tasks:

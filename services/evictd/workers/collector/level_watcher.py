@@ -90,7 +90,8 @@ class LevelWatcher:
 
     def _needs_sample(self, item: _Watched, seconds: float) -> bool:
         """Read a workload's memory again, and return whether it nears its level or its limit."""
-        elapsed, item.read_seconds = seconds - item.read_seconds, seconds
+        elapsed = seconds - item.read_seconds
+        item.read_seconds = seconds
         try:
             if self._is_unchanged(item) or item.pod.stats is None:
                 return False

@@ -99,7 +99,8 @@ class MemoryWatcher:
 
     def on_sample(self, reading: SignalReading | None, sequence: int) -> None:
         """Note the `memory.available` that is published in observation `sequence`."""
-        previous, self._sampled, self._sequence = self._sampled, reading, sequence
+        previous, self._sampled = self._sampled, reading
+        self._sequence = sequence
         if previous is None or reading is None or previous.capacity != reading.capacity:
             self._is_gauge_outdated = True
         if self._is_gauge_outdated or self.breached is not None:
@@ -127,7 +128,8 @@ class MemoryWatcher:
 
         if (thresholds, views) != (self._thresholds, self._views):
             self._is_gauge_outdated |= views != self._views
-            self._thresholds, self._views = thresholds, views
+            self._thresholds = thresholds
+            self._views = views
             self._poll_due.set()
         self._rearm_due.set()
 

@@ -25,7 +25,8 @@ def update_readings(
     Returns None if one of these workloads is exiting, or if their growth does not explain the
     decline in available memory. The pod list is marked incomplete, since no runtime was asked.
     """
-    pods, growth = list(earlier.pods), 0
+    pods = list(earlier.pods)
+    growth = 0
     for index, pod in enumerate(pods):
         if pod.uid not in usage:
             continue
@@ -33,7 +34,8 @@ def update_readings(
             return None
 
         statistics = _with_memory(pod.stats, memory)
-        before, after = memory_bytes(pod.stats), memory_bytes(statistics)
+        before = memory_bytes(pod.stats)
+        after = memory_bytes(statistics)
         if after < before / 2:  # The workload is exiting.
             return None
         growth += after - before

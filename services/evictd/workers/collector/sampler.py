@@ -261,7 +261,8 @@ class Sampler:
 
         Returns None if a full sample is needed to choose the right victim.
         """
-        latest, now = self._latest, self._clock.now()
+        latest = self._latest
+        now = self._clock.now()
         if latest is None or not self.can_sample_partially() or self._partial.waiting_seconds:
             return None
         self._partial.consume()  # Discard a result that came too late for an earlier breach.

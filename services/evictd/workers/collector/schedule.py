@@ -161,7 +161,8 @@ class KernelPsiTrigger:
         if trigger is None:
             return
 
-        self._trigger, self._wake = trigger, wake
+        self._trigger = trigger
+        self._wake = wake
         self._epoll = select.epoll()
         try:
             self._epoll.register(trigger, select.EPOLLPRI)

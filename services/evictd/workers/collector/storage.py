@@ -224,8 +224,10 @@ class Storage:
         return {**(self._mounts.value or {}), **self._devices}
 
     async def _scan_disk_usage(self) -> dict[str, DiskUsage]:
-        listed, time = self._listings.workloads, self._factory.clock.now().utc
-        devices, enforced = dict(self._devices), self._disk_query.enforced
+        listed = self._listings.workloads
+        time = self._factory.clock.now().utc
+        devices = dict(self._devices)
+        enforced = self._disk_query.enforced
         scanned = await self._factory.run_blocking(
             lambda: self.scanner.scan(listed, time, devices, enforced)
         )

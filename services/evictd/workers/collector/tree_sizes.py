@@ -119,7 +119,8 @@ class RepeatTimer:
 
     def record(self, end_seconds: float, cost_seconds: float, *, has_changed: bool) -> None:
         """Note a finished measurement, and whether its result differs from the previous one."""
-        self._end_seconds, self._cost_seconds = end_seconds, cost_seconds
+        self._end_seconds = end_seconds
+        self._cost_seconds = cost_seconds
         self._doublings = 0 if has_changed else min(self._doublings + 1, DOUBLINGS_MAX)
 
 
@@ -175,7 +176,8 @@ class TreeSizes:
 
     def begin_scan(self, mounts: Mapping[str, Mount], idle_devices: Container[str]) -> None:
         """Note the mounts that paths are resolved with, and where no background walk may start."""
-        self._mounts, self._idle_devices = mounts, idle_devices
+        self._mounts = mounts
+        self._idle_devices = idle_devices
 
     def give_way(self) -> None:
         """Interrupt a running scan briefly, which leaves the CPU and the GIL to an eviction."""

@@ -151,7 +151,8 @@ class VolumeScanner:
         if statistics is None:
             return None
 
-        now, total = self._seconds(), 0
+        now = self._seconds()
+        total = 0
         if (last := self._counters.get(workload.pod.uid)) is not None:
             total = last.total_bytes + disk_write_estimate.estimate_written(
                 last.statistics, statistics, now - last.read_seconds, has_peers=has_peers

@@ -121,9 +121,11 @@ def _describe_missing_layout(observation: Observation) -> Iterator[str]:
         )
 
     if are_separate("imagefs", "containerfs"):
-        other, layout = "containerfs", '{"dedicatedImageFs": true, "dedicatedContainerFs": true}'
+        other = "containerfs"
+        layout = '{"dedicatedImageFs": true, "dedicatedContainerFs": true}'
     elif are_separate("imagefs", "nodefs"):
-        other, layout = "nodefs", '{"dedicatedImageFs": true}'
+        other = "nodefs"
+        layout = '{"dedicatedImageFs": true}'
     else:
         return
     yield (
@@ -179,7 +181,8 @@ def _has_usage(pod: Pod, resource: Resource) -> bool:
 
 
 def _has_limit_without_request(pod: Pod, resource: str) -> bool:
-    level, containers = pod.pod_resources or PodResources(), (*pod.containers, *pod.init_containers)
+    level = pod.pod_resources or PodResources()
+    containers = (*pod.containers, *pod.init_containers)
     if resource in pod.requests or resource in level.requests:
         return False
     if any(resource in item.limits and resource not in item.requests for item in containers):
@@ -191,7 +194,8 @@ def _check_usage(pod: Pod) -> Iterator[tuple[str, str]]:
     """Yield each usage that is given only in a field by which no victim is chosen."""
     if (stats := pod.stats) is None:
         return
-    memory, remedy = stats.memory or MemoryStatistics(), "use stats.memory.workingSetBytes"
+    memory = stats.memory or MemoryStatistics()
+    remedy = "use stats.memory.workingSetBytes"
     if memory.working_set_bytes is None:
         if memory.usage_bytes is not None:
             yield "stats.memory.usageBytes", remedy

@@ -24,7 +24,9 @@ from evictd_schemas import Eviction, topics
 AGE_MAX = timedelta(hours=1)
 """The API server's default retention. Older Events would be recreated after they have expired."""
 MESSAGE_BYTES_MAX = 1024
-BLOCKED, RESPONDER_FAILED, REPORT_REJECTED = "EvictionBlocked", "ResponderFailed", "ReportRejected"
+BLOCKED = "EvictionBlocked"
+RESPONDER_FAILED = "ResponderFailed"
+REPORT_REJECTED = "ReportRejected"
 """Reasons that only Kubernetes Events have. The others are those of evictd's events."""
 WARNINGS = frozenset(
     {BLOCKED, RESPONDER_FAILED, REPORT_REJECTED, EvictionFailed.reason, ResponderInterrupted.reason}
@@ -48,7 +50,8 @@ def build_events(eviction: Eviction, now: datetime, rejection: str | None) -> It
     if rejection is not None:
         milestones.append(_Milestone(REPORT_REJECTED, rejection, now, subject=rejection))
 
-    pod, namespace = eviction.spec.target.pod, eviction.metadata.namespace
+    pod = eviction.spec.target.pod
+    namespace = eviction.metadata.namespace
     for reason, message, time, subject in milestones:
         if pod is None or time is None or now - time > AGE_MAX:
             continue
@@ -81,7 +84,8 @@ def _list_milestones(eviction: Eviction) -> Iterator[_Milestone]:
     yield _Milestone(EvictionRequested.reason, message, eviction.metadata.creation_timestamp)
 
     for entry in status.responders:
-        name, time = entry.name, entry.heartbeat_time or entry.start_time
+        name = entry.name
+        time = entry.heartbeat_time or entry.start_time
         if name != DEFAULT_RESPONDER:
             yield _Milestone(ResponderActive.reason, f"Waiting for {name}", entry.start_time, name)
             if entry.interrupted_reason is not None:

@@ -109,7 +109,8 @@ def to_request(resource: Resource, rules: ControllerRules) -> EvictionRequest:
 
     Raises `ValueError` for a request that the controller would reject without giving it a status.
     """
-    namespace, name = resource["metadata"]["namespace"], request_name(resource)
+    namespace = resource["metadata"]["namespace"]
+    name = request_name(resource)
     try:
         spec = msgspec.convert(resource["spec"], EvictionRequestSpec)
     except msgspec.ValidationError as error:
@@ -171,7 +172,8 @@ def build_eviction(
     The garbage collector thus keeps it when the last request is deleted, so that responders see
     how it ends, and deletes it with the Node, where no evictd is left to do so.
     """
-    spec, namespace = _to_json(eviction.spec), eviction.metadata.namespace
+    spec = _to_json(eviction.spec)
+    namespace = eviction.metadata.namespace
     owners = [
         {
             "apiVersion": API_VERSION,
@@ -199,7 +201,8 @@ def build_eviction_status(resource: Resource, eviction: Eviction) -> Resource:
     status: Resource = _to_json(eviction.status)
     status["conditions"] = _merge_conditions(resource, eviction.status.conditions)
 
-    name, written = _find_active_name(eviction), _read_progress(resource, eviction)
+    name = _find_active_name(eviction)
+    written = _read_progress(resource, eviction)
     active = active_responder(eviction.status.target_responders)
     for entry in status.get("responders", ()):
         if active is None or entry["name"] != active.name:
@@ -219,7 +222,8 @@ def to_report(resource: Resource, eviction: Eviction, now: Now) -> tuple[str, Re
 
     Raises `ValueError` for a report that the controller would reject, which only the bus shows.
     """
-    name, written = _find_active_name(eviction), _read_progress(resource, eviction)
+    name = _find_active_name(eviction)
+    written = _read_progress(resource, eviction)
     if name is None or not written:
         return None
 

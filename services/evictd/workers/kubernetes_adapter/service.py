@@ -45,7 +45,8 @@ from evictd.workers.kubernetes_adapter.pod_events import build_events
 from evictd.workers.kubernetes_adapter.resources import API_VERSION, NODE_LABEL, Resource
 from evictd_schemas import Eviction, EvictionRequest, Metadata, RequestStatus, topics
 
-REQUESTS, EVICTIONS = "evictionrequests", "evictions"
+REQUESTS = "evictionrequests"
+EVICTIONS = "evictions"
 RESYNC_SECONDS = 5.0
 RESTART_SECONDS = 30.0
 BATCH_SECONDS = 0.1
@@ -112,7 +113,9 @@ class Adapter:
         get_rules: Callable[[], ControllerRules],
         health: AdapterHealth,
     ) -> None:
-        self._runtime, self._client, self._node = runtime, runtime.client, runtime.node
+        self._runtime = runtime
+        self._client = runtime.client
+        self._node = runtime.node
         self._get_rules = get_rules
         self._health = health
         self._changed = asyncio.Event()

@@ -66,7 +66,9 @@ class NodeTaint:
     """The taint of one node. A failure to update it is logged once, and never raised."""
 
     def __init__(self, client: Client, node: str, key: str) -> None:
-        self._client, self._node, self._key = client, node, key
+        self._client = client
+        self._node = node
+        self._key = key
         self._error = ""
 
     @asynccontextmanager
@@ -79,7 +81,8 @@ class NodeTaint:
         the taint again with its first sample. `is_enabled` can change with a reload.
         """
         router = Router()
-        link, cache = MqttLink(router, broker), PressureCache(router, self._node, interval_seconds)
+        link = MqttLink(router, broker)
+        cache = PressureCache(router, self._node, interval_seconds)
         router.attach(cache)
         tasks = [
             asyncio.create_task(link.run()),

@@ -148,7 +148,8 @@ class AddressMonitor:
                 self._report_changes(move, proxies)
 
         networks = {proxy.pod: proxy.networks for proxy in proxies}
-        reloaded, time = {pod.uid for pod in networks}, self._context.clock.now().utc
+        reloaded = {pod.uid for pod in networks}
+        time = self._context.clock.now().utc
         self._update(addresses.suspect_proxies(self._state, self._pods, reloaded, time))
         self._update(addresses.schedule_reloads(self._state, networks))
 
@@ -187,7 +188,8 @@ class AddressMonitor:
 
         self._update(addresses.fail_reload(self._state, pod.uid, has_timed_out=has_timed_out))
         if proxy := next((item for item in self._pods if item.uid == pod.uid), None):
-            suspects, time = self._state.suspects, self._context.clock.now().utc
+            suspects = self._state.suspects
+            time = self._context.clock.now().utc
             self._set_suspects(stale_proxies.record_failure(suspects, proxy, problem, time))
 
         is_retried = pod.uid in self._state.reloads
@@ -200,7 +202,8 @@ class AddressMonitor:
     def _report_changes(self, move: Move, proxies: Sequence[Proxy]) -> None:
         concerned = (item for item in proxies if move.concerns(item.pod, item.networks))
         names = tuple(qualified_name(proxy.pod) for proxy in concerned)
-        name, is_harmless = qualified_name(move.pod), move.is_harmless
+        name = qualified_name(move.pod)
+        is_harmless = move.is_harmless
         stale = move.exposed.keys() - {proxy.pod.uid for proxy in proxies}
         data = AddressChanged(
             message=describe_changes(name, move.changes, names, is_harmless=is_harmless),

@@ -230,7 +230,8 @@ class RuntimeTasks:
 
         self._needs_preload |= not self._observed <= previous
         if self._needs_preload and not self._preloading:
-            self._needs_preload, self._preloading = False, True
+            self._needs_preload = False
+            self._preloading = True
             tasks.start_soon(self._preload, pods)
 
         if vanished := previous - self._observed:
@@ -247,7 +248,8 @@ class RuntimeTasks:
 
     async def stop(self, key: str, effect: Stop) -> None:
         """Stop the workload, unless a stop with this urgency and no later deadline is running."""
-        uid, grace_seconds = effect.pod.uid, effect.grace_seconds
+        uid = effect.pod.uid
+        grace_seconds = effect.grace_seconds
         grace = float("inf") if grace_seconds is None else float(grace_seconds)
         deadline = self._context.clock.now().boot_seconds + grace
 

@@ -123,7 +123,9 @@ class Holds:
     async def _reload(self) -> str | None:
         """Read the file and return any error. A read that a later one has overtaken is dropped."""
         number = next(self._read_numbers)
-        holds, stored, problem = self._holds, self._on_bus.stored, None
+        holds = self._holds
+        stored = self._on_bus.stored
+        problem = None
         try:
             holds, stored = await self._run_blocking(
                 partial(self._read_both, self._clock.now().utc)
@@ -134,9 +136,11 @@ class Holds:
             problem = str(error)
 
         if number > self._applied_number:
-            self._applied_number, self._problem = number, problem
+            self._applied_number = number
+            self._problem = problem
             if problem is None:
-                self._holds, self._on_bus.stored = holds, stored
+                self._holds = holds
+                self._on_bus.stored = stored
         return problem
 
     def _read_both(self, now: datetime) -> tuple[Sequence[OperatorCommand], StoredHolds]:

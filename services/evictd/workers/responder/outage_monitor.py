@@ -156,7 +156,8 @@ class OutageMonitor:
                 await self._file.write(partial(msgspec.json.encode, saved), FILE_SECONDS)
 
     def _report(self, watch: Watch, failure: RestartFailure) -> None:
-        name, time = qualified_name(watch.pod), self._context.clock.now().utc
+        name = qualified_name(watch.pod)
+        time = self._context.clock.now().utc
         data = RestartFailed(
             message=f"{name} {FAILURE_PHRASES[failure]} after its restart; see its log",
             pod=watch.pod,

@@ -123,7 +123,8 @@ class RestoreExecutor:
 
     def identify(self, target: PodReference) -> Pod | str:
         """Return a stopped workload with all of its names, or only its own if it has no record."""
-        name, record = qualified_name(target), self._publisher.published.get(self._topic(target))
+        name = qualified_name(target)
+        record = self._publisher.published.get(self._topic(target))
         return identify_stopped(name, record) if isinstance(record, Stopped) else name
 
     async def forget(self, order: Order, target: PodReference) -> OrderStatus:
@@ -230,7 +231,8 @@ class RestoreExecutor:
     ) -> None:
         exists = await self._executor.exists(target, record.runtime_id)
         is_missing = exists is False  # None means that no runtime has answered.
-        missed = self._missed[topic] = self._missed.get(topic, 0) + 1 if is_missing else 0
+        missed = self._missed.get(topic, 0) + 1 if is_missing else 0
+        self._missed[topic] = missed
 
         surroundings = Surroundings()
         if exists:

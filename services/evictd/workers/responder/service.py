@@ -157,7 +157,8 @@ def validate_message(parsed_topic: ParsedTopic[Any], message: Any) -> Sequence[P
 
 
 def _eviction_problems(parsed_topic: ParsedTopic[Any], eviction: Eviction) -> Sequence[Problem]:
-    metadata, pod = eviction.metadata, eviction.spec.target.pod
+    metadata = eviction.metadata
+    pod = eviction.spec.target.pod
 
     expected = {
         "metadata.namespace": (metadata.namespace, parsed_topic.names["namespace"]),
@@ -445,7 +446,8 @@ class DefaultResponder:
         self.order_tasks.restorer.observe(observation, self._tasks)
 
     def _receive_order(self, decoded: DecodedMessage) -> None:
-        name, order = decoded.parsed_topic.names["name"], decoded.message
+        name = decoded.parsed_topic.names["name"]
+        order = decoded.message
         self._retained_orders.pop(name, None)
         if decoded.is_retained and order is not None:
             self._retained_orders[name] = order

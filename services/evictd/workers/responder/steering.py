@@ -96,7 +96,8 @@ class Steering:
         causes = {cause.pod: cause for cause in decision.steered if cause.pod} if decision else {}
         if causes.keys() != self._causes.keys() or not self._has_decision:
             self._changed.set()
-        self._causes, self._has_decision = causes, True
+        self._causes = causes
+        self._has_decision = True
         self._decided_seconds = self._context.clock.now().boot_seconds
 
     async def run(self) -> None:

@@ -88,9 +88,11 @@ class Surveyor:
         usage: EngineUsage | None,
         stopped: Mapping[str, Stopped],
     ) -> None:
-        self._scan, self._host = scan, scan.host
+        self._scan = scan
+        self._host = scan.host
         self._trees = trees
-        self._storage, self._usage = storage, usage
+        self._storage = storage
+        self._usage = usage
         self._owners = list(_list_owners(scan, storage, stopped))
         self._consumers: list[DiskConsumer] = []
         self._unknown: dict[str, list[str]] = {}
@@ -469,7 +471,9 @@ def _list_owners(
     names = {one.id: name for name, one in others.items()}
 
     for workload in scan.workloads:
-        pod, paths, name = workload.pod, workload.paths, qualified_name(workload.pod)
+        pod = workload.pod
+        paths = workload.paths
+        name = qualified_name(workload.pod)
         listed = others.pop(names.get(pod.runtime_id, name), None)
         mounts = tuple(StoredMount(source=mount.source) for mount in paths.mounts)
         has_stopped = name in stopped and stopped[name].uid == pod.uid

@@ -17,7 +17,8 @@ from evictd.core.usage.history import (
 )
 from evictd_schemas import DiskItem, Moment, UsageChange
 
-BYTES, INODES = "bytes", "inodes"
+BYTES = "bytes"
+INODES = "inodes"
 RECENT_SECONDS_MIN = 4.0
 """Measurements that are closer together give no useful rate."""
 HISTORY_SECONDS = 55.0
@@ -86,7 +87,8 @@ def find_trend(
         return None
 
     # Find the oldest reading, by a negative index: a series ends with the history's last time.
-    now, usage = find_next_time(history, moment), history.series[key].usage
+    now = find_next_time(history, moment)
+    usage = history.series[key].usage
     intervals = min(len(usage), len(history.times) - bisect_left(history.times, now - DAY_SECONDS))
     index = next((index for index in range(-intervals, 0) if usage[index]), None)
     if index is None or now - history.times[index] < HISTORY_SECONDS:

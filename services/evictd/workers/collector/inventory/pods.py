@@ -45,7 +45,8 @@ def survey_pods(readings: Readings) -> Survey:
 def _list_consumers(pod: Pod, layers: str) -> Iterator[DiskConsumer]:
     if pod.stats is None:
         return
-    name, containers = qualified_name(pod), pod.stats.containers
+    name = qualified_name(pod)
+    containers = pod.stats.containers
     yield from _sum(pod, ItemKind.LAYER, name, layers, (one.rootfs for one in containers))
     yield from _sum(pod, ItemKind.LOGS, name, NODEFS, (one.logs for one in containers))
     for volume in pod.stats.volume:

@@ -122,10 +122,8 @@ def _choose_for_build_cache(engine: str, policy: CleanupPolicy) -> _Remedy:
 def _choose_for_logs(
     item: DiskItem, engine: str, container: str, policy: CleanupPolicy, kept: Retention
 ) -> _Remedy:
-    inspect, rotate = (
-        _inspect_container(item, engine, container),
-        f"to rotate it, {ROTATION_ADVICE}",
-    )
+    inspect = _inspect_container(item, engine, container)
+    rotate = f"to rotate it, {ROTATION_ADVICE}"
     if not engine:
         return "limit the size of its logs", ""
     if engine == Engine.PODMAN:

@@ -154,7 +154,8 @@ class InventoryService:
 
     def _check_unscanned(self, surveyor: Surveyor) -> None:
         """Measure the other items again if the scanned ones do not explain the disk's usage."""
-        before, now = self._unscanned, self._accountant.unscanned
+        before = self._unscanned
+        now = self._accountant.unscanned
         if before.keys() != now.keys():
             self._unscanned = now
         elif has_changed(before, now):
@@ -203,7 +204,8 @@ class InventoryService:
             tasks.start_soon(self._measure, self._engine, wanted)
 
     async def _measure(self, engine: StorageLister, wanted: frozenset[UsagePart]) -> None:
-        before, start_seconds = self._usage, time.monotonic()
+        before = self._usage
+        start_seconds = time.monotonic()
         try:
             self._usage = await engine.measure_storage(wanted)
         except EvictdError as error:

@@ -64,7 +64,8 @@ class OomKillMonitor:
 
         self._runtimes = runtimes
         self._run_blocking = run_blocking
-        self._proc, self._root = Path(sources.proc_path), Path(sources.cgroup_path)
+        self._proc = Path(sources.proc_path)
+        self._root = Path(sources.cgroup_path)
         self._host_cgroup = self._root / (sources.memory.cgroup or "").strip("/")
 
         self._finder = VictimFinder()
@@ -90,7 +91,8 @@ class OomKillMonitor:
         self, sample: Sample, listed: Sequence[Workload], tracked: Sequence[TrackedProcess] | None
     ) -> None:
         """Add a sample, with the listed workloads and the tracked host processes."""
-        finder, now = self._finder, sample.readings.now
+        finder = self._finder
+        now = sample.readings.now
         processes = (MeasuredWorkload(pod=process_pod(process)) for process in tracked or ())
         missing = finder.add_sample(sample.kill_count, (*sample.measured, *processes), now)
 
@@ -154,7 +156,8 @@ class OomKillMonitor:
             if self._finder.has_kills:
                 await anyio.sleep(POLL_SECONDS)
             else:
-                self._baselines, self._local_kills = counts, local or {}
+                self._baselines = counts
+                self._local_kills = local or {}
             request_sample()
 
     async def _explain_missed(self) -> list[Emit]:
@@ -272,7 +275,8 @@ class OomKillMonitor:
                 self._finder.instances.pop(uid, None)
 
     def _list_running(self, pods: Iterable[Pod]) -> list[str]:
-        boot_id, running = read_boot_id(self._proc), []
+        boot_id = read_boot_id(self._proc)
+        running = []
         for pod in pods:
             with suppress(*PROCESS_ERRORS), open_process(self._proc, int(pod.runtime_id)) as handle:
                 if handle.identify(boot_id)[0] == pod.uid:

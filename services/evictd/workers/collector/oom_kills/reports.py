@@ -139,7 +139,8 @@ class KillReporter:
 
     def _extend_series(self, kill: OomKill, pod: Pod) -> _Series | None:
         """Add a kill to its series, or return None for one that cannot be part of a loop."""
-        pause, is_own = LOOP_PAUSES.get(kill.limit), kill.limit == Limit.WORKLOAD
+        pause = LOOP_PAUSES.get(kill.limit)
+        is_own = kill.limit == Limit.WORKLOAD
         if pause is None or (kill.ended and not is_own):
             return None
 

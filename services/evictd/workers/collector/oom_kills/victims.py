@@ -115,7 +115,8 @@ class VictimFinder:
 
         # The host's new kills are unmatched until a workload's own counter claims them.
         if total is not None and self.total is not None and total > self.total:
-            self._unmatched, is_held = self._unmatched + total - self.total, True
+            self._unmatched = self._unmatched + total - self.total
+            is_held = True
         elif self._unmatched < 0 and not is_held:
             self._unmatched = 0
         self.total = self.total if total is None else total
@@ -156,7 +157,8 @@ class VictimFinder:
         elif not is_held:
             item.has_breached = False
 
-        item.latest, item.seen_seconds = measured, now.boot_seconds
+        item.latest = measured
+        item.seen_seconds = now.boot_seconds
 
         # An engine can list a container, and keep its cgroup, for a while after it has ended.
         processes = None if pod.stats is None else pod.stats.process_stats
@@ -169,7 +171,8 @@ class VictimFinder:
             item.usage.add(reclaimable_bytes(pod.stats), is_held=is_held)
 
     def _assign(self, item: Instance, kills: int, now: Now) -> None:
-        item.kills, item.killed_at = item.kills + kills, item.killed_at or now
+        item.kills = item.kills + kills
+        item.killed_at = item.killed_at or now
         self._unmatched -= kills
 
     def list_suspects(self) -> list[Instance]:
@@ -200,7 +203,8 @@ class VictimFinder:
         wait_seconds = COINCIDENCE_SECONDS if is_informed else SLOW_RUNTIME_SECONDS
         if since is not None and now.boot_seconds - since.boot_seconds >= wait_seconds:
             kills += self._infer(host, since)
-            self._unmatched, self._unmatched_at = 0, None
+            self._unmatched = 0
+            self._unmatched_at = None
         return kills
 
     def _blame_confirmed(self, host: HostMemory, confirmed: Collection[str], now: Now) -> None:
@@ -257,7 +261,9 @@ class VictimFinder:
             limit_bytes=int(item.pod.limits[MEMORY]) if limit is Limit.WORKLOAD else None,
         )
 
-        item.kills, item.killed_at, item.has_breached = 0, None, False
+        item.kills = 0
+        item.killed_at = None
+        item.has_breached = False
         item.is_cleared = has_ended
         return kill
 

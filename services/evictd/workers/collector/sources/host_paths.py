@@ -139,7 +139,8 @@ class HostPaths:
                     path = f"{path}/{name}"
                     continue
                 path = root if link.startswith("/") else path
-                remaining, links = [*link.split("/"), *remaining], links + 1
+                remaining = [*link.split("/"), *remaining]
+                links = links + 1
                 is_checked = False
         return Path(path or "/")
 

@@ -48,7 +48,8 @@ class MemoryGauge:
             usage_files = (self.cgroup / name for name in (memory.V1_USAGE, memory.V2_USAGE))
             self._usage = next(filter(Path.exists, usage_files), None)
             if (current := memory.read_cgroup_memory(self.cgroup)) is not None:
-                self._stat, self._limit_bytes = self.cgroup / "memory.stat", current.limit_bytes
+                self._stat = self.cgroup / "memory.stat"
+                self._limit_bytes = current.limit_bytes
 
     def read(self) -> SignalReading:
         """Return `memory.available`. Only the requested views are exact."""

@@ -68,7 +68,8 @@ class StarvationMeter:
         If its own limit leaves little cache (`is_squeezed`), rereads count at any rate.
         """
         if (io_seconds := psi.read_cgroup_io_seconds(self._cgroup)) is None:
-            self._history, self.is_rereading = [], False
+            self._history = []
+            self.is_rereading = False
             return None
 
         # Compare with the newest counters that are at least a window old, or else the oldest.
@@ -79,7 +80,8 @@ class StarvationMeter:
             history.append(_Counters(seconds, refaults, io_seconds, cache_bytes))
 
         first = history[0]
-        reread, elapsed = (refaults - first.refaults) * mmap.PAGESIZE, seconds - first.seconds
+        reread = (refaults - first.refaults) * mmap.PAGESIZE
+        elapsed = seconds - first.seconds
         if elapsed <= 0:
             return None
 

@@ -104,7 +104,8 @@ class TreeWalk:
 
     def _count(self, stats: os.stat_result) -> None:
         """Add one entry to the totals. A file with several hard links counts only once."""
-        share, used_bytes = 1.0, stats.st_blocks * BLOCK_BYTES
+        share = 1.0
+        used_bytes = stats.st_blocks * BLOCK_BYTES
         if stats.st_nlink > 1 and not stat.S_ISDIR(stats.st_mode):
             if stats.st_ino in self._links:
                 self._links[stats.st_ino] -= 1

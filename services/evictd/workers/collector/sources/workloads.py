@@ -126,12 +126,14 @@ class WorkloadMeter:
     def _add_starvation(
         self, workload: Workload, result: MeasuredWorkload, refaults: int
     ) -> MeasuredWorkload:
-        cgroup, statistics = workload.paths.unified_cgroup, result.pod.stats
+        cgroup = workload.paths.unified_cgroup
+        statistics = result.pod.stats
         if cgroup is None or statistics is None or statistics.memory is None:
             return result
 
         meter = self._meters.setdefault(workload.pod.uid, StarvationMeter(cgroup))
-        pod, memory = result.pod, statistics.memory
+        pod = result.pod
+        memory = statistics.memory
         cache = (memory.usage_bytes or 0) - (memory.rss_bytes or 0) - (memory.shmem_bytes or 0)
         cache -= memory.huge_pages_bytes or 0
         is_squeezed = is_at_own_limit(pod) and cache < SQUEEZED_FRACTION * pod.limits[MEMORY]
@@ -297,7 +299,8 @@ def list_pids(paths: WorkloadPaths, proc: Path) -> list[int]:
 
 def list_process_tree(process: int, proc: Path) -> list[int]:
     """List a process and its descendants, to track a workload that has no cgroup."""
-    pids, pending = [process], [process]
+    pids = [process]
+    pending = [process]
     while pending and len(pids) < PROCESSES_MAX:
         threads = proc / str(pending.pop()) / "task"
         for thread in kernel_files.list_directory(threads):
@@ -316,7 +319,8 @@ def _measure(
     workload: Workload, proc: Path, refusals: RefusalMeter, counters: _Counters | None
 ) -> MeasuredWorkload | None:
     paths = workload.paths
-    pod, group = workload.pod, paths.memory_cgroup
+    pod = workload.pod
+    group = paths.memory_cgroup
     try:
         memory = read_memory_statistics(paths, proc, counters.memory_stat if counters else None)
         if (memory is None or memory.estimated) and has_exited(paths, proc):

@@ -25,7 +25,8 @@ DESCRIPTORS_MAX = 1_024
 """Listening sockets and a pool's pipes are opened early, so they have low numbers."""
 STANDARD_STREAMS = 3
 SOCKETS_MAX = 10_000
-TCP_LISTEN, UNIX_LISTEN = "0A", "00010000"
+TCP_LISTEN = "0A"
+UNIX_LISTEN = "00010000"
 PROGRAM = re.compile(r"[\w.+-]+")
 """The start of a process's name. A program that sets its title can put arguments after it."""
 CLUSTER_VARIABLE = b"\0NODE_UNIQUE_ID="

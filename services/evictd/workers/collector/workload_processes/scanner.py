@@ -62,7 +62,8 @@ class WorkloadProcessScanner:
 
     def list_replacements(self) -> dict[str, bool]:
         """Return whether each evicted process's slot is filled, if a fresh scan shows that."""
-        since_seconds, replacements = self._clock.now().boot_seconds - FRESH_SECONDS, {}
+        since_seconds = self._clock.now().boot_seconds - FRESH_SECONDS
+        replacements = {}
         for tracker in filter(None, map(self._trackers.get, self._evictions)):
             if tracker.sample and tracker.sample.seconds >= since_seconds:
                 replacements.update(tracker.replacements)
@@ -92,7 +93,8 @@ class WorkloadProcessScanner:
             return
         scopes, usage = self._record_sample(rules, readings)
         step = min(memory.capacity * DROP_CAPACITY_FRACTION, STEP_BYTES_MAX)
-        seconds, refreshed = readings.now.boot_seconds, self._choose_listed() if is_near else ()
+        seconds = readings.now.boot_seconds
+        refreshed = self._choose_listed() if is_near else ()
 
         def is_due(uid: str) -> bool:
             tracker = self._trackers[uid]
@@ -141,14 +143,16 @@ class WorkloadProcessScanner:
         if readings.pods_complete or len(self._trackers) > TRACKERS_MAX:
             self._trackers = {uid: self._trackers[uid] for uid in scopes}
 
-        seconds, samples = readings.now.boot_seconds, self._samples
+        seconds = readings.now.boot_seconds
+        samples = self._samples
         samples.append((seconds, usage))
         while len(samples) > 2 and seconds - samples[0][0] > RATE_SECONDS:
             samples.popleft()
         return scopes, usage
 
     def _build_sample(self, workload: Workload, scope: Scope) -> WorkloadSample:
-        uid, (seconds, latest) = workload.pod.uid, self._samples[-1]
+        uid = workload.pod.uid
+        (seconds, latest) = self._samples[-1]
         # Measuring from the lowest sample ignores the drop that an eviction has just caused.
         lowest, since = min((usage[uid], time) for time, usage in self._samples if uid in usage)
         return WorkloadSample(

@@ -60,7 +60,9 @@ class WorkloadTracker:
     """Holds the result of a workload's last scan, in the form of an Observation's fields."""
 
     def __init__(self, proc: Path, boot_id: str, workload_uid: str) -> None:
-        self._proc, self._boot_id, self._workload_uid = proc, boot_id, workload_uid
+        self._proc = proc
+        self._boot_id = boot_id
+        self._workload_uid = workload_uid
         self._files = ProcessFiles(proc)
         self._classified: tuple[Member, Scope, Position | None] | None = None
         self.history: ScanHistory | None = None
@@ -71,7 +73,8 @@ class WorkloadTracker:
 
     def scan(self, sample: WorkloadSample) -> None:
         """Read the workload's processes again. Blocking."""
-        started_seconds, pids = time.thread_time(), []
+        started_seconds = time.thread_time()
+        pids = []
         with suppress(HostError):
             pids = list_pids(sample.paths, self._proc)
         members = self._files.read_members(pids if len(pids) <= MEMBERS_MAX else ())
@@ -93,7 +96,8 @@ class WorkloadTracker:
             item.process.uid: is_slot_filled(self._files, scan, item) for item in sample.evictions
         }
 
-        self.history, self.sample = history, sample
+        self.history = history
+        self.sample = sample
 
     def _find_runaway(self, history: ScanHistory, sample: WorkloadSample) -> WorkloadProcess | None:
         """Return the process that has grown most, or None if none has or it must not be ended."""

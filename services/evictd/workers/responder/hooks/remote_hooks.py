@@ -301,10 +301,8 @@ def _render_topics(topic_pair: TopicPair, work: Work) -> TopicPair:
     pod = work.pod
     values = {"namespace": pod.namespace, "name": pod.name, "node": work.node}
     try:
-        question, reply = (
-            render_topic(topic_pair.question, values),
-            render_topic(topic_pair.answer, values),
-        )
+        question = render_topic(topic_pair.question, values)
+        reply = render_topic(topic_pair.answer, values)
     except ValueError as error:
         raise InputError(
             f"cannot build an MQTT topic for {pod.namespace}/{pod.name}: {error}"

@@ -138,7 +138,8 @@ def _apply(
     if (entry := result.write) is None or state.eviction is None:
         return state
 
-    time, expected = truncate_to_second(now.utc), entry.expected_completion_time
+    time = truncate_to_second(now.utc)
+    expected = entry.expected_completion_time
     is_gone = entry.completion_time is not None
     terminating = state.terminating or failure is None
     report = Report(

@@ -135,11 +135,10 @@ def report_budget_refusal(state: StopState, reason: str, now: Now) -> StopState:
 
     Retries continue indefinitely. No signal was sent, so the request can still be withdrawn.
     """
-    state, cause = back_off(state, now), RetryCause.BUDGET
+    state = back_off(state, now)
     message = f"stop refused (attempts={state.attempts}) cause=budget: {reason}"
-    return _set_report(
-        state, message, now, expected=None, failure=_retry_details(state, cause, now)
-    )
+    failure = _retry_details(state, RetryCause.BUDGET, now)
+    return _set_report(state, message, now, expected=None, failure=failure)
 
 
 def _retry_details(state: StopState, cause: RetryCause, now: Now) -> RetryableFailure:

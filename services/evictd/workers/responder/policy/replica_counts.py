@@ -14,7 +14,8 @@ from evictd_schemas import Pod
 
 def replica_key(pod: Pod) -> tuple[str, str]:
     """Return the pod's service and its slot in it, which its successor has too."""
-    service, name = service_key(pod), qualified_name(pod)
+    service = service_key(pod)
+    name = qualified_name(pod)
     if task := pod.labels.get(SWARM_TASK_LABEL):
         return service, task.rpartition(".")[0]
     return service, f"{name}-1" if name == service else name

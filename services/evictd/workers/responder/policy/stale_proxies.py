@@ -74,7 +74,9 @@ def clear(suspects: Suspects, pod: PodReference) -> Suspects:
 
 def drop_resolved(suspects: Suspects, pods: Sequence[Pod]) -> Suspects:
     """Apply a complete list of the running workloads."""
-    uids, by_name, kept = {pod.uid for pod in pods}, index_by_name(pods), {}
+    uids = {pod.uid for pod in pods}
+    by_name = index_by_name(pods)
+    kept = {}
     for uid, item in suspects.items():
         known = {
             name: addresses

@@ -89,7 +89,8 @@ def _replace_eviction(state: StopState, eviction: Eviction, now: Now) -> StopSta
 
 def _transfer_progress(state: StopState, eviction: Eviction, now: Now) -> StopState:
     """Hand a workload's ongoing stop or restart over to a new Eviction of the same workload."""
-    report, time = state.report, truncate_to_second(now.utc)
+    report = state.report
+    time = truncate_to_second(now.utc)
     if report is not None:
         report = structs.replace(
             report,
@@ -218,7 +219,8 @@ def _on_lookup(rules: Rules, state: StopState, lookup: LookupResult, now: Now) -
 
     If no local runtime has ever listed its UID, retry the lookup later without publishing a report.
     """
-    uid, target = lookup.uid, state.target
+    uid = lookup.uid
+    target = state.target
     if state.phase is not Phase.LOOKING or target is None or target.uid != uid:
         return _reconcile(rules, state, now)
     if state.has_unconfirmed_stop:

@@ -42,7 +42,8 @@ def find_liveness(lookup: LookupResult) -> Liveness:
 
 def is_name_unused(state: StopState, lookup: LookupResult) -> bool:
     """Whether no workload is listed under the target's namespace and name."""
-    pod, workloads = state.pod, lookup.workloads
+    pod = state.pod
+    workloads = lookup.workloads
     if pod is None or workloads is None:
         return False
     return (pod.namespace, pod.name) not in {

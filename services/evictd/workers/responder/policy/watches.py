@@ -104,7 +104,8 @@ def advance_running(
     progress: Progress, sample: Sample, status: ExitStatus | None
 ) -> Progress | None:
     """Apply a sample. `status` is None if the runtime was not asked, or did not answer."""
-    watch, now = progress.watch, sample.now
+    watch = progress.watch
+    now = sample.now
     if (pod := find_instance(watch, sample)) is None:
         return _advance_absent(progress, sample, status)
     if pod.runtime_id != watch.runtime_id:
@@ -139,7 +140,8 @@ def advance_stopped(
 
     `victims` names the workloads that evictd or a failure has stopped, rather than an operator.
     """
-    watch, now = progress.watch, sample.now
+    watch = progress.watch
+    now = sample.now
     if any(_is_successor(watch, pod) for pod in sample.pods):
         return None
     if status is None:
@@ -216,7 +218,8 @@ def _advance_absent(
     progress: Progress, sample: Sample, status: ExitStatus | None
 ) -> Progress | None:
     """Decide from the runtime's answer whether a workload that the sample lacks has failed."""
-    watch, now = progress.watch, sample.now
+    watch = progress.watch
+    now = sample.now
     if status is None:
         return _wait_for_answer(progress, sample)
     if status.kind in (ExitKind.REMOVED, ExitKind.REPLACED):
@@ -246,7 +249,8 @@ def _wait_for_answer(progress: Progress, sample: Sample) -> Progress | None:
 
 def _record_absence(progress: Progress, now: Now) -> tuple[Progress, bool]:
     """Note that the workload is not running, and return whether that has lasted long enough."""
-    watch, since = progress.watch, _keep_start(progress.absent_since_seconds, now)
+    watch = progress.watch
+    since = _keep_start(progress.absent_since_seconds, now)
     progress = Progress(watch=watch, absent_since_seconds=since, is_starting=not watch.was_stable)
     return progress, now.boot_seconds - since >= SETTLE_SECONDS
 
