@@ -120,9 +120,9 @@ def to_request(resource: Resource, rules: ControllerRules) -> EvictionRequest:
 
     metadata = Metadata(namespace=namespace, name=name)
     request = EvictionRequest(metadata=metadata, spec=spec)
-    for problem in published_request_problems(
-        rules, (spec.requester, namespace, name), request, None
-    ):
+    topic_names = (spec.requester, namespace, name)
+    problems = published_request_problems(rules, topic_names, request, None)
+    if (problem := next(iter(problems), None)) is not None:
         raise ValueError(f"{problem.field}: {problem.reason}")
     return request
 

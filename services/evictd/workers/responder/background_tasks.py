@@ -379,7 +379,8 @@ class RuntimeTasks:
     ) -> str | None:
         state = self._states.get(key)
         eviction = None if state is None else state.eviction
-        workload = found or (state and state.pod) or qualified_name(target)
+        last_listed = None if state is None else state.pod
+        workload = found or last_listed or qualified_name(target)
         return await self._holds.hold_reason(workload, hard=is_hard(eviction))
 
     def _check_mode(self) -> str | None:

@@ -113,7 +113,8 @@ class OutageMonitor:
         """Serve until cancelled."""
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._save_changes)
-            while await self._sampled.wait():
+            while True:
+                await self._sampled.wait()
                 self._sampled.clear()
                 await self._advance()
                 await anyio.sleep(PAUSE_SECONDS)
@@ -149,7 +150,8 @@ class OutageMonitor:
             self._changed.set()
 
     async def _save_changes(self) -> None:
-        while await self._changed.wait():
+        while True:
+            await self._changed.wait()
             self._changed.clear()
             if (saved := outages.select_saved(self.state)) != self._saved:
                 self._saved = saved

@@ -60,7 +60,7 @@ def add_remedy(
 
 
 def _choose(item: DiskItem, engine: str, container: str, policy: CleanupPolicy) -> _Remedy:
-    inspect = item.path and f"sudo du -xhd1 {quote_for_shell(item.path)}"
+    inspect = f"sudo du -xhd1 {quote_for_shell(item.path)}" if item.path else ""
     remedies: dict[str, _Remedy] = {
         ItemKind.LAYER: (
             "recreating the container deletes these files"
@@ -70,7 +70,7 @@ def _choose(item: DiskItem, engine: str, container: str, policy: CleanupPolicy) 
         ),
         ItemKind.DELETED_FILES: (
             "a restart frees them",
-            container and f"{engine} restart {container}",
+            _format_container_command(engine, "restart", container),
         ),
         ItemKind.IMAGES: _choose_for_images(engine, policy),
         ItemKind.BUILD_CACHE: _choose_for_build_cache(engine, policy),
@@ -94,14 +94,14 @@ def _choose_for_images(engine: str, policy: CleanupPolicy) -> _Remedy:
             f"exited containers hold {policy.held_images} of them, which no image cleanup removes; "
             "remove the containers that you need for neither a rollback nor a restore"
         )
-        return f"{held}; {remedy}", engine and f"{engine} ps --all --filter status=exited"
+        return f"{held}; {remedy}", _format_command(engine, "ps --all --filter status=exited")
 
     would_lose_images = policy.has_kept_images or policy.deliberate_images != ()
     may_prune = DANGLING_IMAGES in policy.enabled and not would_lose_images
     if may_prune and UNUSED_IMAGES not in policy.enabled:
         remedy += ", or prune untagged images while no pull or build runs"
-        return remedy, engine and f"{engine} image prune"
-    return f"{remedy}; check which are needed", engine and f"{engine} image ls"
+        return remedy, _format_command(engine, "image prune")
+    return f"{remedy}; check which are needed", _format_command(engine, "image ls")
 
 
 def _list_deliberate(images: Sequence[DeliberateImage]) -> str:
@@ -115,8 +115,9 @@ def _list_deliberate(images: Sequence[DeliberateImage]) -> str:
 
 def _choose_for_build_cache(engine: str, policy: CleanupPolicy) -> _Remedy:
     if BUILD_CACHE not in policy.enabled:
-        return "kept because reclaim.buildCache is disabled", engine and f"{engine} system df"
-    return "reclaim.buildCache prunes it under pressure", engine and f"{engine} builder prune --all"
+        return "kept because reclaim.buildCache is disabled", _format_command(engine, "system df")
+    prune = _format_command(engine, "builder prune --all")
+    return "reclaim.buildCache prunes it under pressure", prune
 
 
 def _choose_for_logs(
@@ -153,20 +154,28 @@ def _choose_for_exited(
     inspect = _inspect_container(item, engine, container)
     if kept.container:
         return f"kept because {kept.container}; check what it wrote", inspect
-
     if kept.log:  # Removing the container would delete that log.
         return f"{kept.log}; check what it wrote", inspect
 
     remedy = "enable reclaim.deadContainers, or"
     if DEAD_CONTAINERS in policy.enabled:
         remedy = "reclaim.deadContainers waits for pressure and its exitedFor;"
-    return f"{remedy} remove it if it is no longer needed", container and f"{engine} rm {container}"
+    remove = _format_container_command(engine, "rm", container)
+    return f"{remedy} remove it if it is no longer needed", remove
+
+
+def _format_command(engine: str, arguments: str) -> str:
+    return f"{engine} {arguments}" if engine else ""
+
+
+def _format_container_command(engine: str, arguments: str, container: str) -> str:
+    return f"{engine} {arguments} {container}" if container else ""
 
 
 def _inspect_container(item: DiskItem, engine: str, container: str) -> str:
     """Return a command that shows what a layer or a log holds."""
     if item.kind == ItemKind.LAYER:
-        return container and f"{engine} diff {container}"
+        return _format_container_command(engine, "diff", container)
     if item.path.endswith(TEXT_LOGS):
         return f"sudo tail {quote_for_shell(item.path)}"
-    return container and f"{engine} logs --tail 10 {container}"
+    return _format_container_command(engine, "logs --tail 10", container)

@@ -241,14 +241,18 @@ class OomKillMonitor:
     async def _ask_runtimes(self, suspects: Iterable[Instance]) -> tuple[set[str], bool]:
         """Return the UIDs that a runtime says were killed, and whether each one answered."""
         runtimes = {runtime.name: runtime for runtime in self._runtimes}
-        answers: dict[str, bool | None] = {}
+        confirmed: set[str] = set()
+        unanswered: set[str] = set()
 
         async def ask(runtime: OomReporter, item: Instance) -> None:
             pod = item.pod
-            answers[pod.uid] = None
+            unanswered.add(pod.uid)
             with suppress(EvictdError, OSError), anyio.move_on_after(RUNTIME_SECONDS):
-                answers[pod.uid] = await runtime.was_oom_killed(pod_reference(pod))
-                if not answers[pod.uid] and isinstance(runtime, ExitReporter):
+                was_killed = await runtime.was_oom_killed(pod_reference(pod))
+                unanswered.discard(pod.uid)
+                if was_killed:
+                    confirmed.add(pod.uid)
+                elif isinstance(runtime, ExitReporter):
                     item.record_exit(
                         await runtime.read_exit(pod.namespace, pod.name, pod.runtime_id)
                     )
@@ -257,7 +261,7 @@ class OomKillMonitor:
             for item in suspects:
                 if isinstance(runtime := runtimes.get(item.pod.runtime), OomReporter):
                     tasks.start_soon(ask, runtime, item)
-        return {uid for uid, answer in answers.items() if answer}, None not in answers.values()
+        return confirmed, not unanswered
 
     async def _drop_running_processes(self) -> None:
         """Forget the host processes that are missing only because they are no longer tracked."""

@@ -9,6 +9,7 @@ from contextlib import suppress
 from datetime import timedelta
 from itertools import islice
 from pathlib import Path
+from typing import NamedTuple
 
 from evictd.core import structs
 from evictd.core.errors import HostError
@@ -46,7 +47,7 @@ def scan(
     else:
         pids = set(list_pids(WorkloadPaths(unified_cgroup=str(cgroup)), proc))
     ordered = sorted(pids - list_members(proc, workloads))
-    del ordered[READS_MAX // 2 : -READS_MAX // 2]
+    del ordered[READS_MAX // 2 : -READS_MAX // 2]  # Empty unless there are over `READS_MAX`.
 
     processes = []
     for pid in ordered:
@@ -99,6 +100,13 @@ def _combine(processes: Sequence[HostProcess]) -> HostProcess:
     )
 
 
+class _Activity(NamedTuple):
+    """A process's recent rises and its usage, in bytes. It sorts by the rises first."""
+
+    rises: float
+    usage: int
+
+
 class ProcessTracker:
     """Chooses the few processes whose memory is reported in every observation. Methods block.
 
@@ -110,8 +118,7 @@ class ProcessTracker:
         self._proc = proc
         self._boot_id = ""
         self._scanned_seconds: float | None = None
-        self._known: dict[int, tuple[float, int]] = {}
-        """Each process's recent rises and its usage, by PID."""
+        self._known: dict[int, _Activity] = {}
 
     def choose(self, processes: Sequence[HostProcess], now: Now) -> tuple[TrackedProcess, ...]:
         """Add a scan, and return the processes to track until the next one."""
@@ -124,7 +131,7 @@ class ProcessTracker:
         for process in processes:
             usage = process.memory_bytes
             rises, before = self._known.get(process.pid, (0, usage if earlier is None else 0))
-            known[process.pid] = (rises * decay + max(0, usage - before), usage)
+            known[process.pid] = _Activity(rises * decay + max(0, usage - before), usage)
         self._known = known
 
         sizable = [pid for pid, amounts in known.items() if max(amounts) >= TRACKED_BYTES_MIN]
@@ -132,7 +139,8 @@ class ProcessTracker:
         rising = tuple(islice(self._describe_all(by_rises, now), TRACKED_RISING_MAX))
 
         chosen = {process.pid for process in rising}
-        by_size = sorted((pid for pid in sizable if pid not in chosen), key=lambda p: -known[p][1])
+        others = (pid for pid in sizable if pid not in chosen)
+        by_size = sorted(others, key=lambda pid: -known[pid].usage)
         largest = islice(self._describe_all(by_size, now), TRACKED_PROCESSES_MAX - len(rising))
         return (*rising, *largest)
 

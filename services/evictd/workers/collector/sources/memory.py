@@ -97,7 +97,8 @@ def read_cgroup_usage(cgroup: str, statistics: str | None = None) -> CgroupMemor
     if (usage := kernel_files.read_amount(f"{cgroup}/{V1_USAGE}")) is None:
         usage = kernel_files.read_amount(f"{cgroup}/{V2_USAGE}")
         swap = kernel_files.read_amount(f"{cgroup}/memory.swap.current")
-        swap = swap and max(0, swap - counters.get("swapcached", 0))  # v1 already leaves it out
+        if swap:  # v1 already leaves the swap cache out.
+            swap = max(0, swap - counters.get("swapcached", 0))
 
     limit = kernel_files.normalize_limit(counters.get("hierarchical_memory_limit"))
     memory = compute_cgroup_memory(counters, usage, swap_bytes=swap, limit_bytes=limit)

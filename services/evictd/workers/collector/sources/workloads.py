@@ -156,10 +156,13 @@ class _Counters(Struct, frozen=True):
 
 
 def _read_counters(paths: WorkloadPaths) -> _Counters | None:
-    """Return None if the cgroup's activity is unknown."""
+    """Read the counters that show a cgroup's activity, or return None if it has none."""
+    memory, pids = paths.memory_cgroup, paths.pids_cgroup
+    if not memory:
+        return None
+
     try:
-        memory, pids = paths.memory_cgroup, paths.pids_cgroup
-        text = memory and kernel_files.read_optional(f"{memory}/memory.stat", is_single_record=True)
+        text = kernel_files.read_optional(f"{memory}/memory.stat", is_single_record=True)
         if not text or "pgfault " not in text:
             return None
         return _Counters(text, kernel_files.read_amount(f"{pids}/pids.current") if pids else None)

@@ -49,7 +49,8 @@ class Scan:
         for _ in self.members:  # A PID that is reused during the scan could form a cycle.
             if (parent := self.members.get(member.parent_pid)) is None:
                 return
-            yield (member := parent)
+            yield parent
+            member = parent
 
     def list_children(self, parent_pid: int, name: str) -> list[Member]:
         """Return the children of a process that have this name."""

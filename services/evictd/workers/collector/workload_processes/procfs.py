@@ -95,7 +95,9 @@ class ProcessFiles:
     def list_listeners(self, pid: int) -> set[str]:
         """Return the listening TCP and Unix sockets that a process has open."""
         held = {target for _, target in self._list_descriptors(pid) if target.startswith("socket:")}
-        return held and held & {f"socket:[{inode}]" for inode in self._list_listening_inodes(pid)}
+        if not held:  # The socket tables are slow to read.
+            return held
+        return held & {f"socket:[{inode}]" for inode in self._list_listening_inodes(pid)}
 
     def list_listening_ports(self, pid: int) -> set[int]:
         """Return the TCP ports on which a process listens."""

@@ -48,7 +48,8 @@ def find_position(files: ProcessFiles, scan: Scan, member: Member, scope: Scope)
     copies = [
         child
         for child, parent in pairwise(service)
-        if executables[child.pid] == executables[parent.pid] not in SHELLS
+        if executables[child.pid] == executables[parent.pid]
+        and executables[child.pid] not in SHELLS
     ]
     if scope is Scope.SERVERS and any(_is_task_worker(files, scan, child) for child in copies):
         return None

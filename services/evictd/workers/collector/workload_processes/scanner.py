@@ -152,7 +152,7 @@ class WorkloadProcessScanner:
 
     def _build_sample(self, workload: Workload, scope: Scope) -> WorkloadSample:
         uid = workload.pod.uid
-        (seconds, latest) = self._samples[-1]
+        seconds, latest = self._samples[-1]
         # Measuring from the lowest sample ignores the drop that an eviction has just caused.
         lowest, since = min((usage[uid], time) for time, usage in self._samples if uid in usage)
         return WorkloadSample(

@@ -64,7 +64,10 @@ class WorkloadTracker:
         self._boot_id = boot_id
         self._workload_uid = workload_uid
         self._files = ProcessFiles(proc)
-        self._classified: tuple[Member, Scope, Position | None] | None = None
+        self._classified: tuple[Member, Scope] | None = None
+        """The process that `_position` describes."""
+        self._position: Position | None = None
+
         self.history: ScanHistory | None = None
         self.sample: WorkloadSample | None = None
         self.next_scan_seconds = -math.inf
@@ -90,7 +93,8 @@ class WorkloadTracker:
 
         found: list[WorkloadProcess] = []
         with suppress(*PROCESS_ERRORS):
-            found += filter(None, [self._find_runaway(history, sample)])
+            if runaway := self._find_runaway(history, sample):
+                found.append(runaway)
         self.processes = self._add_targets(scan, found, sample.evictions)
         self.replacements = {
             item.process.uid: is_slot_filled(self._files, scan, item) for item in sample.evictions
@@ -137,9 +141,10 @@ class WorkloadTracker:
     def _classify(self, scan: Scan, member: Member, scope: Scope) -> Position | None:
         """Return a process's position. It is cached, since the socket tables are slow to read."""
         identity = structs.replace(member, memory_bytes=0)
-        if self._classified is None or self._classified[:2] != (identity, scope):
-            self._classified = identity, scope, find_position(self._files, scan, member, scope)
-        return self._classified[2]
+        if self._classified != (identity, scope):
+            self._position = find_position(self._files, scan, member, scope)
+            self._classified = identity, scope
+        return self._position
 
     def _add_targets(
         self, scan: Scan, found: Sequence[WorkloadProcess], evictions: Sequence[ProcessEviction]

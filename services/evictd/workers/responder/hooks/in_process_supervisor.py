@@ -64,7 +64,7 @@ async def run_embedded(
 
     def explain_unready() -> str:
         names = ", ".join(item.name for item in supervisors if not item.is_ready())
-        return names and f"configured responders are not connected to the broker: {names}"
+        return f"configured responders are not connected to the broker: {names}" if names else ""
 
     try:
         with anyio.move_on_after(STARTUP_SECONDS):

@@ -363,11 +363,13 @@ def complete_reload(state: AddressState, uid: str, attempt: int) -> AddressState
 def fail_reload(state: AddressState, uid: str, *, has_timed_out: bool) -> AddressState:
     """Keep a failed reload for the next start, unless the command has hung too often."""
     pending = state.reloads[uid]
-    failed = structs.replace(pending, has_failed=True, timeouts=pending.timeouts + has_timed_out)
+    timeouts = pending.timeouts + 1 if has_timed_out else pending.timeouts
+    failed = structs.replace(pending, has_failed=True, timeouts=timeouts)
     return _set_reload(state, uid, failed if failed.timeouts < TIMEOUTS_MAX else None)
 
 
 def _set_reload(state: AddressState, uid: str, pending: PendingReload | None) -> AddressState:
+    """Replace a proxy's pending reload, or remove it if `pending` is None."""
     reloads = {key: item for key, item in (state.reloads | {uid: pending}).items() if item}
     return structs.replace(state, reloads=reloads)
 

@@ -207,7 +207,7 @@ def advance(
     }
     victims.update(stopped)
     sample = structs.replace(
-        sample, pods=[_ignore_failing_check(state, item) for item in sample.pods]
+        sample, pods=[_ignore_failing_check(state, pod) for pod in sample.pods]
     )
 
     def advance_one(name: str, progress: Progress) -> Progress | None:
@@ -295,7 +295,11 @@ def _watch_stop(pod: Pod, record: Stopped, known: Sequence[Pod]) -> Watch:
 
 
 def _list_peers(pod: Pod, pods: Iterable[Pod]) -> frozenset[str]:
-    project = (other for other in pods if other.namespace == pod.namespace != NO_PROJECT)
+    """Return the names of the other services in a workload's project."""
+    if pod.namespace == NO_PROJECT:
+        return frozenset()
+
+    project = (other for other in pods if other.namespace == pod.namespace)
     names = {
         qualified_name(item) for item in project if find_lifetime(item) is not Lifetime.ONE_OFF_JOB
     }

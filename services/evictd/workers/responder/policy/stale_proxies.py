@@ -73,10 +73,14 @@ def clear(suspects: Suspects, pod: PodReference) -> Suspects:
 
 
 def drop_resolved(suspects: Suspects, pods: Sequence[Pod]) -> Suspects:
-    """Apply a complete list of the running workloads."""
+    """Drop the proxies that have exited, and the upstreams that are back at their known address.
+
+    `pods` must list all running workloads.
+    """
     uids = {pod.uid for pod in pods}
     by_name = index_by_name(pods)
     kept = {}
+
     for uid, item in suspects.items():
         known = {
             name: addresses
