@@ -164,7 +164,7 @@ class StepForm(Section, frozen=True, kw_only=True):
     """Pods to remove, as `namespace/name` or `name`."""
     pods_complete: bool = True
     reclaim: ReclaimForm | None = None
-    commands: dict[str, OperatorCommand | None] = field(default_factory=dict)
+    commands: dict[str, OperatorCommand | None] = field(default_factory=dict, name="wishes")
     reboot: bool = False
     wall_clock: Number | str = 0
     """How far to move the wall clock forward. The boot clock is unaffected."""
