@@ -4384,8 +4384,6 @@ components:
         `configuration` is null if the process cannot reload it, and `gateway` if
         it runs none.
 
-        `features` lists what older releases would silently ignore, such as `restart`.
-
         `unreadyRestarts`, `outages` and `staleProxies` are empty unless the process
         runs the responder.'
       type: object
@@ -4447,11 +4445,6 @@ components:
           - $ref: '#/components/schemas/GatewayStatus'
           - type: 'null'
           default: null
-        features:
-          type: array
-          items:
-            type: string
-          default: []
         unreadyRestarts:
           type: array
           items:

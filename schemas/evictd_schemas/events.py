@@ -72,7 +72,6 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     `epoch` and `connection` order the messages of one worker. `fileHolds` lists the holds in the
     node's hold file, and is null unless the process runs the responder and has read that file.
     `configuration` is null if the process cannot reload it, and `gateway` if it runs none.
-    `features` lists what older releases would silently ignore, such as `restart`.
     `unreadyRestarts`, `outages` and `staleProxies` are empty unless the process runs the responder.
     """
 
@@ -89,7 +88,6 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     file_holds: tuple[OperatorCommand, ...] | None = None
     configuration: ConfigurationStatus | None = None
     gateway: GatewayStatus | None = None
-    features: tuple[str, ...] = ()
     unready_restarts: tuple[UnreadyRestart, ...] = ()
     outages: tuple[Outage, ...] = ()
     message_time: Timestamp | None = None

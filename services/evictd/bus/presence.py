@@ -15,7 +15,7 @@ import msgspec
 
 from evictd.bus.revision_counter import EPOCH_MAX, Epoch
 from evictd.core.errors import EvictdError, InputError
-from evictd.core.protocol.constants import ONLINE_STATUSES, RESTART_FEATURE, PresenceStatus
+from evictd.core.protocol.constants import ONLINE_STATUSES, PresenceStatus
 from evictd.system.concurrency import DECODE_ERRORS
 from evictd_schemas import ConfigurationStatus, GatewayStatus, OperatorCommand, WorkerStatus, topics
 from evictd_schemas.events import UnreadyRestart, WorkerFault
@@ -204,7 +204,6 @@ class Presence:
                 file_holds=None if status == PresenceStatus.LOST else self.file_holds,
                 configuration=None if status == PresenceStatus.LOST else self.configuration,
                 gateway=None if status == PresenceStatus.LOST else self.gateway,
-                features=(RESTART_FEATURE,),
                 unready_restarts=workloads.unready_restarts,
                 outages=workloads.outages,
                 stale_proxies=workloads.stale_proxies,

@@ -41,8 +41,6 @@ KUBERNETES_REQUEST_PREFIX = "kubernetes:"
 """Marks a request on the bus as the copy of a custom resource."""
 CLI_PARTICIPANT = "evictd.io/cli"
 """The sender name in the MQTT topics of all eviction requests and commands from the CLI."""
-RESTART_FEATURE = "restart"
-"""In a WorkerStatus: the worker knows a request's `restart` field."""
 EXPECTED_MAX = timedelta(seconds=315_360_000)
 """How far in the future a responder's expected completion time may be: ten years."""
 CAUSE_DETAIL_LENGTH_MAX = 500

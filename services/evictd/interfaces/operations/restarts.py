@@ -75,7 +75,7 @@ async def wait_for_complete_list(cache: Cache, node: str) -> None:
 
 
 def check_restart_support(cache: Cache, node: str) -> None:
-    """Raise `InputError` unless the node's workers know `restart`."""
+    """Raise `InputError` unless the node has workers that can start a workload."""
     if problem := explain_missing_restart_support(cache, node):
         raise InputError(problem)
 

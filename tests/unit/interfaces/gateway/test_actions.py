@@ -15,7 +15,7 @@ from tests.unit.interfaces.views.bus import FORECAST, MIB, NODE, WEB, ago, pod
 
 from evictd_schemas import topics
 
-WORKER = {"worker": "all", "status": "ready", "version": "0.7.0", "features": ["restart"]}
+WORKER = {"worker": "all", "status": "ready", "version": "0.7.0"}
 RESTART = {"workload": "shop/web", "restart": True}
 FAR_FUTURE = "2100-01-01T00:00:00Z"
 
@@ -80,8 +80,8 @@ async def test_passive_mode_and_disks_get_no_restart(gateway: RunningGateway) ->
     assert await get_offer(gateway) == (["Evict", "Hold"], "")
 
 
-async def test_older_node_is_not_asked_to_restart(gateway: RunningGateway) -> None:
-    prepare(gateway, WORKER | {"features": []})
+async def test_node_without_own_workers_is_not_asked_to_restart(gateway: RunningGateway) -> None:
+    prepare(gateway, WORKER | {"worker": "gateway"})
     assert (await get_offer(gateway))[0] == ["Evict", "Hold"]
     status, error = await gateway.call(f"{NODE_URL}/requests", "POST", json=RESTART, headers=BEARER)
     assert (status, error["field"]) == (409, "restart")

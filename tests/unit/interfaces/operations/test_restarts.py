@@ -33,15 +33,12 @@ async def test_unready_replica_goes_first():
         find_replicas(bus.cache, "web", str(uuid4()))
 
 
-async def test_one_older_worker_refuses_the_restart():
+async def test_restart_needs_workers_on_the_node():
     bus = FakeBus()
-    for worker, fields in (
-        ("controller", {"features": ["restart"]}),
-        ("responder", {"version": "0.5.2"}),
-    ):
-        bus.publish(topics.WORKER, {"worker": worker, "status": "ready", **fields}, worker=worker)
-    with pytest.raises(InputError, match=r"runs evictd 0\.5\.2"):
+    with pytest.raises(InputError, match="no workers of its own"):
         check_restart_support(bus.cache, NODE)
+    bus.publish(topics.WORKER, {"worker": "all", "status": "ready"}, worker="all")
+    check_restart_support(bus.cache, NODE)
 
 
 async def test_old_instance_does_not_count_as_ready():

@@ -9,7 +9,7 @@ from msgspec import Struct
 from evictd.bus.broker.acl import GATEWAY
 from evictd.client import Cache
 from evictd.core.compiled_config import Mode
-from evictd.core.protocol.constants import EVICTD, RESTART_FEATURE, Intent
+from evictd.core.protocol.constants import EVICTD, Intent
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.core.workloads.policy import is_freed_by_stop
@@ -42,16 +42,10 @@ class ForecastActions(Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 def explain_missing_restart_support(cache: Cache, node: str) -> str:
-    """Say why a node cannot restart anything; empty if it can. Older workers would only stop."""
-    if not (workers := list_protecting_workers(cache, node)):
-        return f"{node} has no workers of its own that could start a workload"
-    for status in workers:
-        if RESTART_FEATURE not in status.features:
-            return (
-                f"{node} runs evictd {status.version}, which would stop the workload without "
-                "starting it again; upgrade that node"
-            )
-    return ""
+    """Say why a node cannot restart anything; empty if it can."""
+    if list_protecting_workers(cache, node):
+        return ""
+    return f"{node} has no workers of its own that could start a workload"
 
 
 def explain_restart_obstacle(cache: Cache, node: str, now: datetime) -> str:
