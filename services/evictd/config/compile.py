@@ -50,8 +50,8 @@ def override_of(
 def is_demo_entry(entry: NodeOverride) -> bool:
     """Whether a per-node override under `nodes:` applies only to demo nodes, not real hosts.
 
-    Copies of the file shipped with 0.1.0 lack `demo: true`, so that entry is recognized by content.
-    An unmarked entry that disables evictions applies to real hosts too, since it may protect one.
+    An entry for `demo-*` that evicts everything counts even without `demo: true`, since no host may
+    get that mode from its name. One that disables evictions applies to real hosts too.
     """
     evicts_all = entry.candidates == "all" and entry.mode in (None, "act")
     return entry.demo or (entry.match == DEMO_PATTERN and evicts_all)

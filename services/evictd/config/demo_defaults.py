@@ -53,7 +53,7 @@ SHIPPED_DEMO_ENTRY = NodeOverride(
 
 def uses_demo_defaults(entry: NodeOverride | None) -> bool:
     """Return whether a demo node with this entry, or without one, starts from the defaults."""
-    return entry is None or entry.demo or _is_shipped(entry)
+    return entry is None or entry.demo
 
 
 def resolve_demo_settings(
@@ -85,9 +85,7 @@ def _merge_by_signal(upper: NodeSettings | None, lower: NodeSettings) -> NodeSet
 
 
 def _is_shipped(entry: NodeOverride) -> bool:
-    """Return whether the entry has the shipped values. That of release 0.1.0 lacks `demo: true`."""
-    if not entry.demo:
-        return structs.replace(entry, demo=True) == SHIPPED_DEMO_ENTRY
+    """Return whether the entry has the shipped values, whatever has been added to it."""
     is_unchanged = merge_settings(SHIPPED_DEMO_ENTRY, entry) == merge_settings(None, entry)
     return entry.match == DEMO_PATTERN and is_unchanged
 

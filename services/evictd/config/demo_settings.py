@@ -17,6 +17,17 @@ STACK_BROKER = "EVICTD_STACK_BROKER"
 """Set by the Compose files to the URL of their own broker, which no other host uses."""
 
 
+def migrate_shipped_entry(configuration: Configuration) -> Configuration:
+    """Add `demo: true` to the entry that release 0.1.0 shipped without it.
+
+    The entry cannot be dropped instead: it keeps the top-level `profile` and `evictionHard`, and
+    any later entry, away from demo nodes.
+    """
+    unmarked = structs.replace(SHIPPED_DEMO_ENTRY, demo=False)
+    nodes = (SHIPPED_DEMO_ENTRY if entry == unmarked else entry for entry in configuration.nodes)
+    return structs.replace(configuration, nodes=tuple(nodes))
+
+
 def with_stack_defaults(
     configuration: Configuration, variables: Mapping[str, str]
 ) -> Configuration:
@@ -37,9 +48,7 @@ def list_redundant_keys(
     is_private = is_loopback(effective.broker) or _uses_stack_broker(effective, variables)
     if written.serve == DEFAULT_SERVED_PATTERNS and is_private:
         keys.append("serve")
-    is_shipped = [structs.replace(item, demo=True) for item in written.nodes] == [
-        SHIPPED_DEMO_ENTRY
-    ]
+    is_shipped = written.nodes == (SHIPPED_DEMO_ENTRY,)
     with_entry, without_entry = (
         settings_of(item, DEMO_PATTERN, NodeKind.DEMO)
         for item in (effective, structs.replace(effective, nodes=()))

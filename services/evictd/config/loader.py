@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 
 from evictd.config.connections import resolve_tls_paths
-from evictd.config.demo_settings import with_stack_defaults
+from evictd.config.demo_settings import migrate_shipped_entry, with_stack_defaults
 from evictd.config.entry_merging import without
 from evictd.config.errors import (
     ConfigProblem,
@@ -156,7 +156,8 @@ def _load_normalized(
     values = reader.read(root, type_info(Configuration), ())
     if values is msgspec.UNSET:
         raise ConfigurationError(sort_problems(reader.problems))
-    configuration = with_kubernetes_defaults(msgspec.convert(values, Configuration))
+    configuration = migrate_shipped_entry(msgspec.convert(values, Configuration))
+    configuration = with_kubernetes_defaults(configuration)
     findings = settings.validate_configuration(
         configuration,
         reader.locations,

@@ -25,7 +25,7 @@ FILES = {"shipped": SHIPPED, "released": RELEASED, "none": "{}"}
 
 
 def parse(text: str) -> Configuration:
-    return msgspec.yaml.decode(text, type=Configuration)
+    return load_text(text, "evictd.yaml").configuration
 
 
 @pytest.mark.parametrize("file", FILES)
