@@ -221,7 +221,7 @@ def _stops_workloads(container: Container) -> bool:
 
 def _instance_key(container: Container) -> str:
     """Return a key that groups the containers of one Compose project as one evictd instance."""
-    return (container.config.labels or {}).get(PROJECT) or container.id
+    return container.labels.get(PROJECT) or container.id
 
 
 def check_node_name(home: str, machine: str, every: Sequence[OnlineWorker]) -> Iterator[Finding]:

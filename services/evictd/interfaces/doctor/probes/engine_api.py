@@ -22,7 +22,12 @@ from evictd.runtimes.docker.client import (
     LIST_SECONDS,
     create_client,
 )
-from evictd.runtimes.docker.models.containers import RestartPolicy
+from evictd.runtimes.docker.models.containers import (
+    ContainerConfig,
+    ContainerDetails,
+    ContainerSummary,
+    HostConfig,
+)
 
 CALL_SECONDS = LIST_SECONDS
 """Timeout per endpoint. An engine that is fast enough for the collector must not count as hung."""
@@ -60,7 +65,7 @@ class EndpointResult(Struct, frozen=True, kw_only=True):
 class EngineCapabilities(Struct, frozen=True, kw_only=True, rename="pascal"):
     """The host capabilities in `GET /info`.
 
-    None means that the engine does not report the field.
+    None means that the engine does not report the field, where the runtime's `EngineInfo` guesses.
     """
 
     docker_root_dir: str | None = None
@@ -85,46 +90,23 @@ class EngineVersion(Struct, frozen=True, kw_only=True, rename="pascal"):
     components: tuple[Component, ...] | None = None
 
 
-class ProbedConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """The `Config` section of an inspected container. `env` entries have the form `NAME=value`."""
+class ProbedConfig(ContainerConfig, frozen=True, kw_only=True):
+    """Adds what the runtime must not keep in memory. `env` entries have the form `NAME=value`."""
 
-    image: str = ""
-    labels: dict[str, str] | None = None
     env: tuple[str, ...] | None = None
-    cmd: tuple[str, ...] | None = None
     entrypoint: tuple[str, ...] | None = None
-    stop_signal: str | int | None = None
 
 
-class ProbedHostConfig(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """The `HostConfig` section of an inspected container."""
+class ProbedHostConfig(HostConfig, frozen=True, kw_only=True):
+    """Adds the CPU settings, which the runtime does not need."""
 
-    oom_score_adj: int | None = None
     cpu_shares: int | None = None
     cpu_quota: int | None = None
-    nano_cpus: int | None = None
-    restart_policy: RestartPolicy = RestartPolicy()
 
 
-class ProbedState(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """The `State` section of an inspected container."""
+class Container(ContainerDetails, frozen=True, kw_only=True):
+    """An inspected container, with the further fields that `evictd doctor` checks for mistakes."""
 
-    running: bool = False
-    pid: int | None = None
-
-
-class ContainerListEntry(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """An entry of `GET /containers/json`."""
-
-    id: str
-
-
-class Container(Struct, frozen=True, kw_only=True, rename="pascal"):
-    """The fields of `GET /containers/{id}/json` that `evictd doctor` checks for mistakes."""
-
-    id: str
-    name: str = ""
-    state: ProbedState = ProbedState()
     config: ProbedConfig = ProbedConfig()
     host_config: ProbedHostConfig = ProbedHostConfig()
 
@@ -178,7 +160,7 @@ class _Prober:
         self._prefix = _version_prefix(version)
         information = await self._get("/info", "/info")
         listed = await self._get("/containers/json", "/containers/json?all=1")
-        ids = [item.id for item in _try_convert(listed, tuple[ContainerListEntry, ...]) or ()]
+        ids = [item.id for item in _try_convert(listed, tuple[ContainerSummary, ...]) or ()]
         inspected = await self._inspect_containers(ids)
         await self._get(
             "/containers/{id}/stats", f"/containers/{NONEXISTENT_ID}/stats?stream=false"

@@ -13,14 +13,10 @@ from evictd.interfaces.doctor.checks.oom import (
     OomKiller,
     ProtectionFacts,
 )
-from evictd.interfaces.doctor.probes.engine_api import (
-    Container,
-    EngineProbe,
-    ProbedConfig,
-    ProbedState,
-)
+from evictd.interfaces.doctor.probes.engine_api import Container, EngineProbe, ProbedConfig
 from evictd.interfaces.doctor.probes.processes import EvictdInstance
 from evictd.runtimes.docker.labels import KNOWN_LABELS
+from evictd.runtimes.docker.models.containers import ContainerState
 
 THRESHOLDS = HardThresholds(memory_percent=5.0, memory_total_mib=8192.0, stall_percent=40.0)
 NOHANG = "## a comment = 1\nsoft_threshold_min_mem = {} \nhard_threshold_min_mem = 2 %\n"
@@ -139,7 +135,9 @@ def container(
     """Build a running container."""
     labels = {} if project is None else {"com.docker.compose.project": project}
     settings = ProbedConfig(image=image, env=variables, cmd=command, labels=labels)
-    return Container(id=name, name=name, state=ProbedState(running=True), config=settings)
+    return Container(
+        id=name, name=name, state=ContainerState(reported_running=True), config=settings
+    )
 
 
 def engine_probe(*containers: Container) -> EngineProbe:
