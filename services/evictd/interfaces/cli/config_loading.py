@@ -6,7 +6,7 @@ from pathlib import Path
 import click
 
 from evictd.app import config_files
-from evictd.app.config_examination import AcceptedConfig, RejectedConfig, examine_config
+from evictd.app.config_check import AcceptedConfig, RejectedConfig, examine_config
 from evictd.app.reloader import StartupConfig
 from evictd.config import ConfigProblem, ConfigurationError, Loaded, load
 from evictd.config.loader import load_valid_sections

@@ -6,7 +6,7 @@ from dataclasses import replace
 import click
 
 from evictd.app import config_files
-from evictd.app.config_examination import examine_config
+from evictd.app.config_check import examine_config
 from evictd.app.host_discovery import local_node_name
 from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
 from evictd.app.startup_requirements import find_startup_problems

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from evictd.app.config_examination import AcceptedConfig, RejectedConfig, examine_config
+from evictd.app.config_check import AcceptedConfig, RejectedConfig, examine_config
 from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import local_node_name, node_name_for_checks
 from evictd.app.node_settings_lookup import rules_on_bus

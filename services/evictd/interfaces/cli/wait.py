@@ -8,7 +8,7 @@ from functools import partial
 import anyio
 import click
 
-from evictd.app.config_examination import RejectedConfig, examine_config
+from evictd.app.config_check import RejectedConfig, examine_config
 from evictd.app.credentials import broker_address
 from evictd.app.host_discovery import local_node_name
 from evictd.app.liveness_files import has_exited, liveness_files, read_reason

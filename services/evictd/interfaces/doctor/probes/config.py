@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from evictd.app.config_examination import AcceptedConfig, examine_config
+from evictd.app.config_check import AcceptedConfig, examine_config
 from evictd.app.host_sample import HostSample, sample_host
 from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
 from evictd.app.reference_fallback import UNUSABLE

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from evictd.app.config_examination import AcceptedConfig, RejectedConfig
+from evictd.app.config_check import AcceptedConfig, RejectedConfig
 from evictd.app.config_files import read_version, select_file
 from evictd.client import Cache
 from evictd.config import ConfigurationError

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from evictd.app import config_files
-from evictd.app.config_examination import examine_config
+from evictd.app.config_check import examine_config
 from evictd.app.config_files import KEEP_LAST_VALID, find_last_used_file, save_config_path
 from evictd.core.errors import InputError
 from evictd.interfaces.cli.commands import evictd
