@@ -55,7 +55,7 @@ class RejectedConfig:
     is_reference: bool = False
 
 
-def examine_config(
+def check_config_file(
     file: Path | None,
     flags: Mapping[str, str | None],
     *,
@@ -105,9 +105,9 @@ def _load(
 def _refuse_loss(text: ConfigText) -> None:
     """Raise `ConfigurationError` if the file with the saved settings is now blank or gone."""
     file = Path(text.file)
-    absent = config_files.find_absent_local_file(file)
-    saved = config_files.find_saved(file) if text.is_blank or absent else None
-    if saved is not None and Path(saved.file) == absent:
+    missing = config_files.find_missing_local_file(file)
+    saved = config_files.find_saved(file) if text.is_blank or missing else None
+    if saved is not None and Path(saved.file) == missing:
         remedy = "restore it, or run `evictd reload` to return to the default file"
         problem = _locate(Path(saved.file), f"is missing, but evictd last used it; {remedy}")
         raise ConfigurationError([problem])

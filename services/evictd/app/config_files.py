@@ -118,8 +118,8 @@ def find_last_used_file() -> Path | None:
 
 def return_to_default(file: Path) -> bool:
     """Drop the saved settings of a deleted local file. Return whether there were any."""
-    absent, saved = find_absent_local_file(file), find_saved(file)
-    if saved is None or Path(saved.file) != absent:
+    missing, saved = find_missing_local_file(file), find_saved(file)
+    if saved is None or Path(saved.file) != missing:
         return False
     with suppress(OSError):  # The workers replace them at a reload.
         for path in storage.locate_all(locate_state_directory(), f"*{LAST_VALID_SUFFIX}"):
@@ -138,7 +138,7 @@ def select_file(file: Path) -> Path:
     return next(filter(os.path.lexists, preferred), default)
 
 
-def find_absent_local_file(file: Path) -> Path | None:
+def find_missing_local_file(file: Path) -> Path | None:
     """Return the local file that would stand in for `file`, if it is known not to exist."""
     *preferred, _ = list_alternatives(file)
     return next(

@@ -18,7 +18,7 @@ def is_read_in_place_of(file: Path, service_file: Path) -> bool:
     return False
 
 
-def find_unread_file(given: Path | None, in_use: Collection[str]) -> Path | None:
+def find_unread_file(explicit: Path | None, in_use: Collection[str]) -> Path | None:
     """Return a command's file, or else `INIT_FILE`, if it exists but no worker reads it.
 
     `in_use` has the workers' files. One that is not visible here, as in a container, may be either.
@@ -26,7 +26,7 @@ def find_unread_file(given: Path | None, in_use: Collection[str]) -> Path | None
     files = [Path(name) for name in in_use]
     if not files or not all(map(os.path.isfile, files)):
         return None
-    for candidate in filter(None, (given, INIT_FILE)):
+    for candidate in filter(None, (explicit, INIT_FILE)):
         is_read = any(is_read_in_place_of(candidate, file) for file in files)
         if os.path.isfile(candidate) and not is_read:  # noqa: PTH113 - never raises
             return candidate.absolute()

@@ -99,7 +99,7 @@ class NodeOwnership:
     def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Do nothing: each retained message is already handled."""
 
-    def leave(self, node: str) -> None:
+    def hand_over(self, node: str) -> None:
         """Stop serving a remote node because another process serves it."""
         self._released.add(node)
 

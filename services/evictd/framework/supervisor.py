@@ -485,7 +485,7 @@ class _Supervisor:
             "another evictd process published a newer revision; no longer serving its node",
             other=parsed_topic.node,
         )
-        self._ownership.leave(parsed_topic.node)
+        self._ownership.hand_over(parsed_topic.node)
         for topic in tuple(self._router.own):
             owned = topics.parse(topic)
             if owned is not None and owned.node == parsed_topic.node:

@@ -175,12 +175,12 @@ def _describe_event(
     """
     record = line["_record"]
     if (event := getattr(record, "evictd_event", None)) is not None:
-        place = "" if record.evictd_node == own_node else f" on {record.evictd_node}"
+        context = "" if record.evictd_node == own_node else f" on {record.evictd_node}"
         if event.time < start_time:
-            place += f" at {format_time(event.time)}, before evictd started"
+            context += f" at {format_time(event.time)}, before evictd started"
         data = read_data(event)
         title = event_title(data.reason, is_restart=data.is_restart)
-        line["event"] = f"{title}{place}: {data.message.removeprefix(f'{title} ')}"
+        line["event"] = f"{title}{context}: {data.message.removeprefix(f'{title} ')}"
     return line
 
 

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from evictd.app import config_files
-from evictd.app.config_check import examine_config
+from evictd.app.config_check import check_config_file
 from evictd.app.config_files import KEEP_LAST_VALID, find_last_used_file, save_config_path
 from evictd.core.errors import InputError
 from evictd.interfaces.cli.commands import evictd
@@ -59,15 +59,15 @@ def test_lost_settings_are_treated_like_an_invalid_file(host, monkeypatch, name,
 def test_blank_file_without_saved_settings_warns_and_is_never_saved(host, content):
     host.local.write_bytes(content)
     save(host, host.local)
-    assert "is empty, so the defaults apply" in examine_config(host.local, {}).file_warnings[0]
+    assert "is empty, so the defaults apply" in check_config_file(host.local, {}).file_warnings[0]
     assert not [*host.state.glob("all.*")]
 
 
 def test_empty_mapping_selects_the_defaults(host):
     save(host, host.local)
     host.local.write_text("{}")
-    examined = examine_config(host.local, {})
-    assert (examined.loaded.configuration.mode, examined.loaded.warnings) == (None, ())
+    checked = check_config_file(host.local, {})
+    assert (checked.loaded.configuration.mode, checked.loaded.warnings) == (None, ())
 
 
 def test_empty_copy_of_a_hidden_file_is_rejected(host, monkeypatch):
@@ -75,7 +75,7 @@ def test_empty_copy_of_a_hidden_file_is_rejected(host, monkeypatch):
     (copy := host.state / "copy.yaml").touch()
     monkeypatch.setenv("EVICTD_CONFIG_COPY", str(copy))
     monkeypatch.setattr(os, "access", lambda path, _: path != host.local.parent)
-    assert examine_config(host.default, {}).fallback.text.text == "mode: act\n"
+    assert check_config_file(host.default, {}).fallback.text.text == "mode: act\n"
 
 
 def test_missing_file_of_the_last_start_is_still_the_active_one(host):

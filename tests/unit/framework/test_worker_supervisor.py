@@ -280,13 +280,13 @@ def test_remote_node_with_its_own_online_worker_is_not_served() -> None:
 def test_local_node_is_always_served() -> None:
     ownership = NodeOwnership(NODE, rules)
     ownership.deliver(make_status(NODE, "all", "ready"))
-    ownership.leave(NODE)
+    ownership.hand_over(NODE)
     assert ownership.rules_of(Role.EVICTOR)(NODE) is not None
 
 
 def test_released_and_unconfigured_nodes_have_no_rules() -> None:
     ownership = NodeOwnership(NODE, rules)
-    ownership.leave("demo-1")
+    ownership.hand_over("demo-1")
     evictor = ownership.rules_of(Role.EVICTOR)
     assert [evictor("demo-1"), evictor("other")] == [None, None]
 

@@ -122,14 +122,14 @@ class OwnedBroker:
 
     def __init__(
         self,
-        state_folder: Path,
+        state_directory: Path,
         port: int | None = None,
         responders: Sequence[TopicResponder] = (),
         bridge: BridgeSettings | None = None,
         *,
         interface: str = LOOPBACK,
     ) -> None:
-        self._directory = BrokerDirectory(state_folder, interface)
+        self._directory = BrokerDirectory(state_directory, interface)
         self._requested_port = port
         self._responders = tuple(responders)
         self._bridge = bridge
@@ -335,20 +335,20 @@ class OwnedBroker:
         self._lock.close()
 
 
-def owned_address(state_folder: Path, user: str) -> Address:
+def owned_address(state_directory: Path, user: str) -> Address:
     """Return the address and credentials of the broker that another local evictd process runs.
 
     Blocking. Raises `InputError` if no broker has used this state directory or the login is
     unknown.
     """
-    directory = BrokerDirectory(state_folder)
+    directory = BrokerDirectory(state_directory)
     port, password = directory.record().get("port"), directory.logins().get(user)
     if port is None or not directory.logins():
         raise InputError(
-            f"evictd has not yet started a broker with the state directory {state_folder}"
+            f"evictd has not yet started a broker with the state directory {state_directory}"
         )
     if password is None:
-        raise InputError(f"the broker with state directory {state_folder} has no login {user}")
+        raise InputError(f"the broker with state directory {state_directory} has no login {user}")
     return Address(host="127.0.0.1", port=port, username=user, password=password)
 
 

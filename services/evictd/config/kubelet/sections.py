@@ -277,8 +277,8 @@ def _is_eviction_flag(node: Node) -> bool:
     return isinstance(node, Scalar) and node.text.startswith(("--eviction-", "--kubelet-arg"))
 
 
-def _ends_with(path: tuple[str, ...], endings: Iterable[tuple[str, ...]]) -> bool:
-    return any(path[-len(ending) :] == ending for ending in endings)
+def _ends_with(path: tuple[str, ...], suffixes: Iterable[tuple[str, ...]]) -> bool:
+    return any(path[-len(suffix) :] == suffix for suffix in suffixes)
 
 
 def _locate(node: Scalar) -> Text:

@@ -118,7 +118,7 @@ def warn_about_node_settings(settings: NodeSettings) -> Iterator[Note]:
     yield from _check_transition_period(settings)
 
 
-def warn_about_absent_disks(settings: NodeSettings, observed: Container[str]) -> Iterator[Note]:
+def warn_about_missing_disks(settings: NodeSettings, observed: Container[str]) -> Iterator[Note]:
     """Warn about the thresholds on data disks that are not among the `observed` signals."""
     for index, entry in enumerate(settings.thresholds or ()):
         point, is_enabled = (

@@ -274,10 +274,12 @@ class Store:
                 (*row, self._number) for row in rows
             ],
             "INSERT OR REPLACE INTO marks (topic, epoch, rev) VALUES (?, ?, ?)": [
-                (topic, mark.epoch, mark.rev) for topic, mark in revisions.items() if mark
+                (topic, revision.epoch, revision.rev)
+                for topic, revision in revisions.items()
+                if revision
             ],
             "DELETE FROM marks WHERE topic = ?": [
-                (topic,) for topic, mark in revisions.items() if mark is None
+                (topic,) for topic, revision in revisions.items() if revision is None
             ],
         }
 

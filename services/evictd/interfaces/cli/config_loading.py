@@ -6,7 +6,7 @@ from pathlib import Path
 import click
 
 from evictd.app import config_files
-from evictd.app.config_check import AcceptedConfig, RejectedConfig, examine_config
+from evictd.app.config_check import AcceptedConfig, RejectedConfig, check_config_file
 from evictd.app.reloader import StartupConfig
 from evictd.config import ConfigProblem, ConfigurationError, Loaded, load
 from evictd.config.loader import load_valid_sections
@@ -17,11 +17,11 @@ from evictd_schemas.configuration import Configuration
 
 def load_config(file: Path | None, *, kubelet: bool = False, **flags: str | None) -> Loaded:
     """Load the configuration from the file, environment and flags; print warnings to stderr."""
-    examined = examine_config(file, flags, kubelet=kubelet, reads_tls=False)
-    print_warnings(_list_warnings(examined))
-    if isinstance(examined, RejectedConfig):
-        raise examined.error
-    return examined.loaded
+    checked = check_config_file(file, flags, kubelet=kubelet, reads_tls=False)
+    print_warnings(_list_warnings(checked))
+    if isinstance(checked, RejectedConfig):
+        raise checked.error
+    return checked.loaded
 
 
 def load_config_quietly(file: Path | None, **flags: str | None) -> Configuration:
@@ -46,22 +46,22 @@ def load_startup_config(
     Without `warns`, problems that do not prevent the start are left to another process.
     With `needs_broker`, the process does not start without a usable login.
     """
-    examined = examine_config(file, flags)
+    checked = check_config_file(file, flags)
     if warns:
-        print_warnings(_list_warnings(examined))
-    if isinstance(examined, AcceptedConfig):
-        startup = StartupConfig(text=examined.text, flags=flags, contents=examined.contents)
-        return examined.loaded, startup
-    text, error, fallback = examined.text, examined.error, examined.fallback
+        print_warnings(_list_warnings(checked))
+    if isinstance(checked, AcceptedConfig):
+        startup = StartupConfig(text=checked.text, flags=flags, contents=checked.contents)
+        return checked.loaded, startup
+    text, error, fallback = checked.text, checked.error, checked.fallback
     if not config_files.keeps_last_valid():
         raise error
     if fallback is not None and (fallback.has_broker or not needs_broker):
         if warns:
-            _warn_of_fallback(examined, "the last valid file")
+            _warn_of_fallback(checked, "the last valid file")
         return fallback.loaded, StartupConfig(
             text=fallback.text,
             flags=flags,
-            error="" if examined.is_reference else str(error),
+            error="" if checked.is_reference else str(error),
             contents=fallback.contents,
             reference_error=fallback.describe_errors(),
         )
@@ -71,65 +71,65 @@ def load_startup_config(
         raise error
     loaded = load_valid_sections(text.text, error, os.environ, flags)
     if warns:
-        _warn_of_fallback(examined, "its valid sections")
+        _warn_of_fallback(checked, "its valid sections")
     return loaded, StartupConfig(text=text, flags=flags, error=str(error))
 
 
 def load_running_config(file: Path | None, broker: str | None) -> Configuration:
     """Load `file` for a command that operates the workers, which must work despite a typo."""
-    return select_running_config(file, examine_config(file, {"broker": broker}), broker)
+    return select_running_config(file, check_config_file(file, {"broker": broker}), broker)
 
 
 def select_running_config(
-    file: Path | None, examined: AcceptedConfig | RejectedConfig, broker: str | None
+    file: Path | None, checked: AcceptedConfig | RejectedConfig, broker: str | None
 ) -> Configuration:
-    """Return the examined configuration, or the last valid content in place of an unusable file.
+    """Return the checked configuration, or the last valid content in place of an unusable file.
 
     If there is none, the defaults are used, provided that the broker is named elsewhere: the
     command must not reach another one by mistake. A mistyped `--config` remains an error.
     """
-    if isinstance(examined, RejectedConfig) and examined.fallback is None:
-        is_known = examined.text is not None or (file is not None and config_files.is_default(file))
+    if isinstance(checked, RejectedConfig) and checked.fallback is None:
+        is_known = checked.text is not None or (file is not None and config_files.is_default(file))
         if is_known and (broker or os.environ.get("EVICTD_BROKER")):
             configuration = load_config_quietly(None, broker=broker)
-            _warn_once(f"{examined.error}\nwarning: using the default configuration instead")
+            _warn_once(f"{checked.error}\nwarning: using the default configuration instead")
             return configuration
-    return _select_current_or_last_valid(examined)
+    return _select_current_or_last_valid(checked)
 
 
 def load_client_config(file: Path | None, broker: str | None) -> Configuration:
     """Load `file` and print its warnings, or use its last valid content if it is unusable."""
-    examined = examine_config(file, {"broker": broker})
-    print_warnings(_list_warnings(examined))
-    return _select_current_or_last_valid(examined)
+    checked = check_config_file(file, {"broker": broker})
+    print_warnings(_list_warnings(checked))
+    return _select_current_or_last_valid(checked)
 
 
 def load_active_config(file: Path | None, broker: str | None) -> Configuration:
     """Load `file`, or its last valid content if it is unusable."""
-    examined = examine_config(file, {"broker": broker})
-    return _select_current_or_last_valid(examined)
+    checked = check_config_file(file, {"broker": broker})
+    return _select_current_or_last_valid(checked)
 
 
-def _select_current_or_last_valid(examined: AcceptedConfig | RejectedConfig) -> Configuration:
-    if isinstance(examined, AcceptedConfig):
-        return examined.loaded.configuration
-    if examined.fallback is None:
-        raise examined.error
-    _warn_of_fallback(examined, "the last valid configuration")
-    return examined.fallback.loaded.configuration
+def _select_current_or_last_valid(checked: AcceptedConfig | RejectedConfig) -> Configuration:
+    if isinstance(checked, AcceptedConfig):
+        return checked.loaded.configuration
+    if checked.fallback is None:
+        raise checked.error
+    _warn_of_fallback(checked, "the last valid configuration")
+    return checked.fallback.loaded.configuration
 
 
-def _warn_of_fallback(examined: RejectedConfig, substitute: str) -> None:
-    if not examined.is_reference:
-        _warn_once(f"{examined.error}\nwarning: using {substitute} instead")
-    if examined.fallback is not None and examined.fallback.errors:
-        _warn_once(examined.fallback.describe_errors())
+def _warn_of_fallback(checked: RejectedConfig, substitute: str) -> None:
+    if not checked.is_reference:
+        _warn_once(f"{checked.error}\nwarning: using {substitute} instead")
+    if checked.fallback is not None and checked.fallback.errors:
+        _warn_once(checked.fallback.describe_errors())
 
 
-def _list_warnings(examined: AcceptedConfig | RejectedConfig) -> tuple[ConfigProblem, ...]:
-    if isinstance(examined, AcceptedConfig):
-        return examined.loaded.warnings
-    return examined.error.warnings if isinstance(examined.error, ConfigurationError) else ()
+def _list_warnings(checked: AcceptedConfig | RejectedConfig) -> tuple[ConfigProblem, ...]:
+    if isinstance(checked, AcceptedConfig):
+        return checked.loaded.warnings
+    return checked.error.warnings if isinstance(checked.error, ConfigurationError) else ()
 
 
 def print_warnings(warnings: tuple[ConfigProblem, ...]) -> None:

@@ -6,7 +6,7 @@ from dataclasses import replace
 import click
 
 from evictd.app import config_files
-from evictd.app.config_check import examine_config
+from evictd.app.config_check import check_config_file
 from evictd.app.host_discovery import local_node_name
 from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
 from evictd.app.startup_requirements import find_startup_problems
@@ -65,8 +65,8 @@ def reload_command(bus: BusOptions, output: str) -> None:
         configuration, version = loaded.configuration, text.version
     if configuration.node == CENTRAL_NODE:
         raise InputError("a node's configuration is reloaded on that node, not through the fleet")
-    examined = examine_config(file, {"broker": bus.broker}, is_reload=True)
-    bus = replace(bus, loaded=select_running_config(file, examined, bus.broker))
+    checked = check_config_file(file, {"broker": bus.broker}, is_reload=True)
+    bus = replace(bus, loaded=select_running_config(file, checked, bus.broker))
     result, observation = run_async(
         _reload(bus, bus.node or local_node_name(configuration), version)
     )

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from evictd.app.config_check import AcceptedConfig, RejectedConfig, examine_config
+from evictd.app.config_check import AcceptedConfig, RejectedConfig, check_config_file
 from evictd.app.credentials import state_directory_of
 from evictd.app.host_discovery import local_node_name, node_name_for_checks
 from evictd.app.node_settings_lookup import rules_on_bus
@@ -281,8 +281,8 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
     problem gives code 1. At a fleet's center, every node is checked.
     """
     file = bus.file
-    examined = examine_config(file, {"broker": bus.broker})
-    configuration = select_running_config(file, examined, bus.broker)
+    checked = check_config_file(file, {"broker": bus.broker})
+    configuration = select_running_config(file, checked, bus.broker)
     node = bus.node or local_node_name(configuration)
     try:
         cache = run_async(_fetch_messages(bus, configuration, node))
@@ -294,12 +294,12 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
         offline = read_offline_status(
             configuration, local_node, find_controller_journal(configuration), utc_now()
         )
-        offline = structs.replace(offline, notes=(*offline.notes, *describe_file_state(examined)))
+        offline = structs.replace(offline, notes=(*offline.notes, *describe_file_state(checked)))
         _print(offline, output)
         sys.exit(error.exit_code)
 
     is_local = bus.node is None or node == node_name_for_checks(configuration)
-    present = _read_present_state(cache, node, configuration, examined if is_local else None)
+    present = _read_present_state(cache, node, configuration, checked if is_local else None)
     status = build_status(cache, rules_on_bus(cache, configuration, node), present, utc_now())
     assessment = assess_health(examine_node(present))
     exit_code = assessment.exit_code
@@ -314,7 +314,7 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
         sys.exit(exit_code if check else 0)
 
     if is_local:
-        notes = (*status.notes, *_list_local_notes(cache, node, configuration, examined))
+        notes = (*status.notes, *_list_local_notes(cache, node, configuration, checked))
         in_file = workloads.read_file_holds(state_directory_of(configuration), utc_now())
         holds = summarize_holds(cache, node, utc_now(), in_file)
         status = structs.replace(status, notes=notes, holds=holds)
@@ -351,14 +351,14 @@ def _read_present_state(
     cache: Cache,
     node: str,
     configuration: Configuration,
-    examined: AcceptedConfig | RejectedConfig | None,
+    checked: AcceptedConfig | RejectedConfig | None,
 ) -> NodeState:
-    """Add what only this command can know. `examined` is None for another host's node."""
-    local = examined.loaded.configuration if isinstance(examined, AcceptedConfig) else None
+    """Add what only this command can know. `checked` is None for another host's node."""
+    local = checked.loaded.configuration if isinstance(checked, AcceptedConfig) else None
     present = read_node_state(cache, node, utc_now(), local)
 
     faults = [] if cache.authoritative else [DROPPED_MESSAGES]
-    if examined is not None or _is_served_locally(cache, node, configuration):
+    if checked is not None or _is_served_locally(cache, node, configuration):
         faults += describe_stalled_workers()
     return structs.replace(present, local_faults=tuple(faults))
 
@@ -371,10 +371,10 @@ def _is_served_locally(cache: Cache, node: str, configuration: Configuration) ->
 
 
 def _list_local_notes(
-    cache: Cache, node: str, configuration: Configuration, examined: AcceptedConfig | RejectedConfig
+    cache: Cache, node: str, configuration: Configuration, checked: AcceptedConfig | RejectedConfig
 ) -> Iterator[str]:
     """Compare this host's configuration file with what runs on it."""
-    yield from describe_unapplied_changes(cache, node, examined)
+    yield from describe_unapplied_changes(cache, node, checked)
 
     workers = [entry.message for entry in cache.objects(topics.WORKER, node)]
     if configuration.gateway.enabled and is_gateway_absent(workers):

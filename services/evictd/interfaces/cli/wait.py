@@ -8,7 +8,7 @@ from functools import partial
 import anyio
 import click
 
-from evictd.app.config_check import RejectedConfig, examine_config
+from evictd.app.config_check import RejectedConfig, check_config_file
 from evictd.app.credentials import broker_address
 from evictd.app.host_discovery import local_node_name
 from evictd.app.liveness_files import has_exited, liveness_files, read_reason
@@ -56,16 +56,16 @@ def wait_command(bus: BusOptions, *, config_only: bool) -> None:
     continue with their last valid one, and with code 6 if they are not ready in time or the gateway
     cannot start.
     """
-    examined = examine_config(bus.file, {"broker": bus.broker})
-    if isinstance(examined, RejectedConfig):
-        print_notice(redact(str(examined.error)))
-        print_notice(_describe_fallback(bus, examined))
-        sys.exit(InputError.exit_code if examined.fallback else examined.error.exit_code)
+    checked = check_config_file(bus.file, {"broker": bus.broker})
+    if isinstance(checked, RejectedConfig):
+        print_notice(redact(str(checked.error)))
+        print_notice(_describe_fallback(bus, checked))
+        sys.exit(InputError.exit_code if checked.fallback else checked.error.exit_code)
     if config_only:
         return
-    for warning in examined.file_warnings:
+    for warning in checked.file_warnings:
         print_notice(f"warning: {warning}")
-    configuration = examined.loaded.configuration
+    configuration = checked.loaded.configuration
     state = _wait(bus, configuration, warns=True)
     click.echo(f"evictd is ready {state}{_describe_published_broker(configuration)}")
 
@@ -79,10 +79,10 @@ def _describe_published_broker(configuration: Configuration) -> str:
     return "" if address is None else f"; MQTT is at {address.host}:{address.port}"
 
 
-def _describe_fallback(bus: BusOptions, examined: RejectedConfig) -> str:
-    if (fallback := examined.fallback) is None:
+def _describe_fallback(bus: BusOptions, checked: RejectedConfig) -> str:
+    if (fallback := checked.fallback) is None:
         return "found no earlier valid configuration, so workers cannot start to protect this node"
-    main = "" if examined.is_reference else "with the last valid configuration"
+    main = "" if checked.is_reference else "with the last valid configuration"
     substitutes = " and ".join(filter(None, (main, fallback.describe_substitutes())))
     if not fallback.has_broker:
         return f"only `evictd up` can run {substitutes}; see `evictd status`"

@@ -435,13 +435,15 @@ class ContainerDiscovery:
 
         async with anyio.create_task_group() as tasks:
             for container_id, name in names.items():
-                if (known := self._recall(name, kept.get(container_id))) is not None:
+                if (known := self._get_known_container(name, kept.get(container_id))) is not None:
                     containers.append(known)
                 else:
                     tasks.start_soon(inspect, container_id, name)
         return tuple(containers), errors
 
-    def _recall(self, name: WorkloadName, inspection: Inspection | None) -> NamedContainer | None:
+    def _get_known_container(
+        self, name: WorkloadName, inspection: Inspection | None
+    ) -> NamedContainer | None:
         """Return a running container without a call to the engine, or None if that needs one."""
         if inspection is None or (container := inspection[1]) is None:
             return None
@@ -489,7 +491,7 @@ class ContainerDiscovery:
                 pod = structs.replace(pod, ready=False)
             if item.container.id in context.crash_successors:
                 pod = structs.replace(pod, follows_crash=True)
-            paths = self._recall_paths(pod, item.container) or find_workload_paths(
+            paths = self._get_known_paths(pod, item.container) or find_workload_paths(
                 item.container,
                 context.information.cgroup_driver,
                 hierarchies,
@@ -510,7 +512,7 @@ class ContainerDiscovery:
             workloads=tuple(workloads), problems=tuple(problems), unread_labels=unread_labels
         )
 
-    def _recall_paths(self, pod: Pod, container: ContainerDetails) -> WorkloadPaths | None:
+    def _get_known_paths(self, pod: Pod, container: ContainerDetails) -> WorkloadPaths | None:
         """Return the paths that were found for this same inspection, unless they lack a cgroup."""
         known = self.listed.get(pod_reference(pod))
         if known is None or known.container is not container:

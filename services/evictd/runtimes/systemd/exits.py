@@ -30,7 +30,7 @@ async def _was_exit_normal(manager: Manager, unit: Unit) -> bool:
     """
     if not unit.id.endswith(".service"):
         # Scopes and slices have no exit status, but only a request stops a slice.
-        return unit.is_slice and unit.down
+        return unit.is_slice and unit.is_stopped
     if unit.result != "success" or classify_exit(unit) is ExitKind.ENDED:
         return unit.result == "success"
 

@@ -337,7 +337,7 @@ class UnitStop(StopOperation):
         return description
 
     def _has_ended(self, current: Unit) -> bool:
-        return current.down or current.invocation_id != self._unit.invocation_id
+        return current.is_stopped or current.invocation_id != self._unit.invocation_id
 
 
 class Manager:

@@ -138,7 +138,7 @@ class Unit(Struct, frozen=True, kw_only=True):
         return self.is_up and not idle and self.id.endswith(SUFFIXES)
 
     @property
-    def down(self) -> bool:
+    def is_stopped(self) -> bool:
         """Whether the unit is inactive or failed."""
         return self.active_state in ("inactive", "failed")
 

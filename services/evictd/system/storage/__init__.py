@@ -90,13 +90,13 @@ def _make_directories(directory: Path) -> None:
         directory.mkdir(mode=DIRECTORY_MODE, exist_ok=True)
 
 
-def _get_mirror(directory: Path) -> Path:
+def _get_unsaved_directory(directory: Path) -> Path:
     return runtime_directory().joinpath(UNSAVED_DIRECTORY, os.path.realpath(directory).lstrip("/"))
 
 
 def locate(path: Path) -> Path:
     """Return the file that has the latest content of `path`."""
-    unsaved = _get_mirror(path.parent) / path.name
+    unsaved = _get_unsaved_directory(path.parent) / path.name
     return unsaved if os.access(unsaved, os.F_OK) else path
 
 
@@ -104,7 +104,9 @@ def locate_all(directory: Path, pattern: str) -> list[Path]:
     """Return the files that have the latest content of those whose names match a glob pattern."""
     files_by_name = {path.name: path for path in directory.glob(pattern)}
     with suppress(PermissionError):  # The runtime directory belongs to another user.
-        files_by_name |= {path.name: path for path in _get_mirror(directory).glob(pattern)}
+        files_by_name |= {
+            path.name: path for path in _get_unsaved_directory(directory).glob(pattern)
+        }
     return [*files_by_name.values()]
 
 
@@ -113,7 +115,7 @@ def save(path: Path, content: bytes, mode: int = 0o600, *, durable: bool = False
 
     Raises `OSError` if the disk is not the cause of a failure, or the content cannot be kept.
     """
-    unsaved = _get_mirror(path.parent) / path.name
+    unsaved = _get_unsaved_directory(path.parent) / path.name
     was_unsaved = os.access(unsaved, os.F_OK)
     try:
         if was_unsaved:
@@ -135,7 +137,7 @@ def save(path: Path, content: bytes, mode: int = 0o600, *, durable: bool = False
 
 def flush(directory: Path) -> str:
     """Move a directory's unsaved files into place. Describe those that remain; empty if none."""
-    source = _get_mirror(directory)
+    source = _get_unsaved_directory(directory)
     remaining: list[str] = []
     reason = ""
     with suppress(OSError), _lock(source):

@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from evictd.app.config_check import AcceptedConfig, examine_config
+from evictd.app.config_check import AcceptedConfig, check_config_file
 from evictd.app.host_sample import HostSample, sample_host
 from evictd.app.keep_checks import find_keep_errors, find_keep_warnings
 from evictd.app.reference_fallback import UNUSABLE
@@ -57,13 +57,13 @@ def resolve_config(
     flags = {"broker": broker}
     try:
         file = file or _find_worker_config(init_process)
-        examined = examine_config(file, flags)
+        checked = check_config_file(file, flags)
         source = str(file or "")
-        if isinstance(examined, AcceptedConfig):
-            return ResolvedConfig(loaded=examined.loaded, source=source)
-        if examined.fallback is None:
-            raise examined.error
-        loaded, errors = examined.fallback.loaded, tuple(str(examined.error).splitlines())
+        if isinstance(checked, AcceptedConfig):
+            return ResolvedConfig(loaded=checked.loaded, source=source)
+        if checked.fallback is None:
+            raise checked.error
+        loaded, errors = checked.fallback.loaded, tuple(str(checked.error).splitlines())
         return ResolvedConfig(loaded=loaded, source=source, errors=errors, is_last_valid=True)
     except UNUSABLE as error:
         errors = tuple(str(error).splitlines())

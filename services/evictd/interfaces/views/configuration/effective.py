@@ -29,7 +29,7 @@ from evictd.config.validation.ineffective import (
     DERIVED_SIGNALS,
     NEVER_CLEARED,
     NOT_OBSERVED,
-    warn_about_absent_disks,
+    warn_about_missing_disks,
 )
 from evictd.config.validation.patterns import match_warnings
 from evictd.config.validation.settings import locate_problem, setting_path
@@ -153,7 +153,7 @@ def _check_node_settings(
             warning = _check_threshold(signal, value, minimum_reclaim, readings, comparator)
             if warning is not None and signal not in DERIVED_SIGNALS:
                 yield (name, signal), warning
-    yield from warn_about_absent_disks(settings, readings)
+    yield from warn_about_missing_disks(settings, readings)
     yield from _check_data_disks(settings, readings, comparator)
     yield from _check_soft_thresholds(rules, settings, readings, comparator)
     if not stopped:

@@ -10,7 +10,7 @@ from evictd.config import ConfigurationError
 from evictd.config.compile import settings_of
 from evictd.config.errors import path_text
 from evictd.config.validation.container_names import container_name_warnings
-from evictd.config.validation.ineffective import warn_about_absent_disks
+from evictd.config.validation.ineffective import warn_about_missing_disks
 from evictd.config.validation.patterns import coverage_warnings, protection_warnings
 from evictd.config.validation.reclaim import warn_about_disabled_steps
 from evictd.core.protocol.constants import ONLINE_STATUSES
@@ -35,17 +35,17 @@ def list_file_errors(cache: Cache, node: str) -> list[str]:
     return sorted({*map(describe_file_error, _list_configurations(cache, node))} - {""})
 
 
-def describe_file_state(examined: AcceptedConfig | RejectedConfig) -> tuple[str, ...]:
+def describe_file_state(checked: AcceptedConfig | RejectedConfig) -> tuple[str, ...]:
     """Return a warning if the local file is blank, or if it or a referenced file is unusable."""
-    if isinstance(examined, AcceptedConfig):
-        return examined.file_warnings
-    references = redact(examined.fallback.describe_errors()) if examined.fallback else ""
-    own = "" if examined.is_reference else _describe_rejection(examined)
+    if isinstance(checked, AcceptedConfig):
+        return checked.file_warnings
+    references = redact(checked.fallback.describe_errors()) if checked.fallback else ""
+    own = "" if checked.is_reference else _describe_rejection(checked)
     return tuple(filter(None, (own, references)))
 
 
-def _describe_rejection(examined: RejectedConfig) -> str:
-    error, text = examined.error, examined.text
+def _describe_rejection(checked: RejectedConfig) -> str:
+    error, text = checked.error, checked.text
     if text and isinstance(error, ConfigurationError) and any(item.path for item in error.problems):
         return f"{text.file} is invalid and not in effect; correct the errors first, then reload"
     return f"the configuration file is not in effect: {redact(str(error)).splitlines()[0]}"
@@ -79,12 +79,12 @@ def describe_inactive_settings(
     notes = [*warn_about_disabled_steps(configuration)]
     if observation is not None:
         settings = settings_of(configuration, observation.node)
-        notes += warn_about_absent_disks(settings, observation.signals)
+        notes += warn_about_missing_disks(settings, observation.signals)
     return (sanitize_text(f"{path_text(path)}: {text}") for path, text in notes)
 
 
 def describe_unapplied_changes(
-    cache: Cache, node: str, examined: AcceptedConfig | RejectedConfig
+    cache: Cache, node: str, checked: AcceptedConfig | RejectedConfig
 ) -> Iterator[str]:
     """Yield a warning for edits to the local node's file that are not in effect. Blocks.
 
@@ -94,9 +94,9 @@ def describe_unapplied_changes(
     versions = {
         (select_file(Path(status.file)), status.file_version) for status in statuses if status.file
     }
-    if isinstance(examined, AcceptedConfig) or not list_file_errors(cache, node):
-        yield from describe_file_state(examined)
-    if isinstance(examined, AcceptedConfig) or examined.is_reference:
+    if isinstance(checked, AcceptedConfig) or not list_file_errors(cache, node):
+        yield from describe_file_state(checked)
+    if isinstance(checked, AcceptedConfig) or checked.is_reference:
         for file in sorted({file for file, old in versions if read_version(file) not in ("", old)}):
             yield f"{file} has changed since the workers read it; run `evictd reload`"
     if keys := sorted({*status.needs_restart for status in statuses}):
