@@ -88,7 +88,7 @@ def add_forecast(detail: Json, name: str, *, is_victim: bool = False, **fields: 
         }
     )
     status, signal = msgspec.convert(detail["status"], NodeStatus), detail["ranking"]["signal"]
-    eviction = find_next_eviction(status, signal, (), None, cause_goes_first=True)
+    eviction = find_next_eviction(status, signal, (), None, evicts_cause_first=True)
     detail["nextEviction"] = msgspec.json.decode(msgspec.json.encode(eviction))
 
 

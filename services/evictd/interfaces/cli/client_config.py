@@ -69,6 +69,7 @@ NOTICE = (
 @click.option("--broker", help="Broker URL to print or save. Default: the configured broker.")
 @click.option(
     "--folder",
+    "chosen_directory",
     type=click.Path(file_okay=False, path_type=Path),
     help="Directory for mosquitto_pub/sub option files. Default: ~/.config/evictd.",
 )
@@ -92,7 +93,7 @@ def client_config_command(
     *,
     file: Path | None,
     broker: str | None,
-    folder: Path | None,
+    chosen_directory: Path | None,
     login: str,
     output: str | None,
     force: bool,
@@ -113,12 +114,12 @@ def client_config_command(
         address = replace(address, username=login, password=read_compose_password(login))
     published = find_published_address(address)
     if output == "script":
-        click.echo(format_script(published or address, folder, force=force))
+        click.echo(format_script(published or address, chosen_directory, force=force))
         return
-    if output or print_only or ((published or is_single_container()) and folder is None):
+    if output or print_only or ((published or is_single_container()) and chosen_directory is None):
         click.echo(format_settings(published or address, output or "text"))
         return
-    directory = folder or client_options_directory()
+    directory = chosen_directory or client_options_directory()
     paths = [directory / client for client in CLIENTS]
     for path in paths:
         if not force:

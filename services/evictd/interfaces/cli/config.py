@@ -271,11 +271,11 @@ def schema_command() -> None:
 
 
 @schema_command.command("export")
-@click.argument("folder", type=click.Path(file_okay=False, path_type=Path))
-def export(folder: Path) -> None:
+@click.argument("directory", metavar="FOLDER", type=click.Path(file_okay=False, path_type=Path))
+def export(directory: Path) -> None:
     """Write a JSON Schema for each message, and the AsyncAPI document, to FOLDER."""
     for path, text in documents():
-        target = folder / path
+        target = directory / path
         try:
             target.parent.mkdir(parents=True, exist_ok=True)
             target.write_text(text, encoding="utf-8")

@@ -126,11 +126,11 @@ def build_offline_status(
         observed=observation.time,
         known=is_pressure_known(snapshot.update.pressure),
         conditions=tuple(list_notable_conditions(snapshot.update.pressure)),
-        leaving=running,
+        running_evictions=running,
         problems=problems,
         health=assess_health(problems).health,
         notes=(*failing, *sample.silent, *list_ignored_settings(observation)),
-        down=tuple(_list_stops(directory, observation, now, is_running=bool(workers))),
+        stopped_workloads=tuple(_list_stops(directory, observation, now, is_running=bool(workers))),
         last_day=None if problem else count_evictions(ended, observation.node, now - LAST_DAY),
         holds=(*holds, *describe_file_holds(in_file, stored.values())),
         next=find_next_victim(filter_eligible(order.ranking, spared=order.spared), running),
@@ -152,7 +152,7 @@ def _list_problems(
     """Return evictd's own absence, and the stored outages that the sample does not contradict."""
     pods = filter(is_active, observation.pods or ())
     ready = {qualified_name(pod) for pod in pods if pod.ready and not pod.restarting}
-    down = tuple(item for item in stored if qualified_name(item.pod) not in ready)
+    unready = tuple(item for item in stored if qualified_name(item.pod) not in ready)
     silence = (
         "evictd runs, but this command cannot connect to its broker"
         if is_running
@@ -160,7 +160,9 @@ def _list_problems(
     )
     faults = (silence, *describe_stalled_workers())
     return find_problems(
-        NodeState(node=observation.node, time=observation.time, outages=down, local_faults=faults)
+        NodeState(
+            node=observation.node, time=observation.time, outages=unready, local_faults=faults
+        )
     )
 
 

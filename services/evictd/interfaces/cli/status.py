@@ -121,9 +121,9 @@ def format_status(status: NodeStatus, now: datetime) -> Iterator[str]:
         times = f" ({kill.times} times)" if kill.times > 1 else ""
         yield f"killed:      {format_age(kill.time, now)} ago: {sanitize_text(kill.message)}{times}"
     source = "" if status.source == "bus" else " (from the journal)"
-    yield from (_format_running_eviction(entry, now) + source for entry in status.leaving)
+    yield from (_format_running_eviction(entry, now) + source for entry in status.running_evictions)
     yield from (f"stopped:     {name} (simulated)" for name in status.simulated_stops)
-    if not (status.down or status.simulated_stops):
+    if not (status.stopped_workloads or status.simulated_stops):
         yield "stopped:     none"
     yield from (f"held:        {text}" for text in status.holds)
     if not status.forecasts:
@@ -186,7 +186,7 @@ def _format_problems(status: NodeStatus, now: datetime) -> Iterator[str]:
 
 
 def _format_stops(status: NodeStatus, now: datetime) -> Iterator[str]:
-    for entry in status.down:
+    for entry in status.stopped_workloads:
         cause = f", {describe_stop_signal(entry.signal)}" if entry.signal else ""
         yield (
             f"stopped:     {entry.namespace}/{entry.name} "
@@ -200,7 +200,7 @@ def _format_next_victim(status: NodeStatus) -> str:
             return "next:        no further eviction would help; see `evictd rank`"
         if status.only_as_cause:
             return "next:        only a workload that causes the pressure; see `evictd rank`"
-        other = " other" if status.leaving else ""
+        other = " other" if status.running_evictions else ""
         return f"next:        no{other} evictable workload; see `evictd rank`"
     acts = status.mode == Mode.ACT
     word = "" if acts else f" (nothing is stopped in mode {status.mode})"

@@ -132,7 +132,7 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
     if broker_facts.trial is not None and broker_facts.trial.failure is None:
         mode = None if resolved.errors else rules.mode
         stack = asyncio.run(read_stack(configuration, node, mode))
-    information = engine_facts.sight.information
+    information = engine_facts.probe.information
     brokers = find_broker_processes(configuration, running, listing)
     essential = tuple(processes.find_essential_processes(running, proc, cgroup, brokers))
     config_probe = config.probe_config(resolved, node)
@@ -182,7 +182,7 @@ def gather_facts(file: Path | None, url: str | None, mosquitto: Path | None) -> 
             responder=responder_rights,
         ),
         lost_signals=tuple(
-            find_lost_signals(workloads, engine_facts.sight.containers, running, proc)
+            find_lost_signals(workloads, engine_facts.probe.containers, running, proc)
         ),
         killers=processes.find_oom_killers(running),
         instances=tuple(processes.find_evictd_instances(running)),
@@ -210,7 +210,7 @@ async def _probe_services(
     """
     engine_facts = await query_engine(engine_settings)
     listing, log_facts = None, None
-    if any(answer.status is not None for answer in engine_facts.sight.answers):
+    if any(answer.status is not None for answer in engine_facts.probe.answers):
         listing = await list_containers(configuration)
         log_facts = await probe_logs(configuration, responder)
     return engine_facts, listing, await gather_broker_facts(configuration, running), log_facts
@@ -243,7 +243,7 @@ def run_checks(facts: InstallationFacts) -> Iterator[Finding]:
 
 
 def _check_host(facts: InstallationFacts) -> Iterator[Finding]:
-    probe = facts.engine.sight
+    probe = facts.engine.probe
     yield from host_checks.check_environment(facts.surroundings)
     yield from host_checks.check_cgroups(facts.cgroups)
     yield from host_checks.check_psi(facts.stalls)

@@ -71,8 +71,8 @@ class AccessPolicy:
             self.sessions.check_csrf_token(request)
 
     def _has_token(self, request: web.Request) -> bool:
-        given = _get_bearer(request)
-        return given.isascii() and hmac.compare_digest(given, self.token)
+        presented = _get_bearer(request)
+        return presented.isascii() and hmac.compare_digest(presented, self.token)
 
 
 def load_policy(settings: Gateway, node: str, directory: Path) -> AccessPolicy:

@@ -2,7 +2,7 @@
 
 from typing import Annotated, Literal
 
-from msgspec import UNSET, Meta, Struct, UnsetType
+from msgspec import UNSET, Meta, Struct, UnsetType, field
 
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, Unit
 from evictd.interfaces.operations.operator_commands import HOLD_SECONDS_MAX
@@ -206,7 +206,7 @@ class NodeDetail(Output, frozen=True, kw_only=True):
     thresholds: tuple[ThresholdStatus, ...]
     ranking: Ranking
     evictions: tuple[Eviction, ...]
-    cause_goes_first: bool
+    evicts_cause_first: bool = field(name="causeGoesFirst")
     eviction_reasons: dict[str, str]
     interruption_reasons: dict[str, str]
     eviction_requesters: dict[str, str] = {}

@@ -116,10 +116,10 @@ async def get_node(call: Call) -> NodeDetail:
     incident = find_disk_incident(
         disks,
         forecast_signals=[entry.forecast.signal for entry in status.forecasts],
-        stop_signals=[entry.signal for entry in status.down],
+        stop_signals=[entry.signal for entry in status.stopped_workloads],
         has_disk_pressure=ConditionType.DISK in summary.conditions,
     )
-    cause_goes_first = state.get_rules(node).profile.attributes_growth
+    evicts_cause_first = state.get_rules(node).profile.attributes_growth
     rows = [
         Eligibility(qualified_name(row.pod), row.evictable, row.reason) for row in ranking.items
     ]
@@ -137,9 +137,9 @@ async def get_node(call: Call) -> NodeDetail:
         eviction_requesters={
             item.metadata.uid: name_participants(list_requesters(item)) for item in evictions
         },
-        cause_goes_first=cause_goes_first,
+        evicts_cause_first=evicts_cause_first,
         next_eviction=find_next_eviction(
-            status, ranking.signal, rows, incident, cause_goes_first=cause_goes_first
+            status, ranking.signal, rows, incident, evicts_cause_first=evicts_cause_first
         ),
         disk_incident=incident,
         disk_aliases={
@@ -204,7 +204,7 @@ def _build_status(state: GatewayState, view: Cache, node: str) -> NodeStatus:
     order = (
         row for row in get_published_ranking(view, rules, node, now) if row.pod.uid not in evicted
     )
-    return structs.replace(status, next=find_next_victim(order, status.leaving))
+    return structs.replace(status, next=find_next_victim(order, status.running_evictions))
 
 
 def _build_ranking(state: GatewayState, view: Cache, node: str, signal: str | None) -> Ranking:

@@ -48,8 +48,11 @@ class Sessions:
 
     def check_csrf_token(self, request: web.Request) -> None:
         """Raise `ApiError` unless the request has the CSRF token of its session."""
-        given, expected = request.headers.get(CSRF_HEADER, ""), self._sign("csrf", _get_id(request))
-        if not (given.isascii() and hmac.compare_digest(given, expected)):
+        presented, expected = (
+            request.headers.get(CSRF_HEADER, ""),
+            self._sign("csrf", _get_id(request)),
+        )
+        if not (presented.isascii() and hmac.compare_digest(presented, expected)):
             message = f"missing or wrong {CSRF_HEADER} header; sign in again"
             raise ApiError(HTTPStatus.FORBIDDEN, message, CSRF_HEADER)
 

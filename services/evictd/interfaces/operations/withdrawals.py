@@ -137,10 +137,10 @@ def _list_requests(cache: Cache) -> Iterator[CacheEntry[EvictionRequest]]:
                 target=eviction.spec.target, intent=Intent.EVICTION, dry_run=eviction.status.dry_run
             )
             topic = topics.REQUEST.at(node, **names)
-            if (place := topics.parse(topic)) is not None:
+            if (parsed := topics.parse(topic)) is not None:
                 yield CacheEntry(
                     topic=topic,
-                    parsed_topic=place,
+                    parsed_topic=parsed,
                     message=EvictionRequest(spec=spec),
                     payload=b"",
                 )

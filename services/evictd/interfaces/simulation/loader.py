@@ -345,7 +345,7 @@ class _ScenarioLoader:
                 readings = self._try_read(lambda: parse_proc_signals(form.proc), path)
                 return _with_readings(step, readings or {})
             case "procFolder":
-                directory = self._directory / (form.proc_folder or "")
+                directory = self._directory / (form.proc_directory or "")
                 return _with_readings(
                     step, self._try_read(lambda: read_proc_signals(directory), path) or {}
                 )

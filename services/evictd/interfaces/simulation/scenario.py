@@ -152,7 +152,7 @@ class StepForm(Section, frozen=True, kw_only=True):
     """Signals that are unavailable from this step onward."""
     proc: dict[str, str] = field(default_factory=dict)
     """File contents by path under `/proc`, such as `meminfo`, `pressure/memory` or `loadavg`."""
-    proc_folder: str | None = None
+    proc_directory: str | None = field(name="procFolder", default=None)
     """A directory containing a `/proc` snapshot, relative to the scenario file."""
     summary: SummaryForm | None = None
     summary_file: str | None = None

@@ -6,7 +6,7 @@ The field names of these structs are the keys of `evictd status -o json` and mus
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from evictd.client import Cache
 from evictd.core.compiled_config import Rules
@@ -197,8 +197,8 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     observed: datetime | None = None
     known: bool = True
     conditions: tuple[ConditionSummary, ...] = ()
-    leaving: tuple[RunningEviction, ...] = ()
-    down: tuple[StoppedWorkload, ...] = ()
+    running_evictions: tuple[RunningEviction, ...] = field(name="leaving", default=())
+    stopped_workloads: tuple[StoppedWorkload, ...] = field(name="down", default=())
     simulated_stops: tuple[str, ...] = ()
     holds: tuple[str, ...] = ()
     next: NextVictim | None = None
@@ -254,8 +254,8 @@ def build_status(cache: Cache, rules: Rules, present: NodeState, now: datetime) 
         observed=None if observation is None else observation.time,
         known=is_pressure_known(pressure),
         conditions=tuple(list_notable_conditions(pressure)),
-        leaving=running,
-        down=tuple(summarize_stops(present, now)),
+        running_evictions=running,
+        stopped_workloads=tuple(summarize_stops(present, now)),
         simulated_stops=list_simulated_stops(cache, node),
         holds=summarize_holds(cache, node, now),
         next=find_next_victim(ranking, running),

@@ -340,7 +340,7 @@ def test_json_is_one_object_with_and_without_a_broker(offline_run: Run) -> None:
     assert (reported.node, reported.source, reported.workers) == (NODE, "machine", ())
     bus = FakeBus()
     bus.evict()
-    assert node_status(bus).leaving[0].responder == DRAIN
+    assert node_status(bus).running_evictions[0].responder == DRAIN
     assert msgspec.json.decode(msgspec.json.encode(node_status(bus)))["leaving"][0]["name"] == "web"
 
 

@@ -29,7 +29,7 @@ MOVE_STATE_REMEDY = "set stateFolder (EVICTD_STATEFOLDER) to another directory"
 
 
 class StateFacts(Struct, frozen=True, kw_only=True):
-    """The results of inspecting the state directory, `folder`.
+    """The results of inspecting the state `directory`.
 
     - `writable`: None if the directory does not exist yet.
     - `may_be_made`: this user can create it.
@@ -38,7 +38,7 @@ class StateFacts(Struct, frozen=True, kw_only=True):
     - `kind`: the file system type.
     """
 
-    folder: str
+    directory: str
     writable: bool | None = None
     may_be_made: bool = True
     journals: tuple[str, ...] = ()
@@ -81,13 +81,13 @@ def check_state_directory(facts: StateFacts) -> Iterator[Finding]:
             "with `docker compose exec WORKER`, in /var/lib/evictd)",
         )
     if facts.error:
-        yield note("state folder", f"cannot inspect {facts.folder}: {facts.error}")
+        yield note("state folder", f"cannot inspect {facts.directory}: {facts.error}")
     elif facts.writable is None:
         yield _check_missing_directory(facts)
     elif not facts.writable:
         yield note(
             "state folder",
-            f"{facts.folder} is not writable by this user",
+            f"{facts.directory} is not writable by this user",
             means="evictd needs a different state directory to run as this user",
         )
     else:
@@ -96,10 +96,10 @@ def check_state_directory(facts: StateFacts) -> Iterator[Finding]:
 
 def _check_missing_directory(facts: StateFacts) -> Finding:
     if facts.may_be_made:
-        return ok("state folder", f"{facts.folder} does not exist yet; evictd will create it")
+        return ok("state folder", f"{facts.directory} does not exist yet; evictd will create it")
     return note(
         "state folder",
-        f"{facts.folder} does not exist, and this user cannot create it",
+        f"{facts.directory} does not exist, and this user cannot create it",
         means="evictd exits at startup when run as this user",
         remedy=f"run evictd as root, or {MOVE_STATE_REMEDY}",
     )
@@ -119,10 +119,10 @@ def _check_state_filesystem(facts: StateFacts) -> Finding:
         means = "journal writes may fail; evictd continues, but a crash loses evictions in progress"
     if text:
         return problem(
-            "state folder", f"{facts.folder} {text}", means=means, remedy=MOVE_STATE_REMEDY
+            "state folder", f"{facts.directory} {text}", means=means, remedy=MOVE_STATE_REMEDY
         )
     free_space = "" if facts.free_bytes is None else f", {facts.free_bytes // MIB} MiB free"
-    return ok("state folder", f"{facts.folder} ({facts.kind or 'unknown'}{free_space})")
+    return ok("state folder", f"{facts.directory} ({facts.kind or 'unknown'}{free_space})")
 
 
 def _report_journal_error(error: str) -> Finding:
@@ -142,20 +142,20 @@ def check_image_storage(facts: ImageFacts) -> Iterator[Finding]:
     if facts.data_root is None:
         return
     covered = {facts.nodefs_device, facts.containerfs_device, *facts.other_devices}
-    places = {
+    descriptions = {
         facts.layer_device: f"the writable layer {facts.layer}",
         facts.data_device: f"the data root {facts.data_root}",
     }
-    places.pop(None, None)
-    if uncovered := [text for device, text in places.items() if device not in covered]:
+    descriptions.pop(None, None)
+    if uncovered := [text for device, text in descriptions.items() if device not in covered]:
         yield problem(
             IMAGE_CHECK,
             f"no threshold covers the file system of {' or of '.join(uncovered)}",
             means="evictd reclaims nothing and stops nothing when it fills",
-            remedy=_suggest_engine_disks(facts, is_split=len(places) > 1),
+            remedy=_suggest_engine_disks(facts, is_split=len(descriptions) > 1),
         )
-    elif places:
-        yield ok(IMAGE_CHECK, f"thresholds cover {' and '.join(places.values())}")
+    elif descriptions:
+        yield ok(IMAGE_CHECK, f"thresholds cover {' and '.join(descriptions.values())}")
     elif facts.imagefs is not None:
         yield ok(IMAGE_CHECK, f"imagefs is {facts.imagefs}; no writable layer to verify it against")
     else:
@@ -182,14 +182,14 @@ def _suggest_engine_disks(facts: ImageFacts, *, is_split: bool) -> str:
 
 
 class FileSystemFacts(Struct, frozen=True, kw_only=True):
-    """The free space and inodes of the monitored directory `place`.
+    """The free space and inodes of the monitored directory `path`.
 
     `names` lists its roles, such as `nodefs`, and `met` the thresholds currently met. A reading is
     None if it failed, if the file system is `read_only` or, for inodes, if it has no inode limit.
     """
 
     names: tuple[str, ...]
-    place: str
+    path: str
     device: str | None = None
     space: SignalReading | None = None
     inodes: SignalReading | None = None
@@ -233,7 +233,7 @@ def check_filesystems(every: Iterable[FileSystemFacts]) -> Iterator[Finding]:
 def _report_unenforced(check: str, facts: FileSystemFacts, text: str) -> Finding:
     space, inodes = signals_of(facts.names[0])
     name = (
-        re.sub(r"[^A-Za-z0-9]+", "-", facts.place)[-THRESHOLD_NAME_LENGTH_MAX:].strip("-") or "root"
+        re.sub(r"[^A-Za-z0-9]+", "-", facts.path)[-THRESHOLD_NAME_LENGTH_MAX:].strip("-") or "root"
     )
     entries = [f'{{name: {name}-low, signal: "{space}", below: "{LOW_SPACE}"}}']
     if facts.inodes is not None:
@@ -274,7 +274,7 @@ def _report_read_only(check: str, facts: FileSystemFacts) -> Finding:
         remedy += "; in a container, set EVICTD_FOLDER (with the Docker snap, to /var/snap)"
     return note(
         check,
-        f"{facts.place} is on a read-only file system",
+        f"{facts.path} is on a read-only file system",
         means="its thresholds are never met",
         remedy=remedy,
     )
@@ -285,7 +285,7 @@ def _format_free_space(facts: FileSystemFacts, space: SignalReading) -> str:
     signal = f"{facts.names[0]}.available"
     free, total = (format_rounded(signal, amount) for amount in (space.available, space.capacity))
     inodes = "" if facts.inodes is None else f", {_format_percent(facts.inodes)} of inodes free"
-    return f"{facts.place}{device}: {free} of {total} free ({_format_percent(space)}){inodes}"
+    return f"{facts.path}{device}: {free} of {total} free ({_format_percent(space)}){inodes}"
 
 
 def _format_percent(reading: SignalReading) -> str:

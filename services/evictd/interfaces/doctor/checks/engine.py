@@ -441,7 +441,7 @@ class EngineFacts(Struct, frozen=True, kw_only=True):
     - `dangling`, `images`, `containers`: removal of dangling images, unused images or dead
       containers is enabled.
     - `has_podman`: Podman is installed.
-    - `sight`: the results of the API probe, made as the local `user`.
+    - `probe`: the results of the API probe, made as the local `user`.
     - `acts`: the mode is `act`, so a denied stop is a problem rather than a note.
     - `stops`: the worker being diagnosed may have to stop workloads.
     """
@@ -455,7 +455,7 @@ class EngineFacts(Struct, frozen=True, kw_only=True):
     containers: bool = False
     socket: SocketFacts | None = None
     has_podman: bool = False
-    sight: EngineProbe = EngineProbe()
+    probe: EngineProbe = EngineProbe()
     user: str = ""
     acts: bool = False
     stops: bool = True
@@ -467,17 +467,17 @@ def check_engine(facts: EngineFacts) -> Iterator[Finding]:
         yield from _check_missing_engine(facts)
         return
     first = (
-        facts.sight.answers[0] if facts.sight.answers else EndpointResult(endpoint="GET /version")
+        facts.probe.answers[0] if facts.probe.answers else EndpointResult(endpoint="GET /version")
     )
     if first.status is None:
         yield _diagnose_unreachable(facts, first)
         return
     yield _report_version(facts)
-    for result in facts.sight.answers:
+    for result in facts.probe.answers:
         yield check_endpoint(result, acts=facts.acts, stops=facts.stops, images=facts.images)
     if facts.socket is None and facts.stops:
         yield UNTESTED_NOTE
-    yield from _check_latency(facts.sight)
+    yield from _check_latency(facts.probe)
 
 
 def _check_missing_engine(facts: EngineFacts) -> Iterator[Finding]:
@@ -551,7 +551,7 @@ def is_podman(probe: EngineProbe) -> bool:
 
 
 def _report_version(facts: EngineFacts) -> Finding:
-    probe = facts.sight
+    probe = facts.probe
     version = "" if probe.version is None else probe.version.version
     if is_podman(probe):
         return note(

@@ -255,19 +255,19 @@ def _find_harmful_sysctls(facts: Sysctls) -> Iterator[Finding]:
 
 
 class PsiFacts(Struct, frozen=True, kw_only=True):
-    """The results of probing the memory pressure stall information (PSI) file at `place`.
+    """The results of probing the memory pressure stall information (PSI) file at `path`.
 
     - `error`: why the file cannot be read.
     - `boot_word`: the `psi=` kernel parameter, if any.
     - `private_memory`: meminfo is virtualized (lxcfs), whereas PSI covers the whole host.
     - `group`: the cgroup monitored instead of the host, if configured.
-    - `group_lacks_psi`: `group` is not in the cgroup v2 hierarchy, so `place` is the host's file.
+    - `group_lacks_psi`: `group` is not in the cgroup v2 hierarchy, so `path` is the host's file.
     - `trigger_seconds`: the shortest trigger window accepted; None if triggers are unavailable.
     - `apparmor_profile`: the AppArmor profile that confines this process, if any.
     - `has_cgroup_psi`, `has_refaults`: whether cgroups have these counters; None if not probed.
     """
 
-    place: str
+    path: str
     exists: bool = False
     error: str | None = None
     boot_word: str | None = None
@@ -297,7 +297,7 @@ def check_psi(facts: PsiFacts) -> Iterator[Finding]:
         yield note(
             "stalls",
             (
-                f"{facts.place} covers the whole host, but memory statistics cover only this "
+                f"{facts.path} covers the whole host, but memory statistics cover only this "
                 "container"
             ),
             means=f"PSI is ignored because the scopes differ: {NO_PSI_IMPACT}",
@@ -305,7 +305,7 @@ def check_psi(facts: PsiFacts) -> Iterator[Finding]:
         )
         return
     scope = "the whole host" if facts.group is None else f"cgroup {facts.group}"
-    yield ok("stalls", f"PSI for {scope} is available at {facts.place}")
+    yield ok("stalls", f"PSI for {scope} is available at {facts.path}")
     yield _check_psi_trigger(facts)
 
 
@@ -327,7 +327,7 @@ def check_starvation(facts: PsiFacts) -> Iterator[Finding]:
 def _diagnose_missing_psi(facts: PsiFacts) -> Finding:
     detail = f" ({facts.boot_word} is on the kernel command line)" if facts.boot_word else ""
     reason = "does not exist" if not facts.exists else f"cannot be read: {facts.error}"
-    text = f"{facts.place} {reason}{detail}"
+    text = f"{facts.path} {reason}{detail}"
     return problem("stalls", text, means=NO_PSI_IMPACT, remedy=_suggest_psi_remedy(facts))
 
 

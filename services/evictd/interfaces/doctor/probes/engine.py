@@ -80,7 +80,7 @@ async def query_engine(facts: EngineFacts) -> EngineFacts:
     probe = await probe_engine(
         facts.address, dangling=facts.dangling, images=facts.images, containers=facts.containers
     )
-    return structs.replace(facts, sight=probe)
+    return structs.replace(facts, probe=probe)
 
 
 def _socket_path(address: str) -> str | None:

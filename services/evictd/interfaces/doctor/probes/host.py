@@ -99,10 +99,10 @@ def probe_state_directory(directory: Path, proc: Path) -> StateFacts:
         existing = next(path for path in (directory, *directory.parents) if path.is_dir())
         stats = os.statvfs(existing)
     except OSError as error:
-        return StateFacts(folder=str(directory), error=error.strerror or str(error))
+        return StateFacts(directory=str(directory), error=error.strerror or str(error))
     writable = os.access(existing, os.W_OK | os.X_OK)
     return StateFacts(
-        folder=str(directory),
+        directory=str(directory),
         writable=writable if exists else None,
         may_be_made=writable,
         free_bytes=stats.f_bavail * stats.f_frsize,
@@ -210,7 +210,7 @@ def probe_filesystems(
         point = mount_point_of(names[0])
         yield FileSystemFacts(
             names=names,
-            place=point or directory,
+            path=point or directory,
             device=devices.get(names[0]),
             space=observation.signals.get(f"{names[0]}.available"),
             inodes=observation.signals.get(f"{names[0]}.inodesFree"),
@@ -316,7 +316,7 @@ def probe_psi(sources: Sources) -> PsiFacts:
     group = sources.memory.cgroup
     path, hierarchies = _find_psi_file(proc, root, group), locate(root)
     return PsiFacts(
-        place=str(path),
+        path=str(path),
         exists=exists(path),
         error=_reading_error(path),
         boot_word=psi.read_boot_parameter(proc),

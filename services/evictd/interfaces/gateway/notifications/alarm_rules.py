@@ -7,13 +7,13 @@ from evictd_schemas.integrations import NotificationKind
 
 
 class Topic(NamedTuple):
-    """Problems that end together. In the `key` and the title of the `ending`, `{}` is the subject.
+    """Problems that end together. In the `key` and the `resolution` title, `{}` is the subject.
 
     The key is also the topic of the related events, so that they can share a message.
     """
 
     key: str
-    ending: str
+    resolution: str
 
 
 WORKLOAD = Topic("{}", "{} is running again")
@@ -42,7 +42,7 @@ class Rule(NamedTuple):
     delay_seconds: float = 0
 
     @property
-    def ending_kind(self) -> NotificationKind:
+    def resolution_kind(self) -> NotificationKind:
         return "restored" if self.topic in (WORKLOAD, PROXY, DRAIN) else self.kind
 
 

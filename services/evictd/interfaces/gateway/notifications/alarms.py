@@ -90,7 +90,7 @@ class NodeAlarms:
             key: notice
             for key, notice in self._announced.items()
             if not self._has_passed(notice.time, ANNOUNCEMENT_SECONDS)
-            if not self._has_returned(notice.wording.stopped)
+            if not self._is_running_again(notice.wording.stopped)
         }
         notices = [*self._raise_alarms(urgent, interval)]
         self._follow_returns(urgent)
@@ -169,7 +169,7 @@ class NodeAlarms:
         for topic, closed in self._closed.items():
             alarm = self.record.alarms[topic]
             rule = RULES[alarm.problem.code]
-            may_flap = alarm.is_relapse or not rule.topic.ending
+            may_flap = alarm.is_relapse or not rule.topic.resolution
             if may_flap and not self._has_passed(alarm.time, interval):
                 continue
             if alarm.is_cleared or not self._has_passed(closed, CLEAR_SECONDS):
@@ -177,7 +177,7 @@ class NodeAlarms:
             problem = alarm.problem
             now = self._situation.now
             self.record.alarms[topic] = Alarm(problem=problem, time=now, is_cleared=True)
-            if rule.topic.ending and rule.ending_kind in settings.events:
+            if rule.topic.resolution and rule.resolution_kind in settings.events:
                 is_running = self._situation.is_running_again(self._node, {problem.subject: ""})
                 words = wording.describe_all_clear(problem, is_running=is_running)
                 yield self._build_notice("restored", topic, words)
@@ -194,7 +194,7 @@ class NodeAlarms:
             if alarm.is_cleared and self._has_passed(alarm.time, interval):
                 del self.record.alarms[topic]
 
-    def _has_returned(self, stopped: dict[str, str]) -> bool:
+    def _is_running_again(self, stopped: dict[str, str]) -> bool:
         return bool(stopped) and self._situation.is_running_again(self._node, stopped)
 
     def _has_passed(self, since: datetime, seconds: float) -> bool:

@@ -27,9 +27,9 @@ class OffenderHistory:
         """Record an event's offender, and return it if it has had the same effect before."""
         if isinstance(data, EvictionLoop):  # It sums up stops that are already recorded.
             stop = Evicted if data.service is None else ProcessEvicted
-            return self._recall(self._key(node, stop, workload), now_seconds)
+            return self._get_recent(self._key(node, stop, workload), now_seconds)
         key = self._key(node, type(data), workload)
-        earlier = self._recall(key, now_seconds)
+        earlier = self._get_recent(key, now_seconds)
         if (offender := next(iter(data.offenders), None)) is None:
             self._incidents.pop(key, None)
             return None
@@ -43,13 +43,13 @@ class OffenderHistory:
         self, node: str, leak: LeakSuspected, workload: str, now_seconds: float
     ) -> bool:
         """Return whether the workload has been evicted for the same leak."""
-        offender = self._recall(self._key(node, Evicted, workload), now_seconds)
+        offender = self._get_recent(self._key(node, Evicted, workload), now_seconds)
         excess = Excess.PIDS if leak.signal == PID_AVAILABLE else Excess.MEMORY
         return offender is not None and (offender.workload, offender.excess) == (workload, excess)
 
     def _key(self, node: str, definition: type[EventData], workload: str) -> int:
         return hash((node, definition.reason, self._identify(node, workload)))
 
-    def _recall(self, key: int, now_seconds: float) -> Offender | None:
+    def _get_recent(self, key: int, now_seconds: float) -> Offender | None:
         known = self._incidents.get(key)
         return known[1] if known and now_seconds - known[0] < RECURRENCE_SECONDS else None

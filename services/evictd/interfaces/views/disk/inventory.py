@@ -138,13 +138,13 @@ def describe_disks(cache: Cache, now: datetime) -> Iterator[str]:
         for system in inventory.file_systems:
             usage = _describe_usage(system, NODEFS_AVAILABLE)
             free = format_rounded(NODEFS_AVAILABLE, system.available_bytes)
-            inodes = _describe_inode_shortage(system)
+            inodes = _describe_low_inodes(system)
             age = format_age(inventory.time, now)
             yield sanitize_text(f"{node}: {usage}, {free} available{inodes}, as of {age} ago")
         yield from (sanitize_text(f"{node}: {problem}") for problem in inventory.problems)
 
 
-def _describe_inode_shortage(system: FileSystemInventory) -> str:
+def _describe_low_inodes(system: FileSystemInventory) -> str:
     free = (system.inodes or 0) - (system.inodes_used or 0)
     is_low = free < find_low_level(NODEFS_INODES_FREE, system.inodes or 0)
     return f", {format_with_unit(NODEFS_INODES_FREE, free)} free" if is_low else ""

@@ -19,9 +19,9 @@ def list_current_forecasts(cache: Cache, node: str, now: datetime) -> list[Growt
     decision = cache.get(topics.DECISION, node)
     if decision is None or not decision.forecasts or explain_unreachable(cache, node, now):
         return []
-    ending = {entry.message.uid for entry in cache.objects(topics.STOPPED, node)}
-    ending |= find_evicting_uids(cache, node)
-    return [item for item in decision.forecasts if item.pod.uid not in ending]
+    evicted_uids = {entry.message.uid for entry in cache.objects(topics.STOPPED, node)}
+    evicted_uids |= find_evicting_uids(cache, node)
+    return [item for item in decision.forecasts if item.pod.uid not in evicted_uids]
 
 
 def describe_forecasts(cache: Cache, node: str, now: datetime) -> Iterator[DescribedForecast]:

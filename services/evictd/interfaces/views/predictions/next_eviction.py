@@ -17,7 +17,7 @@ from evictd.interfaces.views.status import NodeStatus
 from evictd.rules.host.state.forecasts import Boundary
 from evictd_schemas import GrowthForecast, PodReference
 
-SHORTAGE_BOUNDARIES = (Boundary.THRESHOLD, Boundary.FULL)
+PRESSURE_BOUNDARIES = (Boundary.THRESHOLD, Boundary.FULL)
 """The boundaries of a forecast at which the node runs short, and not only the workload."""
 
 
@@ -58,10 +58,10 @@ def find_next_eviction(
     ranking: Sequence[Eligibility],
     incident: DiskIncident | None,
     *,
-    cause_goes_first: bool,
+    evicts_cause_first: bool,
 ) -> NextEviction:
     """Return the next eviction of a node whose workloads are ranked for `signal`."""
-    if running := next((entry for entry in status.leaving if not entry.dry_run), None):
+    if running := next((entry for entry in status.running_evictions if not entry.dry_run), None):
         workload = f"{running.namespace}/{running.name}"
         return NextEviction(basis=NextEvictionBasis.RUNNING, workload=workload)
     ranked_first = None if status.next is None else f"{status.next.namespace}/{status.next.name}"
@@ -73,7 +73,7 @@ def find_next_eviction(
             workload=None if victim is None else qualified_name(victim),
             forecast=forecast,
         )
-    awaits_writer = cause_goes_first and is_disk_signal(signal) and ranked_first is None
+    awaits_writer = evicts_cause_first and is_disk_signal(signal) and ranked_first is None
     if awaits_writer and incident is not None and incident.is_low:
         return _find_disk_writer(incident, ranking)
     return NextEviction(basis=NextEvictionBasis.RANKING, workload=ranked_first)
@@ -84,13 +84,13 @@ def _find_decisive_forecast(
 ) -> GrowthForecast | None:
     """Return the soonest forecast with victims, or else one that overrules the ranking.
 
-    A forecast without victims does so only if it is about the same shortage or the same workload.
+    A forecast without victims does so only if it is about the same pressure or the same workload.
     """
 
     def concerns_ranking(forecast: GrowthForecast) -> bool:
         is_same_resource = resource_of(forecast.signal) is resource_of(signal)
-        is_same_shortage = is_same_resource and forecast.boundary in SHORTAGE_BOUNDARIES
-        return is_same_shortage or ranked_first in (None, qualified_name(forecast.pod))
+        is_same_pressure = is_same_resource and forecast.boundary in PRESSURE_BOUNDARIES
+        return is_same_pressure or ranked_first in (None, qualified_name(forecast.pod))
 
     with_victims = next((forecast for forecast in forecasts if forecast.victims), None)
     return with_victims or next(filter(concerns_ranking, forecasts), None)

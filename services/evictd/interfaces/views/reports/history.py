@@ -145,8 +145,8 @@ def read_restarts(journal: Path, evictions: Sequence[Eviction]) -> dict[str, str
     with suppress(HostError):
         reports: dict[str, list[StartReport]] = defaultdict(list)
         for entry in read_events(journal.parent):
-            if (place := topics.parse(entry.topic)) and (report := read_start(entry.event)):
-                reports[place.node].append(report)
+            if (parsed := topics.parse(entry.topic)) and (report := read_start(entry.event)):
+                reports[parsed.node].append(report)
         for node, found in reports.items():
             stops = [
                 PastStop(

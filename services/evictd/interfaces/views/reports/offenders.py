@@ -74,11 +74,11 @@ def format_offenders(summaries: Sequence[OffenderSummary], *, names_node: bool) 
             f"{count} {find_definition(reason).incident_nouns[count != 1]}"
             for reason, count in item.incidents.items()
         )
-        place = f" on {item.node}" if names_node else ""
+        location = f" on {item.node}" if names_node else ""
         name = (
             f"containers of {item.image} such as {item.workload}" if item.image else item.workload
         )
         name = name or f"unattributed writes{f' to {item.disk}' if item.disk else ''}"
         last = format_time(item.last_time)
-        yield sanitize_text(f"  {name}{place} caused {counts} (last at {last}): {item.advice}")
+        yield sanitize_text(f"  {name}{location} caused {counts} (last at {last}): {item.advice}")
     yield ""

@@ -29,8 +29,8 @@ def read_stopped_records(state_directory: Path) -> dict[str, Stopped] | None:
     damage: list[object] = []
     with suppress(OSError, *SQLITE_ERRORS), closing(connect_read_only(journal)) as connection:
         for topic, message in scan(connection, "records", damage.append):
-            if (place := topics.parse(topic)) is not None and place.kind is topics.STOPPED:
+            if (parsed := topics.parse(topic)) is not None and parsed.kind is topics.STOPPED:
                 with suppress(msgspec.DecodeError, UnicodeDecodeError):
-                    records[place.namespaced_name] = msgspec.json.decode(message, type=Stopped)
+                    records[parsed.namespaced_name] = msgspec.json.decode(message, type=Stopped)
         return records if records or not damage else None
     return None

@@ -93,7 +93,7 @@ def test_unreachable_engine_reports_cause(
     probe = EngineProbe(
         answers=(EndpointResult(endpoint="GET /version", why="refused the connection"),)
     )
-    facts = EngineFacts(address=PROXY, named=named, socket=socket, sight=probe, user="anna")
+    facts = EngineFacts(address=PROXY, named=named, socket=socket, probe=probe, user="anna")
     (finding,) = engine.check_engine(facts)
     assert finding.state is Severity.PROBLEM
     text = f"{finding.text} {finding.remedy}"
@@ -104,7 +104,7 @@ def test_unrestricted_engine_passes() -> None:
     probe = EngineProbe(answers=endpoint_results(), version=EngineVersion(version="27.0.1"))
     socket = SocketFacts(path=SOCKET, exists=True, usable=True)
     findings = [
-        *engine.check_engine(EngineFacts(address=f"unix://{SOCKET}", socket=socket, sight=probe))
+        *engine.check_engine(EngineFacts(address=f"unix://{SOCKET}", socket=socket, probe=probe))
     ]
     assert {item.state for item in findings} == {Severity.OK}
     assert findings[0].text == f"Docker 27.0.1 at unix://{SOCKET}"
@@ -112,7 +112,7 @@ def test_unrestricted_engine_passes() -> None:
 
 def test_untested_prune_endpoints_are_noted_behind_a_proxy() -> None:
     prunes = findings_by_check(
-        EngineFacts(address=PROXY, sight=EngineProbe(answers=endpoint_results()))
+        EngineFacts(address=PROXY, probe=EngineProbe(answers=endpoint_results()))
     )["engine prunes"]
     assert prunes.state is Severity.NOTE
     assert "not tested" in prunes.text
@@ -174,7 +174,7 @@ def test_failed_or_hung_request_is_a_problem(answer: dict[str, Any]) -> None:
 
 def test_slow_request_is_a_note() -> None:
     slow = EndpointResult(endpoint="GET /containers/json", status=200, seconds=2.5)
-    facts = EngineFacts(address=PROXY, sight=EngineProbe(answers=(slow,)))
+    facts = EngineFacts(address=PROXY, probe=EngineProbe(answers=(slow,)))
     assert findings_by_check(facts)["engine speed"].text == "GET /containers/json took 2.5 s"
 
 
@@ -184,7 +184,7 @@ def test_podman_is_recognised() -> None:
     )
     probe = EngineProbe(answers=endpoint_results(), version=version)
     assert engine.is_podman(probe)
-    assert findings_by_check(EngineFacts(address=PROXY, sight=probe))["engine"].text.startswith(
+    assert findings_by_check(EngineFacts(address=PROXY, probe=probe))["engine"].text.startswith(
         "Podman "
     )
 

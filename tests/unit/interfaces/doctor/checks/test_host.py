@@ -31,7 +31,7 @@ def worst(findings: list[Finding]) -> Finding:
 
 
 def test_unreadable_journal_is_a_problem() -> None:
-    facts = StateFacts(folder=DIRECTORY, writable=True, journals=("the journal x is damaged",))
+    facts = StateFacts(directory=DIRECTORY, writable=True, journals=("the journal x is damaged",))
     finding, directory = disks.check_state_directory(facts)
     assert (finding.state, finding.text) == (Severity.PROBLEM, "the journal x is damaged")
     assert "restart evictd" in finding.remedy
@@ -156,14 +156,14 @@ def test_missing_psi_trigger_names_the_apparmor_option(
     (tmp_path / "self/attr/apparmor").mkdir(parents=True)
     (tmp_path / "self/attr" / file).write_text(label)
     profile = probe_psi(Sources(proc_path=str(tmp_path))).apparmor_profile
-    _, trigger = host.check_psi(PsiFacts(place=PSI_PATH, exists=True, apparmor_profile=profile))
+    _, trigger = host.check_psi(PsiFacts(path=PSI_PATH, exists=True, apparmor_profile=profile))
     assert ("docker-default" in trigger.text) == is_confined
     assert ("apparmor=unconfined" in trigger.remedy) == is_confined
 
 
 def test_psi_parameter_is_not_suggested_if_already_set() -> None:
-    (without,) = host.check_psi(PsiFacts(place=PSI_PATH))
-    (with_it,) = host.check_psi(PsiFacts(place=PSI_PATH, boot_word="psi=1"))
+    (without,) = host.check_psi(PsiFacts(path=PSI_PATH))
+    (with_it,) = host.check_psi(PsiFacts(path=PSI_PATH, boot_word="psi=1"))
     assert "add `psi=1`" in without.remedy
     assert "add" not in with_it.remedy
 
@@ -171,29 +171,29 @@ def test_psi_parameter_is_not_suggested_if_already_set() -> None:
 @pytest.mark.parametrize(
     ("facts", "states", "expected"),
     [
-        (PsiFacts(place=PSI_PATH, exists=True, trigger_seconds=1), ["ok", "ok"], "within 1 s"),
+        (PsiFacts(path=PSI_PATH, exists=True, trigger_seconds=1), ["ok", "ok"], "within 1 s"),
         (
-            PsiFacts(place=PSI_PATH, exists=True, trigger_seconds=2),
+            PsiFacts(path=PSI_PATH, exists=True, trigger_seconds=2),
             ["ok", "note"],
             "allowed is 2 s",
         ),
-        (PsiFacts(place=PSI_PATH, exists=True), ["ok", "note"], "cannot register a PSI trigger"),
-        (PsiFacts(place=PSI_PATH), ["problem"], "does not exist"),
+        (PsiFacts(path=PSI_PATH, exists=True), ["ok", "note"], "cannot register a PSI trigger"),
+        (PsiFacts(path=PSI_PATH), ["problem"], "does not exist"),
         (
             PsiFacts(
-                place=PSI_PATH, exists=True, error="Operation not supported", boot_word="psi=0"
+                path=PSI_PATH, exists=True, error="Operation not supported", boot_word="psi=0"
             ),
             ["problem"],
             "Operation not supported (psi=0",
         ),
         (
-            PsiFacts(place=PSI_PATH, exists=True, private_memory=True),
+            PsiFacts(path=PSI_PATH, exists=True, private_memory=True),
             ["note"],
             "only this container",
         ),
         (
             PsiFacts(
-                place=PSI_PATH, exists=True, private_memory=True, group="/pods", trigger_seconds=1
+                path=PSI_PATH, exists=True, private_memory=True, group="/pods", trigger_seconds=1
             ),
             ["ok", "ok"],
             "within 1 s",
@@ -263,27 +263,35 @@ AMPLE_BYTES = 10 << 30
 @pytest.mark.parametrize(
     ("facts", "state", "expected"),
     [
-        (StateFacts(folder=DIRECTORY), Severity.OK, "does not exist yet"),
-        (StateFacts(folder=DIRECTORY, may_be_made=False), Severity.NOTE, "cannot create it"),
+        (StateFacts(directory=DIRECTORY), Severity.OK, "does not exist yet"),
+        (StateFacts(directory=DIRECTORY, may_be_made=False), Severity.NOTE, "cannot create it"),
         (
-            StateFacts(folder=DIRECTORY, error="Permission denied"),
+            StateFacts(directory=DIRECTORY, error="Permission denied"),
             Severity.NOTE,
             "Permission denied",
         ),
-        (StateFacts(folder=DIRECTORY, writable=False), Severity.NOTE, "not writable by this user"),
         (
-            StateFacts(folder=DIRECTORY, writable=True, free_bytes=AMPLE_BYTES, kind="ext4"),
+            StateFacts(directory=DIRECTORY, writable=False),
+            Severity.NOTE,
+            "not writable by this user",
+        ),
+        (
+            StateFacts(directory=DIRECTORY, writable=True, free_bytes=AMPLE_BYTES, kind="ext4"),
             Severity.OK,
             "10240 MiB free",
         ),
-        (StateFacts(folder=DIRECTORY, writable=True, kind="nfs4"), Severity.PROBLEM, "is on nfs4"),
         (
-            StateFacts(folder=DIRECTORY, writable=True, kind="tmpfs"),
+            StateFacts(directory=DIRECTORY, writable=True, kind="nfs4"),
+            Severity.PROBLEM,
+            "is on nfs4",
+        ),
+        (
+            StateFacts(directory=DIRECTORY, writable=True, kind="tmpfs"),
             Severity.PROBLEM,
             "erased on reboot",
         ),
         (
-            StateFacts(folder=DIRECTORY, writable=True, free_bytes=10 << 20, kind="ext4"),
+            StateFacts(directory=DIRECTORY, writable=True, free_bytes=10 << 20, kind="ext4"),
             Severity.PROBLEM,
             "has only 10 MiB free",
         ),

@@ -107,7 +107,7 @@ def test_capacity_matches_statvfs() -> None:
     stats = os.statvfs("/")
     assert facts.space is not None
     assert facts.space.capacity == stats.f_blocks * stats.f_frsize
-    assert (facts.names, facts.place) == (("nodefs", "imagefs", "containerfs"), "/")
+    assert (facts.names, facts.path) == (("nodefs", "imagefs", "containerfs"), "/")
 
 
 @pytest.mark.parametrize("point", ["/mnt/data", "/", "/media/My Disk #2.old", "/é", "/x" * 90])
@@ -115,7 +115,7 @@ def test_thresholds_suggested_for_a_data_disk_can_be_pasted(point: str) -> None:
     reading = SignalReading(available=0, capacity=GIB)
     facts = FileSystemFacts(
         names=(name_disk(point),),
-        place=point,
+        path=point,
         space=reading,
         inodes=reading,
         is_enforced=False,

@@ -115,13 +115,13 @@ def test_psi_file_matches_monitored_memory_scope(write_tree: WriteTree) -> None:
     text = "some avg10=0.00 avg60=0.00 avg300=0.00 total=0\n"
     root = write_tree({**V2, "proc/pressure/memory": text, "cgroup/pods/memory.pressure": text})
     host_wide = host.probe_psi(sources(root))
-    assert (host_wide.place, host_wide.exists, host_wide.error) == (
+    assert (host_wide.path, host_wide.exists, host_wide.error) == (
         str(root / "proc/pressure/memory"),
         True,
         None,
     )
     group = host.probe_psi(sources(root, memory=MemorySource(cgroup="/pods")))
-    assert (group.place, group.group) == (str(root / "cgroup/pods/memory.pressure"), "/pods")
+    assert (group.path, group.group) == (str(root / "cgroup/pods/memory.pressure"), "/pods")
 
 
 def test_host_psi_is_not_attributed_to_a_cgroup(write_tree: WriteTree) -> None:

@@ -28,7 +28,7 @@ def find(
     *forecasts: dict[str, Any],
     signal: str = MEMORY,
     incident: DiskIncident | None = None,
-    cause_goes_first: bool = True,
+    evicts_cause_first: bool = True,
     **fields: Any,
 ) -> NextEviction:
     """Each of `forecasts` changes a forecast for shop/web. By default, shop/app ranks first."""
@@ -36,7 +36,9 @@ def find(
     described = [{"forecast": FORECAST | changes, **text} for changes in forecasts]
     document = {"node": NODE, "source": "bus", "mode": "act", "next": APP, "forecasts": described}
     status = msgspec.convert(document | fields, NodeStatus)
-    return find_next_eviction(status, signal, RANKING, incident, cause_goes_first=cause_goes_first)
+    return find_next_eviction(
+        status, signal, RANKING, incident, evicts_cause_first=evicts_cause_first
+    )
 
 
 def make_incident(*writers: str, is_low: bool = True, is_fast: bool = True) -> DiskIncident:
@@ -101,7 +103,7 @@ def test_only_a_fast_writer_is_evicted_for_a_low_disk(
     [
         {"next": APP},
         {"signal": MEMORY},
-        {"cause_goes_first": False},
+        {"evicts_cause_first": False},
         {"incident": make_incident("shop/web", is_low=False)},
     ],
 )

@@ -10,7 +10,7 @@ from evictd.core.text.reclaim_descriptions import describe_taken, unit_of
 from evictd.interfaces.gateway.notifications.notices import TEXT_LENGTH_MAX, Role, Wording
 from evictd.interfaces.gateway.notifications.wording.sentences import (
     Subject,
-    describe_shortage,
+    describe_pressure,
     join_sentences,
     quote_message,
 )
@@ -33,12 +33,16 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
 
 def _describe_forecast(data: DiskFilling, subject: Subject) -> Wording:
     signal = data.signal or ""
-    place = describe_place(signal)
+    location = describe_place(signal)
     is_inodes = resource_of(signal) is Resource.INODES
-    title = f"inodes are running out{place}" if is_inodes else f"the disk{place} is filling up"
+    title = (
+        f"inodes are running out{location}" if is_inodes else f"the disk{location} is filling up"
+    )
     cause = f"something other than a measured workload adds {data.rate}"
     if subject.name:
-        title = f"{subject} is {'using up the inodes' if is_inodes else 'filling the disk'}{place}"
+        title = (
+            f"{subject} is {'using up the inodes' if is_inodes else 'filling the disk'}{location}"
+        )
         cause = f"it adds {data.rate}{' to its log' * data.logging}"
     end = ""
     if data.full_time is not None and data.boundary == Boundary.THRESHOLD:
@@ -65,7 +69,7 @@ def _describe_cleanup(data: CleanupEvent) -> Wording:
     if data.enough is not None:
         result += f", which is {'' if data.enough else 'not '}enough"
     cause = join_sentences(
-        ", and ".join(filter(None, (describe_shortage(signal), result))),
+        ", and ".join(filter(None, (describe_pressure(signal), result))),
         "The logged lines are lost" if logs else "",
         *(f"It {text}" for text in others),
         *(f"A step failed: {error}" for error in data.errors or ()),

@@ -30,7 +30,7 @@ def describe_all_clear(problem: Problem, *, is_running: bool) -> Wording:
     """A workload's problem also ends if an operator gives the workload up."""
     topic = RULES[problem.code].topic
     name = problem.subject
-    title = topic.ending.format(name)
+    title = topic.resolution.format(name)
     state = f'This ends the alarm "{problem.message}".'
     if topic is WORKLOAD and not is_running:
         title = f"{name} is no longer expected to run"

@@ -57,7 +57,7 @@ def join_sorted(names: Iterable[str]) -> str:
     return join_names(sorted(set(names)), NAMES_MAX)
 
 
-def describe_shortage(signal: str) -> str:
+def describe_pressure(signal: str) -> str:
     """Return a clause such as "memory ran low"; empty if the signal measures no resource."""
     resource = resource_of(signal)
     return "" if resource is None else SHORTAGES[resource] + describe_place(signal)
@@ -87,11 +87,11 @@ def describe_growth(signal: str, growth: CauseGrowth, subject: Subject) -> str:
 def describe_cause(
     signal: str, growth: CauseGrowth | None, subject: Subject, verb: str = "evicted"
 ) -> str:
-    """Say why the subject was chosen: the growth and its effect, or else the shortage alone."""
-    shortage = describe_shortage(signal)
+    """Say why the subject was chosen: the growth and its effect, or else the pressure alone."""
+    pressure = describe_pressure(signal)
     if growth is None:
-        return f"{shortage}, and it ranked first for eviction" if shortage else ""
-    effect = f"{growth.starved} was starved of memory" if growth.starved else shortage
+        return f"{pressure}, and it ranked first for eviction" if pressure else ""
+    effect = f"{growth.starved} was starved of memory" if growth.starved else pressure
     text = ", and ".join(filter(None, (describe_growth(signal, growth, subject), effect)))
     if growth.workload != subject.name:
         return f"it was {verb} when {text}"
