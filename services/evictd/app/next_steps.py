@@ -1,4 +1,4 @@
-"""Tell the user of `evictd up` where its state is, and how to publish a first message."""
+"""Print where `evictd up` keeps its state, and how to publish a first message."""
 
 import os
 import re

@@ -46,7 +46,7 @@ def list_bridge_filters(identity: ProcessIdentity) -> list[str]:
 class BridgeReconnect:
     """Filters one connection's messages on their way to `deliver`.
 
-    `router` mirrors the local broker only after the snapshot of retained messages, so `run` must
+    `router` matches the local broker only after the snapshot of retained messages, so `run` must
     start after that.
     """
 

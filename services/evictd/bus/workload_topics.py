@@ -73,8 +73,8 @@ class TopicSubscription:
 class ExternalTopics:
     """Publishes and subscribes to topics outside evictd's topic tree.
 
-    `filters` must cover every topic passed to `hear`. They are fixed because adding one makes the
-    broker resend all retained messages. Raises `ValueError` for an invalid filter.
+    `filters` must cover every topic passed to `subscribe`. They are fixed because adding one makes
+    the broker resend all retained messages. Raises `ValueError` for an invalid filter.
     """
 
     def __init__(self, bus: Bus, filters: Sequence[str]) -> None:

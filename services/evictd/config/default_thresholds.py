@@ -14,7 +14,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_MEMORY_FULL, SWAP_AV
 from evictd_schemas.configuration import NamedThreshold, ThresholdTerm
 
 HARD_MEMORY = "min(max(5%,100Mi),10%,4Gi)"
-"""5% on hosts of 2Gi to 80Gi. A small board cannot spare 100Mi, and 5% of 1Ti is no shortage."""
+"""5% on hosts of 2Gi to 80Gi. A small board cannot spare 100Mi, and 5% of 1Ti is no pressure."""
 SOFT_MEMORY = "min(max(10%,200Mi),20%,16Gi)"
 """A host can stay below this indefinitely, so soft thresholds also need stalls or a decline."""
 EXHAUSTED_MEMORY = "min(max(2%,20Mi),4%,1Gi)"

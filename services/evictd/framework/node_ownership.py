@@ -26,7 +26,7 @@ class ServedNodes:
     """Limits a worker to the configured nodes, up to `NODES_MAX`.
 
     `active` is a live view of the nodes for which the worker has state. The local node is exempt
-    from the limit. `notices` tells the sender of a message for a further node.
+    from the limit. `notices` warns the sender of a message for a further node.
     """
 
     def __init__(

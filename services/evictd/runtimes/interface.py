@@ -260,7 +260,7 @@ class ObservationReceiver(Protocol):
 
 @runtime_checkable
 class OomReporter(Protocol):
-    """A runtime that can tell whether the kernel's OOM killer ended a workload."""
+    """A runtime that can determine whether the kernel's OOM killer ended a workload."""
 
     async def was_oom_killed(self, pod: PodReference) -> bool:
         """Return False if the instance still runs or there is no evidence. Raises like `list`."""
@@ -321,7 +321,7 @@ class StoppedLister(Protocol):
 
 @runtime_checkable
 class ExitReporter(Protocol):
-    """A runtime that can tell a crash from an operator's stop."""
+    """A runtime that can distinguish a crash from an operator's stop."""
 
     async def read_exit(self, namespace: str, name: str, runtime_id: str) -> ExitStatus | None:
         """Return None if the workload belongs to another runtime or the check fails."""

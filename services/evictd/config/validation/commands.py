@@ -1,7 +1,7 @@
 """Find commands that cannot work, and write the form that does.
 
 A command is a list of arguments, and gets no shell. Its program may be in another container, so
-only its text is examined. A form that has a plausible valid use causes no warning.
+only its text is checked. A form that has a plausible valid use causes no warning.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""`evictd admit`: tell a cron job, CI runner or systemd unit whether to start."""
+"""`evictd admit`: report whether a cron job, CI runner or systemd unit may start."""
 
 import logging
 import math

@@ -174,7 +174,7 @@ def _format_running_eviction(entry: RunningEviction, now: datetime) -> str:
 
 
 def _format_problems(status: NodeStatus, now: datetime) -> Iterator[str]:
-    """A routine problem takes one line, if its figures follow further down."""
+    """A routine problem takes one line, if its statistics follow further down."""
     if not status.problems:
         yield "problems:    none"
     for problem in status.problems:

@@ -54,7 +54,7 @@ DEFAULT_WIDTH = 12
 SINGLE_TOPIC_KINDS: dict[str, Topic[Any]] = {"evictions": topics.EVICTION, EVENTS: topics.EVENT}
 """The topic of each kind in which one message is one row. The other kinds are rebuilt whole."""
 REFRESH_SECONDS = 1.0
-"""The longest time between two looks at the cache, since a node that dies may send nothing."""
+"""The longest time between two reads of the cache, since a node that dies may send nothing."""
 WARNING_SECONDS = 5.0
 VOLATILE_COLUMNS = frozenset(
     {"AGE", "SINCE", "OBSERVED", "UP", "LAG", "MEMORY", "TREND", "MEASURED"}

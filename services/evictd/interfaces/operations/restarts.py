@@ -97,7 +97,7 @@ class Replacement:
     _uid: str | None = None
 
     def is_old_running(self) -> bool:
-        """In doubt it is, since the node refuses a request for an instance that has ended."""
+        """If unknown, assume so: the node refuses a request for an instance that has ended."""
         uids = (pod.uid for pod in _list_running(self.cache, self.node))
         return self.old.uid in uids or bool(self._explain_unknown())
 

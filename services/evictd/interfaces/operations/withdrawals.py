@@ -1,4 +1,4 @@
-"""Find an operator's eviction requests, withdraw them, and tell whether the stop continues."""
+"""Find an operator's eviction requests, withdraw them, and report whether the stop continues."""
 
 from collections.abc import Iterator
 from datetime import UTC, datetime

@@ -1,4 +1,4 @@
-"""Tell whether the kernel's OOM killer ended a cgroup's workload.
+"""Determine whether the kernel's OOM killer ended a cgroup's workload.
 
 The cgroup's counter also includes kills that the workload survived, so it is compared with its
 value when the workload was last seen alive.

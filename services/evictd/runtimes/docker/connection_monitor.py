@@ -26,7 +26,7 @@ async def monitor_connection(address: str) -> AsyncIterator[Callable[[], WorkerF
     collector to report: restarting evictd would not help.
     """
     if reason := await in_thread(partial(engine_mount.explain_missing_socket, address)):
-        # A mount stays as it is for the life of its container.
+        # A mount stays as it is for as long as its container runs.
         message = f"cannot reach the engine: {reason}; {engine_mount.REMEDY}"
         yield lambda: WorkerFault(code=FaultCode.ENGINE_MOUNT, message=message)
         return

@@ -1,4 +1,4 @@
-"""Tell a container's crash from an operator's stop, and from the end of a job."""
+"""Distinguish a container's crash from an operator's stop, and from the end of a job."""
 
 from collections.abc import Sequence
 from contextlib import suppress

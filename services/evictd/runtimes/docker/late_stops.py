@@ -1,4 +1,4 @@
-"""Tell the engine about a stop that bypassed it, so that no restart policy undoes the stop.
+"""Report to the engine a stop that bypassed it, so that no restart policy undoes the stop.
 
 An engine restarts a container after an exit that it did not request. A slow engine may do so before
 it handles the stop, so the stop is repeated until the engine reports that no instance runs.

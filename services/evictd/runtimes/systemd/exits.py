@@ -1,4 +1,4 @@
-"""Tell a unit's failure from an operator's stop, and from the end of a job."""
+"""Distinguish a unit's failure from an operator's stop, and from the end of a job."""
 
 from contextlib import suppress
 from itertools import pairwise

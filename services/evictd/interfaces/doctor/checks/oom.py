@@ -69,7 +69,7 @@ class HardThresholds(Struct, frozen=True, kw_only=True):
 def check_oom_killers(
     killers: tuple[OomKiller, ...], thresholds: HardThresholds
 ) -> Iterator[Finding]:
-    """Compare each OOM killer's thresholds with evictd's, which are passed as `ours`."""
+    """Compare each OOM killer's thresholds with evictd's."""
     if not killers:
         yield ok("other killers", "no userspace OOM killer is running")
     for killer in killers:

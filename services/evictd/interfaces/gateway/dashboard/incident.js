@@ -108,11 +108,11 @@ function describeRestore(eviction, { history = [], events = [], detail }, now) {
   const time = Date.parse(eviction.time);
   const later = history.findLast((entry) => entry.workload === eviction.workload && isEvicted(entry) && Date.parse(entry.time) > time);
   const end = later ? Date.parse(later.time) : Infinity;
-  const ending = events.findLast((entry) =>
+  const ended = events.findLast((entry) =>
     entry.endsStop && entry.event.subject === eviction.workload &&
     Date.parse(entry.event.time) >= time && Date.parse(entry.event.time) <= end,
   );
-  if (ending) return [h("p", {}, `${ending.event.data.message}.`), note(dayAndTime(ending.event.time, now))];
+  if (ended) return [h("p", {}, `${ended.event.data.message}.`), note(dayAndTime(ended.event.time, now))];
   const stopped = !later && detail?.status.down.find((entry) => qualifiedName(entry) === eviction.workload);
   if (!stopped) return h("p", {}, "No restore is on record.");
   return h("div", { class: "row" },

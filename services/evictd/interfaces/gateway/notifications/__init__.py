@@ -1,4 +1,4 @@
-"""Tell the operator what evictd has done, and what needs attention.
+"""Notify the operator of what evictd has done, and of what needs attention.
 
 An event passes through these modules:
 
@@ -8,7 +8,7 @@ An event passes through these modules:
 4. `apprise_process` sends the message.
 
 A lasting state takes another first step. `problem_watch` passes each node's open problems to
-`alarms`, which makes a Notice of each difference from what the operator has been told.
+`alarms`, which makes a Notice of each difference from what has been sent.
 
 - A *notice* is one occurrence, in parts that a later one can replace.
 - Its *topic* is what it concerns, usually a workload. It is not an MQTT topic.

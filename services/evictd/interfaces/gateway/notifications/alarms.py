@@ -1,4 +1,4 @@
-"""Keep what the operator has been told in step with a node's urgent problems. Does no I/O.
+"""Keep the notifications in step with a node's urgent problems. Does no I/O.
 
 An *alarm* is the operator's knowledge that something is wrong with one topic, such as a workload or
 the memory. Each review compares the alarms with the open problems, and sends the difference. No

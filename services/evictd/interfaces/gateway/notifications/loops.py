@@ -17,7 +17,7 @@ FACTS_MAX = 20
 
 @dataclass
 class _Reported:
-    """What the operator has been told about one workload."""
+    """What has been sent about one workload."""
 
     quiet_until_seconds: float = 0.0
     facts: dict[int, None] = field(default_factory=dict)
@@ -70,7 +70,7 @@ class LoopFilter:
 
 
 def shows_loop(data: EventData, *, is_repeat: bool) -> bool:
-    """Return whether an event tells the operator that a workload's evictions recur."""
+    """Return whether an event reports that a workload's evictions recur."""
     return isinstance(data, EvictionLoop) or (is_repeat and _is_routine_stop(data))
 
 

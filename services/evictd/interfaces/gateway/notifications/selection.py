@@ -82,7 +82,7 @@ class NoticeSelector:
     def select(
         self, node: str, event: Event, now_seconds: float, *, is_demo: bool = False
     ) -> Notice | None:
-        """Return the notice for an event, or None if it tells nothing new.
+        """Return the notice for an event, or None if it reports nothing new.
 
         The end of a stop always has one, if only a silent one, since that stop may still wait.
         """

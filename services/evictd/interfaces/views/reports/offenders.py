@@ -15,7 +15,7 @@ from evictd.messages.events.definition import find_definition
 
 
 class OffenderSummary(Struct, frozen=True, kw_only=True, rename="camel"):
-    """The `incidents` that a service caused, by event reason, and the figures of the latest."""
+    """The `incidents` that a service caused, by event reason, and the statistics of the latest."""
 
     node: str
     workload: str

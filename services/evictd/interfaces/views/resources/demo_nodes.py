@@ -18,7 +18,7 @@ SIMULATED_STOP = "Stopped (simulated)"
 
 
 def classify_node(cache: Cache, node: str) -> NodeKind:
-    """Tell a real host from a demo node by its name and its workers' statuses."""
+    """Distinguish a real host from a demo node by its name and its workers' statuses."""
     return node_kind(node, (entry.message.machine for entry in cache.objects(topics.WORKER, node)))
 
 

@@ -1,4 +1,4 @@
-"""Tell the untagged images that an operator made on purpose from the leftovers of builds and pulls.
+"""Distinguish deliberately untagged images from the leftovers of builds and pulls.
 
 An engine records no such intent, so it is derived from an image's last history entry and its names.
 """

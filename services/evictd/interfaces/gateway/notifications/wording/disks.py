@@ -10,7 +10,7 @@ from evictd.core.text.reclaim_descriptions import describe_taken, unit_of
 from evictd.interfaces.gateway.notifications.notices import TEXT_LENGTH_MAX, Role, Wording
 from evictd.interfaces.gateway.notifications.wording.sentences import (
     Subject,
-    describe_pressure,
+    describe_low_resource,
     join_sentences,
     quote_message,
 )
@@ -69,7 +69,7 @@ def _describe_cleanup(data: CleanupEvent) -> Wording:
     if data.enough is not None:
         result += f", which is {'' if data.enough else 'not '}enough"
     cause = join_sentences(
-        ", and ".join(filter(None, (describe_pressure(signal), result))),
+        ", and ".join(filter(None, (describe_low_resource(signal), result))),
         "The logged lines are lost" if logs else "",
         *(f"It {text}" for text in others),
         *(f"A step failed: {error}" for error in data.errors or ()),

@@ -8,7 +8,7 @@ from evictd.interfaces.gateway.notifications.wording.sentences import (
     PRESSURE_ENDED,
     Subject,
     describe_cause,
-    describe_pressure,
+    describe_low_resource,
     join_sentences,
     join_sorted,
     quote_message,
@@ -34,7 +34,7 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
         case EvictionFailed():
             return Wording(
                 title=f"{subject} could not be evicted",
-                cause=join_sentences(describe_pressure(data.signal or "")),
+                cause=join_sentences(describe_low_resource(data.signal or "")),
                 advice=join_sentences(f"The reason: {data.message}" if data.message else ""),
                 state="It still runs, so stop it by hand, or see `evictd status`.",
                 past_state=PRESSURE_ENDED,

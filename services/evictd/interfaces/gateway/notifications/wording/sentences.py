@@ -57,7 +57,7 @@ def join_sorted(names: Iterable[str]) -> str:
     return join_names(sorted(set(names)), NAMES_MAX)
 
 
-def describe_pressure(signal: str) -> str:
+def describe_low_resource(signal: str) -> str:
     """Return a clause such as "memory ran low"; empty if the signal measures no resource."""
     resource = resource_of(signal)
     return "" if resource is None else SHORTAGES[resource] + describe_place(signal)
@@ -88,7 +88,7 @@ def describe_cause(
     signal: str, growth: CauseGrowth | None, subject: Subject, verb: str = "evicted"
 ) -> str:
     """Say why the subject was chosen: the growth and its effect, or else the pressure alone."""
-    pressure = describe_pressure(signal)
+    pressure = describe_low_resource(signal)
     if growth is None:
         return f"{pressure}, and it ranked first for eviction" if pressure else ""
     effect = f"{growth.starved} was starved of memory" if growth.starved else pressure

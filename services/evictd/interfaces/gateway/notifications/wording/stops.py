@@ -11,7 +11,7 @@ from evictd.interfaces.gateway.notifications.wording.sentences import (
     RUNNING_AGAIN,
     Subject,
     describe_cause,
-    describe_pressure,
+    describe_low_resource,
     join_sentences,
     quote_message,
 )
@@ -97,7 +97,7 @@ def _explain_stop(data: Evicted, subject: Subject) -> str:
     if LOCAL_STORAGE in data.requesters:
         return "it exceeded its storage limit"
     if data.growth is None and data.note:  # It has only followed the workload that was chosen.
-        return describe_pressure(data.signal or "")
+        return describe_low_resource(data.signal or "")
     return describe_cause(data.signal or "", data.growth, subject)
 
 
