@@ -47,10 +47,10 @@ export function readOnlyNote() {
 /** Build the buttons of a row of the ranking. */
 export function workloadButtons({ pod, actions, holds }, { status }) {
   const name = qualifiedName(pod);
-  const isLeaving = status.leaving.some((entry) => !entry.dryRun && qualifiedName(entry) === name);
+  const isBeingEvicted = status.leaving.some((entry) => !entry.dryRun && qualifiedName(entry) === name);
   const ownHold = holds.find(({ isOwn, target }) => isOwn && target !== null);
   return h("div", { class: "row commands" },
-    !isLeaving && actions.map((action) => actionButton(action, name)),
+    !isBeingEvicted && actions.map((action) => actionButton(action, name)),
     actionButton("Hold", name),
     ownHold && canWrite(state.nodes.get(selectedNode()) ?? {}) &&
       button("End hold", "askToEndHolds", ownHold.target, { class: "small", "aria-label": `End hold on ${name}` }),

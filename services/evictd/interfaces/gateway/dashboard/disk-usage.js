@@ -47,10 +47,10 @@ export function diskBanner(node, incident) {
   const { signal, reading } = incident;
   const items = measureItems(findFileSystem(node, signal), signal);
   const cause = incident.cause && { ...incident.cause, item: measureItem(incident.cause.item, signal) };
-  const shortage = describeShortage(reading);
+  const space = describeSpace(reading);
   const [headline, detail] = cause?.isFast
-    ? [describeWriter(signal, cause.item), `${describeItem(cause.item)}: ${formatQuantity(signal, cause.item.usage)}. ${shortage}`]
-    : [shortage, describeLargest(signal, cause?.item, items[0])];
+    ? [describeWriter(signal, cause.item), `${describeItem(cause.item)}: ${formatQuantity(signal, cause.item.usage)}. ${space}`]
+    : [space, describeLargest(signal, cause?.item, items[0])];
   return h("section", { class: "forecasts critical", "aria-label": "Cause", "data-key": "Cause" },
     h("div", { class: "forecast" }, h("div", {}, h("p", { class: "headline" }, headline), detail && note(detail))),
   );
@@ -61,7 +61,7 @@ function describeWriter(signal, { workloads = [], perSecond }) {
   return `${subject} at ${formatQuantity(signal, perSecond)}/s.`;
 }
 
-function describeShortage({ signal, available }) {
+function describeSpace({ signal, available }) {
   const disk = `The ${diskNoun(signal.split(".")[0])}`;
   if (available > 0) return `${disk} has only ${formatQuantity(signal, available)} left.`;
   return isInodeSignal(signal) ? `${disk} has no inodes left.` : `${disk} is full.`;
