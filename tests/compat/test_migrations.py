@@ -1,4 +1,4 @@
-"""The history of earlier releases is read in the current form."""
+"""The journals of earlier releases are read in the current form."""
 
 import json
 import sqlite3
@@ -10,7 +10,9 @@ from tests.compat.conftest import FIXTURES, for_releases_with
 from tests.compat.stored_formats import find_lost_fields
 
 from evictd.core.text.plain_words import has_custom_message
+from evictd.framework.journal.migrations import list_unrecorded_withdrawals
 from evictd.framework.journal.store import read_history
+from evictd_schemas import EvictionRequest
 
 LATEST_WITH_SENTENCES = FIXTURES / "release-0.7.0"
 
@@ -76,3 +78,25 @@ def test_reports_lose_the_prefix_of_errors_and_gain_the_flag_of_simulated_stops(
         ("failed: 0, passed: 3", False),
         (simulated, True),
     ]
+
+
+@pytest.mark.parametrize(
+    ("requester", "intent", "metadata", "is_recorded", "needs_record"),
+    [
+        ("acme.io/deploy", "Withdrawn", {}, False, True),
+        ("acme.io/deploy", "Eviction", {"deletionTimestamp": "2026-12-30T08:00:00Z"}, False, True),
+        ("acme.io/deploy", "Withdrawn", {}, True, False),
+        ("acme.io/deploy", "Eviction", {}, False, False),
+        ("evictd.io/node-pressure", "Withdrawn", {}, False, False),
+    ],
+)
+def test_withdrawal_in_a_target_state_gains_a_record(
+    requester, intent, metadata, is_recorded, needs_record
+):
+    topic = f"evictd/v1/edge-7/evictionrequests/{requester}/shop/web"
+    spec = {"target": {"pod": {"name": "web", "uid": "1"}}, "intent": intent}
+    requests = [(topic, msgspec.convert({"metadata": metadata, "spec": spec}, EvictionRequest))]
+
+    found = list(list_unrecorded_withdrawals(requests, {topic} if is_recorded else set()))
+
+    assert found == (requests if needs_record else [])

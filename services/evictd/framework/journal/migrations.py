@@ -1,12 +1,15 @@
-"""Bring the Evictions that earlier releases stored into the current form.
+"""Bring what earlier releases stored in a journal into the current form.
 
 Those releases stated some facts only in sentences. The texts here are copies of what they wrote,
 so do not update them when a message is reworded.
 """
 
+from collections.abc import Container, Iterable, Iterator
+
+from evictd.bus.retained_loss_detection import is_outside_request
 from evictd.core import structs
-from evictd.core.protocol.constants import MessageKind
-from evictd_schemas import Eviction, Reason, ResponderStatus
+from evictd.core.protocol.constants import Intent, MessageKind
+from evictd_schemas import Eviction, EvictionRequest, Reason, ResponderStatus
 
 PRESSURE_PREFIX = "The node was low on resource: "
 FOLLOWER_PREFIX = "Evicted together with "
@@ -22,6 +25,20 @@ def migrate_eviction(eviction: Eviction) -> Eviction:
 
     status = structs.replace(status, reason=reason, responders=responders)
     return structs.replace(eviction, status=status)
+
+
+def list_unrecorded_withdrawals(
+    requests: Iterable[tuple[str, EvictionRequest]], recorded_topics: Container[str]
+) -> Iterator[tuple[str, EvictionRequest]]:
+    """Yield those of a target's requests, with their topics, that need a record of withdrawal.
+
+    Releases before 0.7.0 kept a withdrawal only in the target's state.
+    """
+    for topic, request in requests:
+        is_deleted = request.metadata.deletion_timestamp is not None
+        is_withdrawn = is_deleted or request.spec.intent != Intent.EVICTION
+        if is_withdrawn and is_outside_request(topic) and topic not in recorded_topics:
+            yield topic, request
 
 
 def _add_message_kind(reason: Reason) -> Reason:

@@ -27,6 +27,7 @@ from evictd.core import structs
 from evictd.core.effects import ControllerEffect, Retract, without_revision
 from evictd.framework.context import WorkerContext
 from evictd.framework.journal.interface import Row
+from evictd.framework.journal.migrations import list_unrecorded_withdrawals
 from evictd.framework.publisher import Publisher
 from evictd.rules.eviction_requests.conditions import (
     has_eviction_intent,
@@ -116,8 +117,10 @@ class Recovery:
             self._router.index.restore(key, state)
             self._queue.pause(key)
 
-            for topic, tracked in self._list_requests(key):
-                self._retention.restore(topic, tracked.request)
+            requests = [(topic, item.request) for topic, item in self._list_requests(key)]
+            for withdrawal in list_unrecorded_withdrawals(requests, self._retention.withdrawals):
+                self._retention.record_end(*withdrawal)
+            for topic, _ in requests:
                 self._context.bus.expect(topic)
                 self._context.bus.expect(f"{topic}/status")
 

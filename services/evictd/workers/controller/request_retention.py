@@ -89,12 +89,6 @@ class RequestRetention:
         self.writing_topic: str | None = None
         """Set while the bus delivers the controller's own copy back to it."""
 
-    def restore(self, topic: str, request: EvictionRequest) -> None:
-        """Record a withdrawn request whose record is missing from the journal."""
-        is_unrecorded = is_outside_request(topic) and topic not in self.withdrawals
-        if is_unrecorded and not has_eviction_intent(request):
-            self.record_end(topic, request)
-
     def record_end(self, topic: str, request: EvictionRequest) -> None:
         """Keep a broker's old copy of a request from bringing it back."""
         self.withdrawals.add(topic, request.spec.target, self._context.clock.now().utc)

@@ -37,7 +37,7 @@ class Withdrawals:
         self._hold = hold
         self._records: dict[str, EvictionRequest] = {}
 
-    def __contains__(self, topic: str) -> bool:
+    def __contains__(self, topic: object) -> bool:
         return topic in self._records
 
     def load(self, records: Mapping[str, object]) -> None:
