@@ -66,7 +66,10 @@ def import_aiohttp_without_certificates() -> None:
 
 
 def read_version() -> str:
-    """Return evictd's version, if possible without `importlib.metadata`, which takes 1 MiB."""
+    """Return evictd's version, if possible without `importlib.metadata`.
+
+    That module and its mail parser add 1.5 MiB to each worker that does not use HTTP.
+    """
     for directory in sys.path:
         for metadata in Path(directory).glob("evictd-*.dist-info"):
             return metadata.stem.removeprefix("evictd-")

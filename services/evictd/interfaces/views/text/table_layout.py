@@ -1,4 +1,8 @@
-"""Lay out a table or a line within a width. Text is wrapped or moved below, but never cut."""
+"""Lay out a table or a line within a width. Text is wrapped or moved below, but never cut.
+
+`rich.table` cannot move a column below its row. At 80 columns, each of its overflow modes cut or
+broke the names and commands that an operator copies, such as `docker volume rm NAME`.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
