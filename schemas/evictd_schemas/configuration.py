@@ -363,7 +363,7 @@ class Configuration(NodeSettings, frozen=True, kw_only=True):
     """The CA, client certificate and key for an `mqtts://` broker. Default: the system's CAs."""
     bridge: Bridge = Bridge()
     """Connects this node's broker to a fleet's central broker. Default: no bridge."""
-    state_folder: str | None = None
+    state_directory: str | None = field(name="stateFolder", default=None)
     """The directory for journals and the owned broker's data; it must survive restarts. Default
     `/var/lib/evictd` for root, otherwise `~/.local/state/evictd`.
     """

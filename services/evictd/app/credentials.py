@@ -99,7 +99,7 @@ async def connect_client(
 
 def state_directory_of(configuration: Configuration) -> Path:
     """Return the configured state directory or this user's default. It may not exist yet."""
-    configured = configuration.state_folder
+    configured = configuration.state_directory
     return default_state_directory() if configured is None else Path(configured).expanduser()
 
 

@@ -73,7 +73,7 @@ def list_steps(
     events = f"{topics.ROOT}/{DEMO_NODE}/events/#"
     payload = f"-f {EXAMPLE_FILE}" if EXAMPLE_FILE.exists() else f"-m '{EXAMPLE_PAYLOAD}'"
     # Commands find the file by themselves, but only through the default state directory.
-    connect = _format_connect_command(file if configuration.state_folder else None, broker)
+    connect = _format_connect_command(file if configuration.state_directory else None, broker)
     yield "to connect the MQTT clients, run", connect
     yield "to subscribe to a demo node, run", f"{_format_client('sub')} -t '{events}' -F %t"
     yield (

@@ -45,7 +45,7 @@ def redact_for_export(configuration: Configuration) -> Configuration:
         broker_password=None,
         broker_tls=_DEFAULTS.broker_tls,
         bridge=_DEFAULTS.bridge,
-        state_folder=None,
+        state_directory=None,
         gateway=_DEFAULTS.gateway,
         notifications=_DEFAULTS.notifications,
         home_assistant=_DEFAULTS.home_assistant,

@@ -134,7 +134,9 @@ def test_rules_are_never_left_out(host):
 def test_integration_is_off_rather_than_anonymous(host, key, section, content):
     host.refer(key, content)
     configuration, report = host.start(f"{MAIN}{section}: {{broker: 'mqtt://127.0.0.1'}}")
-    assert configuration == Configuration(mode="act", node="edge", state_folder=str(host.directory))
+    assert configuration == Configuration(
+        mode="act", node="edge", state_directory=str(host.directory)
+    )
     assert "evictd starts without" in report
 
 

@@ -190,7 +190,7 @@ def warn_about_global_settings(configuration: Configuration) -> Iterator[Note]:
     if is_ignored and configuration.candidates == "auto":
         yield ("candidates",), "auto is the same as labelled in profile kubelet or on Kubernetes"
     yield from _check_process_eviction(configuration)
-    directory = configuration.state_folder
+    directory = configuration.state_directory
     if directory is not None and not directory.startswith(("/", "~")):
         yield (
             ("stateFolder",),

@@ -33,7 +33,7 @@ from evictd.interfaces.cli.ranking_input import (
     SNAPSHOT_TIMEOUT_SECONDS,
     describe_unknown_node,
 )
-from evictd.interfaces.problems import Code, Health, NodeState, assess_health, examine_node
+from evictd.interfaces.problems import Code, Health, NodeState, assess_health, find_all_problems
 from evictd.interfaces.views.configuration.running_configuration import (
     describe_file_state,
     describe_inactive_settings,
@@ -41,7 +41,7 @@ from evictd.interfaces.views.configuration.running_configuration import (
     describe_unapplied_changes,
 )
 from evictd.interfaces.views.disk.inventory import format_excerpt
-from evictd.interfaces.views.health.gateway_health import ABSENT, is_gateway_absent
+from evictd.interfaces.views.health.gateway_health import GATEWAY_MISSING, is_gateway_missing
 from evictd.interfaces.views.health.node_health import (
     BridgeState,
     is_self_sufficient,
@@ -301,7 +301,7 @@ def status_command(bus: BusOptions, output: str, *, check: bool) -> None:
     is_local = bus.node is None or node == node_name_for_checks(configuration)
     present = _read_present_state(cache, node, configuration, checked if is_local else None)
     status = build_status(cache, rules_on_bus(cache, configuration, node), present, utc_now())
-    assessment = assess_health(examine_node(present))
+    assessment = assess_health(find_all_problems(present))
     exit_code = assessment.exit_code
     if bus.node:
         status = structs.replace(status, others=())
@@ -377,8 +377,8 @@ def _list_local_notes(
     yield from describe_unapplied_changes(cache, node, checked)
 
     workers = [entry.message for entry in cache.objects(topics.WORKER, node)]
-    if configuration.gateway.enabled and is_gateway_absent(workers):
-        yield str(ABSENT)
+    if configuration.gateway.enabled and is_gateway_missing(workers):
+        yield str(GATEWAY_MISSING)
     yield from map(str, responder_warnings(cache, configuration, node))
 
     observation = cache.get(topics.OBSERVATION, node)

@@ -20,7 +20,7 @@ from evictd.interfaces.gateway.cache import DeferredCache
 from evictd.interfaces.gateway.models import NodeList, NodeSummary, Signal
 from evictd.interfaces.gateway.node_history import LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX, NodeHistory
 from evictd.interfaces.gateway.usage_recorder import UsageRecorder
-from evictd.interfaces.problems import Health, NodeState, assess_health, examine_node
+from evictd.interfaces.problems import Health, NodeState, assess_health, find_all_problems
 from evictd.interfaces.views.health.node_health import SILENCE_SECONDS_MIN, observation_age_seconds
 from evictd.interfaces.views.health.outages import describe_outage
 from evictd.interfaces.views.health.problems import read_node_state
@@ -136,7 +136,7 @@ class GatewayState:
         cache, now, present = self.cache, self.clock.now().utc, self.read_node(node)
         observation = cache.get(topics.OBSERVATION, node)
         pressure, decision, stopped = present.pressure, present.decision, present.stopped
-        problems = examine_node(present)  # A demo node's health shows its simulated state.
+        problems = find_all_problems(present)  # A demo node's health shows its simulated state.
         assessment = assess_health(problems)
         simulated_stops = self._count_simulated_stops(node)
         return NodeSummary(

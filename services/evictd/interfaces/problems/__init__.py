@@ -20,7 +20,7 @@ __all__ = [
     "Problem",
     "Severity",
     "assess_health",
-    "examine_node",
+    "find_all_problems",
     "find_problems",
 ]
 
@@ -36,7 +36,7 @@ NODE_CHECKS = (
     workloads.find_drain,
     workloads.find_stopped_workloads,
     workloads.find_starting_workloads,
-    workloads.find_returned_workloads,
+    workloads.find_workloads_running_again,
     resources.find_filling_disks,
     resources.find_pressure,
     resources.find_low_data_disks,
@@ -54,10 +54,10 @@ GATEWAY_CHECKS = (workers.find_gateway_faults, workers.find_failing_notification
 
 def find_problems(state: NodeState) -> tuple[Problem, ...]:
     """Return a node's open problems, the urgent ones first. A demo node has none."""
-    return () if state.is_demo else examine_node(state)
+    return () if state.is_demo else find_all_problems(state)
 
 
-def examine_node(state: NodeState) -> tuple[Problem, ...]:
+def find_all_problems(state: NodeState) -> tuple[Problem, ...]:
     """Return what `find_problems` would for a real node. A silent node's messages are outdated."""
     checks = () if state.silence else NODE_CHECKS
     problems: dict[tuple[Code, str, str], Problem] = {}

@@ -189,8 +189,8 @@ def find_starting_workloads(state: NodeState) -> Iterator[Problem]:
         )
 
 
-def find_returned_workloads(state: NodeState) -> Iterator[Problem]:
-    for outage in filter(_has_returned, state.outages):
+def find_workloads_running_again(state: NodeState) -> Iterator[Problem]:
+    for outage in filter(_is_running_again, state.outages):
         name = qualified_name(outage.pod)
         yield Problem(
             code=Code.STARTING,
@@ -257,14 +257,14 @@ def _make_urgent(stop: Problem, cause: StopCause, predicate: str) -> Problem:
     return structs.replace(stop, severity=Severity.URGENT, cause=cause, message=message)
 
 
-def _has_returned(outage: Outage) -> bool:
+def _is_running_again(outage: Outage) -> bool:
     """A crash loop stays urgent between its crashes, so that it is one problem."""
     return outage.recovering and outage.failure != OutageFailure.CRASHING
 
 
 def _list_outages(state: NodeState, cause: OutageCause) -> Iterator[tuple[str, Outage]]:
     for outage in state.outages:
-        if outage.cause == cause and not _has_returned(outage):
+        if outage.cause == cause and not _is_running_again(outage):
             yield qualified_name(outage.pod), outage
 
 

@@ -27,7 +27,7 @@ from evictd.interfaces.problems import (
     NodeState,
     Problem,
     assess_health,
-    examine_node,
+    find_all_problems,
     find_problems,
 )
 from evictd.interfaces.problems.coverage import (
@@ -246,7 +246,7 @@ def build_status(cache: Cache, rules: Rules, present: NodeState, now: datetime) 
     return NodeStatus(
         node=node,
         problems=find_problems(present),
-        health=assess_health(examine_node(present)).health,
+        health=assess_health(find_all_problems(present)).health,
         notes=tuple(notes),
         source="bus",
         mode=decision.mode if decision is not None else rules.mode,

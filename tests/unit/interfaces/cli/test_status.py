@@ -279,7 +279,7 @@ def test_offline_stops_are_the_records_of_the_responder(host_root, restore, pods
     store.write([], {}, None, records={topic: msgspec.json.encode(record)} if restore else {})
     store.close()
 
-    configuration = structs.replace(CONFIGURATION, state_folder=str(path.parent))
+    configuration = structs.replace(CONFIGURATION, state_directory=str(path.parent))
     reported = offline_status.build_offline_status(configuration, sample(*pods), path, NOW)
     (line,) = (line for line in status.format_status(reported, NOW) if line.startswith("stopped:"))
     assert line.endswith(text)
@@ -415,7 +415,7 @@ def test_offline_status_obeys_stored_holds(host_root: Path) -> None:
     }
     stored = msgspec.json.encode({NODE: {"holds": holds}})
     (host_root / "state" / "accepted-holds.json").write_bytes(stored)
-    configuration = structs.replace(CONFIGURATION, state_folder=str(host_root / "state"))
+    configuration = structs.replace(CONFIGURATION, state_directory=str(host_root / "state"))
     reported = offline_status.build_offline_status(
         configuration, sample(pod("cache")), host_root / "none", NOW
     )

@@ -67,7 +67,9 @@ async def start_gateway(tmp_path: Path) -> AsyncIterator[StartGateway]:
             rules=lambda _: None,
         )
         section = integrations.Gateway(**{"listen": "127.0.0.1:0", **settings})
-        configuration = Configuration(state_folder=str(tmp_path), candidates="all", gateway=section)
+        configuration = Configuration(
+            state_directory=str(tmp_path), candidates="all", gateway=section
+        )
         worker = Gateway(context, LiveConfiguration(configuration, NODE), standalone=False)
         bus.observe(pod("web"), memory_available=(900 * MIB, 4096 * MIB))
         bus.publish_pressure("False")

@@ -167,12 +167,13 @@ def check_duplicate_instances(
     # On cgroup v2, the cgroup of doctor's own container reads `/`, which names no container.
     main_pids = {container.state.pid for container in containers.values() if container.state.pid}
     processes = {
-        process.state_folder or str(process.pid): process
+        process.state_directory or str(process.pid): process
         for process in twins
         if not process.container and main_pids.isdisjoint((process.pid, process.parent_pid))
     }
     instances = [f"container {item.name.strip('/')}" for item in containers.values()] + [
-        f"process {item.pid}" + (f" (state in {item.state_folder})" if item.state_folder else "")
+        f"process {item.pid}"
+        + (f" (state in {item.state_directory})" if item.state_directory else "")
         for item in processes.values()
     ]
     if len(instances) > 1:

@@ -12,7 +12,7 @@ from evictd.interfaces.doctor.checks.findings import Finding, note, ok, problem
 from evictd.interfaces.problems import Code, Problem
 from evictd.interfaces.problems.coverage import COVER_SERVICES, describe_unlisted
 from evictd.interfaces.problems.workers import DIAGNOSE
-from evictd.interfaces.views.health.gateway_health import ABSENT, is_gateway_absent
+from evictd.interfaces.views.health.gateway_health import GATEWAY_MISSING, is_gateway_missing
 from evictd.interfaces.views.predictions.eviction_plan import describe_shared_budgets
 from evictd_schemas import Pod, WorkerStatus
 from evictd_schemas.topics import ALL, Role
@@ -117,8 +117,8 @@ def _check_workers(facts: StackFacts) -> Iterator[Finding]:
         listed = ", ".join("all workers in one process" if name == ALL else name for name in names)
         yield ok("workers", f"running on {facts.node}: {listed}")
 
-    if facts.is_gateway_enabled and is_gateway_absent(facts.workers) and "gateway" not in failed:
-        yield note("gateway", ABSENT.problem, remedy=ABSENT.remedy)
+    if facts.is_gateway_enabled and is_gateway_missing(facts.workers) and "gateway" not in failed:
+        yield note("gateway", GATEWAY_MISSING.problem, remedy=GATEWAY_MISSING.remedy)
 
 
 def _report_problems(facts: StackFacts) -> Iterator[Finding]:

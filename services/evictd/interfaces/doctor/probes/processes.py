@@ -66,7 +66,7 @@ class EvictdInstance(Struct, frozen=True, kw_only=True):
 
     pid: int
     node: str = ""
-    state_folder: str = ""
+    state_directory: str = ""
     container: str = ""
     parent_pid: int | None = None
 
@@ -286,7 +286,7 @@ def find_evictd_instances(running: Iterable[Process]) -> Iterator[EvictdInstance
             yield EvictdInstance(
                 pid=process.pid,
                 node=process.option("--node") or environment.get("EVICTD_NODE", ""),
-                state_folder=environment.get("EVICTD_STATEFOLDER", ""),
+                state_directory=environment.get("EVICTD_STATEFOLDER", ""),
                 container=process.container,
                 parent_pid=process.parent_pid,
             )

@@ -10,7 +10,9 @@ from evictd_schemas import WorkerStatus
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import Role
 
-ABSENT = Diagnosis("the gateway is not running", "start it, or set gateway.enabled to false")
+GATEWAY_MISSING = Diagnosis(
+    "the gateway is not running", "start it, or set gateway.enabled to false"
+)
 SERVE_RETRY_SECONDS_MAX = 4.0
 """The longest pause before a gateway tries again to read its token and to listen."""
 
@@ -52,7 +54,7 @@ def explain_gateway_failure(
     return ""
 
 
-def is_gateway_absent(workers: Collection[WorkerStatus]) -> bool:
+def is_gateway_missing(workers: Collection[WorkerStatus]) -> bool:
     """Return whether all workers run in their own processes, but no gateway does."""
     online = {worker.worker for worker in workers if worker.status in ONLINE_STATUSES}
     return online.issuperset(REQUIRED_ROLES) and Role.GATEWAY not in online

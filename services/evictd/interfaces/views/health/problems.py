@@ -67,7 +67,7 @@ def read_node_state(
         unready_restarts=responder.unready_restarts if responder else (),
         stale_proxies=responder.stale_proxies if responder else (),
         workers=protecting,
-        offline_roles=(*find_offline_roles(cache, node), *_list_absent_roles(cache, node)),
+        offline_roles=(*find_offline_roles(cache, node), *_list_missing_roles(cache, node)),
         is_bridge_down=cache.is_bridge_connected(node) is False,
         gateway_faults=tuple(filter(None, faults)),
         delivery_failures=tuple(item for gateway in gateways for item in gateway.delivery_failures),
@@ -78,7 +78,7 @@ def _filter_online(workers: Iterable[WorkerStatus]) -> tuple[WorkerStatus, ...]:
     return tuple(item for item in workers if item.status in ONLINE_STATUSES)
 
 
-def _list_absent_roles(cache: Cache, node: str) -> list[Role]:
+def _list_missing_roles(cache: Cache, node: str) -> list[Role]:
     """Return the roles that have never connected. A node without an evaluator uses another's."""
     names = {status.worker for status in list_protecting_workers(cache, node)}
     if topics.ALL in names or names.isdisjoint((Role.COLLECTOR, Role.EVALUATOR)):

@@ -230,7 +230,10 @@ def responder(name: str, project: str) -> Container:
         ),
         (
             engine_probe(),
-            (EvictdInstance(pid=7, state_folder="/a"), EvictdInstance(pid=8, state_folder="/b")),
+            (
+                EvictdInstance(pid=7, state_directory="/a"),
+                EvictdInstance(pid=8, state_directory="/b"),
+            ),
             Severity.PROBLEM,
         ),
         (

@@ -32,7 +32,7 @@ def write_broker(proc: Path, pid: int, port: int, **options: object) -> None:
 
 def configure(proc: Path, broker: str | None) -> Configuration:
     sources = Sources(proc_path=str(proc))
-    return Configuration(broker=broker, state_folder=str(proc / "state"), sources=sources)
+    return Configuration(broker=broker, state_directory=str(proc / "state"), sources=sources)
 
 
 @pytest.fixture

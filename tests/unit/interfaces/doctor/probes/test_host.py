@@ -295,7 +295,7 @@ def test_only_processes_that_stop_workloads_count_as_instances(write_tree: Write
     running = processes.list_processes(root / "proc")
     instances = {item.pid: item for item in processes.find_evictd_instances(running)}
     assert sorted(instances) == [30, 31, 33]
-    assert (instances[30].state_folder, instances[30].node) == ("/a", "edge")
+    assert (instances[30].state_directory, instances[30].node) == ("/a", "edge")
     assert (instances[31].node, instances[33].container) == ("b", "a" * 64)
     assert processes.has_separate_workers(running)
 
