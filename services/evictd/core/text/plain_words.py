@@ -94,58 +94,79 @@ def describe_reason(reason: Reason | None) -> str:
 
 
 def has_custom_message(reason: Reason) -> bool:
-    """Return whether a reason's message is not one that the evictor writes for pressure."""
-    return bool(reason.message.strip()) and reason.message_kind not in tuple(MessageKind)
+    """Return whether a reason has a message other than the evictor's own for pressure."""
+    is_evictors_own = reason.message_kind in tuple(MessageKind)
+    return bool(reason.message.strip()) and not is_evictors_own
 
 
-def describe_pressure(reason: Reason) -> str:
-    """Describe an eviction for resource pressure; empty if its annotations do not suffice.
+def describe_pressure(reason: Reason) -> str | None:
+    """Reword the evictor's message for resource pressure as "GROWTH, and LEVEL; NOTE."
 
-    The text replaces the evictor's message, so it is also empty if the message is another one.
-    Requests of earlier releases have only the growth, and those of `profile: kubelet` have nothing.
+    Returns None if the request's own message is better: a requester has written it, or there are
+    no annotations to build on, as under `profile: kubelet`.
     """
     signal = reason.signal or ""
-    if (resource := resource_of(signal)) is None or has_custom_message(reason):
-        return ""
+    resource = resource_of(signal)
+    if resource is None or has_custom_message(reason):
+        return None
+
     annotations = read_annotations(reason)
-    growth, note = annotations.growth_text, annotations.note
-    available, threshold = annotations.available, annotations.threshold
-    if available is not None and threshold is not None:
+    growth = annotations.growth_text
+    note = annotations.note
+
+    # A follower's request has only a note, and one of an earlier release only the growth.
+    if annotations.available is not None and annotations.threshold is not None:
         kind = "soft" if annotations.threshold_kind == "soft" else "hard"
-        state = _describe_level(signal, available, threshold, kind) + _format_condition(annotations)
+        level = _describe_level(signal, annotations.available, annotations.threshold, kind)
+        level = _add_condition(level, annotations.threshold_condition)
     elif note or (growth and reason.message_kind == MessageKind.PRESSURE):
-        state = SHORTAGES[resource]
+        level = SHORTAGES[resource]
     else:
-        return ""
-    text = f"{growth}, and {state}" if growth else state[0].upper() + state[1:]
-    return f"{text}; {note}." if note else f"{text}."
+        return None
+
+    sentence = f"{growth}, and {level}" if growth else level[0].upper() + level[1:]
+    return f"{sentence}; {note}." if note else f"{sentence}."
 
 
 def describe_cause_first(cause: str, threshold: ThresholdStatus) -> str:
     """Join the cause of pressure with the threshold that it has made the node meet."""
-    signal, available, quantity = threshold.signal, threshold.available, threshold.quantity
-    if available is None or quantity is None:
+    if threshold.available is None or threshold.quantity is None:
         return cause
-    level = _describe_level(signal, available, quantity, threshold_kind(threshold))
-    return ", while ".join(filter(None, (f"{cause}, and {level}", describe_conditions(threshold))))
+
+    kind = threshold_kind(threshold)
+    level = _describe_level(threshold.signal, threshold.available, threshold.quantity, kind)
+    return _add_condition(f"{cause}, and {level}", describe_conditions(threshold))
 
 
 def describe_evicted(
     name: str, reason: Reason, *, is_restart: bool, is_oom_killed: bool = False
-) -> str:
-    """Say that a workload was stopped because of some growth; empty if no growth is known."""
+) -> str | None:
+    """Describe a finished eviction by the growth behind it, or return None if none is known.
+
+    For example: "shop/web grew from 84Mi to 790Mi in 40 s, and memory ran low; shop/web was
+    evicted".
+    """
     resource = resource_of(reason.signal or "")
     annotations = read_annotations(reason)
-    growth = annotations.growth_text
-    if resource is None or not growth:
-        return ""
-    outcome = "is being restarted" if is_restart else "was evicted"
+    if resource is None or not annotations.growth_text:
+        return None
+
+    # A workload can be starved while the host has memory left.
+    cause = annotations.growth_text
+    if reason.signal != PSI_STARVED:
+        cause += f", and {SHORTAGES[resource]}"
+    cause = _add_condition(cause, annotations.threshold_condition)
+
     if is_oom_killed:
-        outcome = "was killed by the kernel's OOM killer before evictd could stop it"
-    shortage = "" if reason.signal == PSI_STARVED else f", and {SHORTAGES[resource]}"
-    shortage += _format_condition(annotations)
-    failure = annotations.process_failure
-    return f"{growth}{shortage}; {f'{failure}, so ' if failure else ''}{name} {outcome}"
+        outcome = f"{name} was killed by the kernel's OOM killer before evictd could stop it"
+    elif is_restart:
+        outcome = f"{name} is being restarted"
+    else:
+        outcome = f"{name} was evicted"
+    if annotations.process_failure:
+        outcome = f"{annotations.process_failure}, so {outcome}"
+
+    return f"{cause}; {outcome}"
 
 
 def growth_seconds(reason: Reason | None) -> float | None:
@@ -154,20 +175,29 @@ def growth_seconds(reason: Reason | None) -> float | None:
 
 
 def _describe_level(signal: str, available: Number, threshold: Number, kind: str) -> str:
-    place, known = describe_place(signal), find_signal(signal)
-    label = signal if known is None else known.label.removesuffix(place)
-    label = label if label[1].isupper() else label[0].lower() + label[1:]
+    """Compare a signal's reading with its `kind` of threshold, which is "hard" or "soft"."""
+    label = _name_signal(signal)
     if signal in STALL_SIGNALS:  # The reading is the share of time without stalls.
         limit = f"the {kind} threshold of {100 - threshold:g}%"
         return f"{label} rose to {100 - available:.3g}%, above {limit}"
+
     if resource_of(signal) is Resource.EPHEMERAL_STORAGE:
         label += " space"
-    amount, limit = format_rounded(signal, available), format_rounded(signal, threshold)
+    amount = format_rounded(signal, available)
     comparison = describe_comparison(signal, available, threshold)
-    return (
-        f"available {label}{place} fell to {amount}, {comparison} the {kind} threshold of {limit}"
-    )
+    limit = f"the {kind} threshold of {format_rounded(signal, threshold)}"
+    return f"available {label}{describe_place(signal)} fell to {amount}, {comparison} {limit}"
 
 
-def _format_condition(annotations: RequestAnnotations) -> str:
-    return f", while {text}" if (text := annotations.threshold_condition) else ""
+def _name_signal(signal: str) -> str:
+    """Return a signal's label for the middle of a sentence, without its disk's mount point."""
+    known = find_signal(signal)
+    label = signal if known is None else known.label.removesuffix(describe_place(signal))
+
+    is_acronym = label[1].isupper()
+    return label if is_acronym else label[0].lower() + label[1:]
+
+
+def _add_condition(text: str, condition: str) -> str:
+    """Append the other conditions of a composite threshold, if it has any."""
+    return f"{text}, while {condition}" if condition else text

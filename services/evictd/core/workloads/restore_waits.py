@@ -1,7 +1,8 @@
 """Decide whether an automatic restore is still wanted, given what has happened since the eviction.
 
-A runtime describes the workload's `Surroundings`, and leaves out whatever it cannot establish. In
-doubt, the workload is therefore started.
+While a victim is stopped, an operator may deploy another release of it, or stop the rest of its
+Compose project. Starting it would then undo their work, so it waits. A runtime reports these facts
+as `Surroundings`, and leaves out whatever it cannot establish, so that the workload is started.
 """
 
 from dataclasses import dataclass
@@ -46,7 +47,10 @@ class Release(Struct, frozen=True, kw_only=True):
 
 @dataclass(frozen=True, eq=False)
 class SurroundingsQuery:
-    """One check of stopped workloads, for all of which a runtime may read its state just once."""
+    """One round of checks, during which a runtime may reuse the state that it has read.
+
+    Queries are compared by identity, so that each round reads the state again.
+    """
 
     evicted: frozenset[str]
     """The runtime IDs of all workloads that evictd keeps stopped."""
@@ -56,12 +60,13 @@ class Surroundings(Struct, frozen=True, kw_only=True):
     """What a runtime knows about the neighbors of a stopped workload."""
 
     releases: tuple[Release, ...] = ()
-    """Those that run, or that evictd is restarting."""
+    """The other releases of its service that run, or that evictd is restarting."""
     project_stop_time: datetime | None = None
     """When something other than evictd stopped the last running service of its project."""
     stopped_peers: dict[str, str] = {}
-    """The workloads of that project that were stopped in this way, each with its service."""
+    """The service of each workload of that project that was stopped in this way, by name."""
     is_removed: bool = False
+    """The stopped workload's own container no longer exists."""
 
 
 def find_wait(record: Stopped, surroundings: Surroundings) -> RestoreWait | None:
@@ -69,28 +74,41 @@ def find_wait(record: Stopped, surroundings: Surroundings) -> RestoreWait | None
     if record.wait and record.wait.code == WaitCode.FOREGROUND_RUN:
         return record.wait
 
-    # The order of the starts is no guide, since a deployment's stop of a victim leaves no trace.
+    # Another release blocks the restore even if it is the older one. A deployment would have
+    # stopped the victim next, and leaves no trace on a victim that is stopped already.
     if surroundings.releases:
         message = f"another release, {surroundings.releases[0].name}, runs in its place"
         return RestoreWait(code=WaitCode.OTHER_RELEASE, message=message)
 
-    stop_time = surroundings.project_stop_time if record.restore == RestorePolicy.AUTO else None
-    is_stopped = stop_time is not None and stop_time >= get_eviction_time(record)
-    return PROJECT_STOPPED if is_stopped and not _was_room_made(record, surroundings) else None
+    stop_time = surroundings.project_stop_time
+    is_project_stopped = stop_time is not None and stop_time >= get_eviction_time(record)
+    if record.restore != RestorePolicy.AUTO or not is_project_stopped:
+        return None
+
+    # An operator who stops only the cause is freeing memory, and not shutting the project down.
+    needs_stopped_peer = not surroundings.stopped_peers.keys().isdisjoint(record.depends_on)
+    if _is_only_cause_stopped(record, surroundings) and not needs_stopped_peer:
+        return None
+    return PROJECT_STOPPED
 
 
 def is_superseded(record: Stopped, surroundings: Surroundings, utc: datetime) -> bool:
-    """Whether a deployment is over. A later stop of the service must not revive old code."""
-    evicted = get_eviction_time(record)
+    """Return whether another release has replaced the stopped workload permanently.
+
+    Its record is then deleted. Otherwise, a later stop of the new release would revive the old one.
+    """
+    if surroundings.is_removed:
+        return bool(surroundings.releases)
+
+    eviction_time = get_eviction_time(record)
     return any(
-        surroundings.is_removed
-        or (item.is_ready and utc - max(item.start_time, evicted) >= DEPLOYMENT_TIME)
-        for item in surroundings.releases
+        release.is_ready and utc - max(release.start_time, eviction_time) >= DEPLOYMENT_TIME
+        for release in surroundings.releases
     )
 
 
 def is_left_by_operator(record: Stopped) -> bool:
-    """Whether the workload waits because of an operator's deployment or stop: never urgent."""
+    """Return whether an operator's deployment or stop delays the restore. That needs no alarm."""
     return record.wait is not None and record.wait.code != WaitCode.FOREGROUND_RUN
 
 
@@ -98,8 +116,7 @@ def get_eviction_time(record: Stopped) -> datetime:
     return record.stop_time or record.time
 
 
-def _was_room_made(record: Stopped, surroundings: Surroundings) -> bool:
-    """Whether the operator has stopped only the cause's service, and the victim can do without."""
-    peers = surroundings.stopped_peers
-    is_only_cause = record.cause in peers and set(peers.values()) == {peers[record.cause]}
-    return is_only_cause and peers.keys().isdisjoint(record.depends_on)
+def _is_only_cause_stopped(record: Stopped, surroundings: Surroundings) -> bool:
+    """Return whether all stopped peers belong to the service that caused the victim's eviction."""
+    services = surroundings.stopped_peers
+    return record.cause in services and set(services.values()) == {services[record.cause]}

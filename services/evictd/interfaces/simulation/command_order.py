@@ -14,7 +14,7 @@ from evictd.interfaces.simulation.causal_order import LATE_MESSAGES_MAX, Numbere
 from evictd.interfaces.simulation.recording import RecordedMessage
 from evictd.messages.validation.decoding import decode
 from evictd.messages.validation.operator_commands import command_problems
-from evictd.rules.host.operator_commands import is_answer_to
+from evictd.rules.host.operator_commands import is_status_for
 from evictd.system.concurrency import DECODE_ERRORS
 from evictd_schemas import OperatorCommand, OperatorCommandStatus, topics
 
@@ -113,4 +113,4 @@ def _shows(decision: RecordedMessage, topic: str, payload: bytes) -> bool:
     answer = next((item for item in answers if topic.endswith(f"/wishes/{item.command}")), None)
     if answer is None or not payload:
         return answer is None and not payload
-    return is_answer_to(answer, msgspec.json.decode(payload, type=OperatorCommand))
+    return is_status_for(answer, msgspec.json.decode(payload, type=OperatorCommand))

@@ -78,6 +78,7 @@ def did_not_help(rules: Rules, entry: Beneficiary, now: Now) -> Emit:
     if entry.outcome == Fate.STARVED:
         fate = "is still starved"
         remedy = "it probably needs more memory than the host has"
+
     data = EvictionDidNotHelp(
         message=f"Stopping {' and '.join(victims)} did not help {name}, which {fate}. Nothing is "
         f"stopped for it in the next {format_period(EXPIRY_SECONDS)}; {remedy}",
@@ -129,6 +130,7 @@ def still_stopped(rules: Rules, name: str, workload: StoppedWorkload, now: Now) 
     if workload.stopped.signal is None:
         start_error = workload.stopped.start_error or "see its log"
         why = f"it failed to start: {start_error}"
+
     remedy = "" if workload.refusal else f"; {suggest_restore(name)}"
     message = f"{name} is still stopped after {format_period(seconds)}: {why}{remedy}"
     data = StillStopped(
@@ -165,13 +167,14 @@ def _build_stopped_event(
     )
 
 
-def command_answered(rules: Rules, topic: str, answer: OperatorCommandStatus, now: Now) -> Emit:
+def command_answered(rules: Rules, topic: str, status: OperatorCommandStatus, now: Now) -> Emit:
     """Build the `WishAnswered` event, which reports a state change of an operator command."""
-    until = "" if answer.until is None else answer.until.isoformat()
     data = WishAnswered(
-        message=f"{answer.message} ({answer.warning})" if answer.warning else answer.message,
-        command=answer,
-        warning=answer.warning or "",
+        message=f"{status.message} ({status.warning})" if status.warning else status.message,
+        command=status,
+        warning=status.warning or "",
     )
-    transition = f"{answer.verb}|{answer.target}|{until}|{answer.state}"
-    return build_event(rules, now, data, about=topic, transition=transition, subject=answer.target)
+
+    until = "" if status.until is None else status.until.isoformat()
+    transition = f"{status.verb}|{status.target}|{until}|{status.state}"
+    return build_event(rules, now, data, about=topic, transition=transition, subject=status.target)

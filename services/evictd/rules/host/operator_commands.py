@@ -1,11 +1,15 @@
 """Track operator commands (`OperatorCommand` messages) and report their status.
 
 A Hold applies until it is cleared or expires. Restore and Forget are carried out once.
+
+The evictor calls `record_command` when a command arrives, and `update_statuses` after each step.
+Other rules read the commands through `restore_overrides`, `names_to_forget` and the state's `hold`.
 """
 
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 from enum import StrEnum
+from functools import partial
 from itertools import chain
 
 from evictd.core import structs
@@ -47,31 +51,30 @@ FINAL_COMMAND_STATES = frozenset({CommandState.DONE, CommandState.REFUSED, Comma
 def record_command(
     state: EvictorState, topic: str, command: OperatorCommand | None
 ) -> EvictorState:
-    """Record a new, changed or cleared (None) operator command.
-
-    After a restart its status may be recovered before the command arrives, and is then kept.
-    """
-    if state.commands.received.get(topic) == command:
+    """Record a new or changed operator command, or with None, that its topic was cleared."""
+    records = state.commands
+    if records.received.get(topic) == command:
         return state
-    commands = {name: entry for name, entry in state.commands.received.items() if name != topic}
-    answers = {name: entry for name, entry in state.commands.statuses.items() if name != topic}
+
+    commands = {name: entry for name, entry in records.received.items() if name != topic}
+    statuses = {name: entry for name, entry in records.statuses.items() if name != topic}
     if command is not None:
         commands[topic] = command
         if command.verb == CommandVerb.RESTORE:
             state = _clear_refusals(state, command)
-        earlier = state.commands.statuses.get(topic)
-        if (
-            topic not in state.commands.received
-            and earlier is not None
-            and is_answer_to(earlier, command)
-        ):
-            answers[topic] = earlier
+
+        # After a restart, the status may have been recovered before its command arrives.
+        recovered = None if topic in records.received else records.statuses.get(topic)
+        if recovered is not None and is_status_for(recovered, command):
+            statuses[topic] = recovered
+
     return state.with_commands(
-        received=keep_newest(commands, ENTRIES_MAX), statuses=keep_newest(answers, ENTRIES_MAX)
+        received=keep_newest(commands, ENTRIES_MAX), statuses=keep_newest(statuses, ENTRIES_MAX)
     )
 
 
 def _clear_refusals(state: EvictorState, command: OperatorCommand) -> EvictorState:
+    """Let a new Restore command retry the workloads that their runtime has refused to start."""
     restores = state.restores
     for name, workload in _stopped_targets(state, command).items():
         if workload.refusal:
@@ -79,24 +82,19 @@ def _clear_refusals(state: EvictorState, command: OperatorCommand) -> EvictorSta
     return structs.replace(state, restores=restores)
 
 
-def recover_answers(
-    state: EvictorState, answers: tuple[OperatorCommandStatus, ...], node: str
+def recover_statuses(
+    state: EvictorState, published: Iterable[OperatorCommandStatus], node: str
 ) -> EvictorState:
     """Recover command statuses from the retained Decision, unless the command has changed."""
-    recovered = {
-        _command_topic(node, answer): answer
-        for answer in answers
-        if answer.command.count("/") == NAME_PARTS - 1
-    }
-    matching = {
-        topic: answer
-        for topic, answer in recovered.items()
-        if topic not in state.commands.received
-        or is_answer_to(answer, state.commands.received[topic])
-    }
-    return state.with_commands(
-        statuses=keep_newest({**state.commands.statuses, **matching}, ENTRIES_MAX)
-    )
+    statuses = dict(state.commands.statuses)
+    for status in published:
+        if status.command.count("/") != NAME_PARTS - 1:
+            continue
+        topic = _command_topic(node, status)
+        command = state.commands.received.get(topic)
+        if command is None or is_status_for(status, command):
+            statuses[topic] = status
+    return state.with_commands(statuses=keep_newest(statuses, ENTRIES_MAX))
 
 
 def restore_overrides(state: EvictorState, now: Now) -> RestoreOverrides:
@@ -116,33 +114,33 @@ def names_to_forget(state: EvictorState, now: Now) -> frozenset[str]:
     )
 
 
-def update_answers(rules: Rules, state: EvictorState, now: Now, *, observed: bool) -> Step:
+def update_statuses(rules: Rules, state: EvictorState, now: Now, *, observed: bool) -> Step:
     """Update the status of each operator command, and emit an event for each state change.
 
     `observed` means that this step processed a live observation. Only then is a command refused
     because its target is not stopped.
     """
     effects: list[BusEffect] = []
-    answers = dict(state.commands.statuses)
+    statuses = dict(state.commands.statuses)
     for topic, command in state.commands.received.items():
-        before = state.commands.statuses.get(topic)
-        answer = _compute_answer(state, topic, command, before, now, observed=observed)
-        if answer is None or answer == before:
+        before = statuses.get(topic)
+        status = _compute_status(state, topic, command, now, observed=observed)
+        if status is None or status == before:
             continue
-        answers[topic] = answer
-        if before is None or before.state != answer.state:
-            effects.append(events.command_answered(rules, topic, answer, now))
-    return state.with_commands(
-        statuses=answers
-    ) if answers != state.commands.statuses else state, tuple(effects)
+        statuses[topic] = status
+        if before is None or before.state != status.state:
+            effects.append(events.command_answered(rules, topic, status, now))
+
+    if statuses != state.commands.statuses:
+        state = state.with_commands(statuses=statuses)
+    return state, tuple(effects)
 
 
-def list_answers(state: EvictorState) -> tuple[OperatorCommandStatus, ...]:
+def list_statuses(state: EvictorState) -> tuple[OperatorCommandStatus, ...]:
     """Return the statuses that a Decision lists: those of the newest commands."""
+    statuses = state.commands.statuses
     newest = list(state.commands.received)[-ROWS_MAX:]
-    return tuple(
-        state.commands.statuses[topic] for topic in newest if topic in state.commands.statuses
-    )
+    return tuple(statuses[topic] for topic in newest if topic in statuses)
 
 
 def announce_holds(state: EvictorState) -> Step:
@@ -152,16 +150,17 @@ def announce_holds(state: EvictorState) -> Step:
     responder would act on it as if it were current.
     """
     decision = state.decision
-    answers = list_answers(state)
-    if decision is None or decision.epoch or _in_force(answers) == _in_force(decision.commands):
+    statuses = list_statuses(state)
+    if decision is None or decision.epoch or _in_force(statuses) == _in_force(decision.commands):
         return state, ()
-    decision = structs.replace(decision, commands=answers)
+
+    decision = structs.replace(decision, commands=statuses)
     publish = Publish(topic=topics.DECISION.at(decision.node), message=decision)
     return structs.replace(state, decision=decision), (publish,)
 
 
-def _in_force(answers: Iterable[OperatorCommandStatus]) -> list[OperatorCommandStatus]:
-    return [answer for answer in answers if answer.state == CommandState.IN_FORCE]
+def _in_force(statuses: Iterable[OperatorCommandStatus]) -> list[OperatorCommandStatus]:
+    return [status for status in statuses if status.state == CommandState.IN_FORCE]
 
 
 def _pending_commands(
@@ -169,58 +168,61 @@ def _pending_commands(
 ) -> Iterator[OperatorCommand]:
     """Yield the operator commands with this verb that are neither finished nor expired."""
     for topic, command in state.commands.received.items():
-        answer = state.commands.statuses.get(topic)
-        finished = answer is not None and answer.state in FINAL_COMMAND_STATES
-        expired = command.until is not None and command.until <= now.utc
-        if command.verb == verb and not finished and not expired:
+        status = state.commands.statuses.get(topic)
+        if command.verb == verb and not _is_final(status) and not _has_expired(command, now):
             yield command
 
 
-def _compute_answer(
-    state: EvictorState,
-    topic: str,
-    command: OperatorCommand,
-    before: OperatorCommandStatus | None,
-    now: Now,
-    *,
-    observed: bool,
+def _is_final(status: OperatorCommandStatus | None) -> bool:
+    return status is not None and status.state in FINAL_COMMAND_STATES
+
+
+def _has_expired(command: OperatorCommand, now: Now) -> bool:
+    return command.until is not None and command.until <= now.utc
+
+
+def _compute_status(
+    state: EvictorState, topic: str, command: OperatorCommand, now: Now, *, observed: bool
 ) -> OperatorCommandStatus | None:
-    if before is not None and before.state in FINAL_COMMAND_STATES:
+    """Return a command's present status, or None if its first status needs an observation."""
+    build_status = partial(_build_status, topic, command)
+    before = state.commands.statuses.get(topic)
+    if _is_final(before):
         return before
-    if command.until is not None and command.until <= now.utc:
+
+    if _has_expired(command, now):
         name = f"{command.verb.lower()} command for {command.target or 'every workload'}"
-        return _build_answer(topic, command, CommandState.EXPIRED, f"the {name} has expired")
+        return build_status(CommandState.EXPIRED, f"the {name} has expired")
+
     if command.verb == CommandVerb.HOLD:
-        answer = _build_answer(topic, command, CommandState.IN_FORCE, describe_hold(command))
-        return structs.replace(answer, warning=_check_hold_target(state, command))
+        status = build_status(CommandState.IN_FORCE, describe_hold(command))
+        return structs.replace(status, warning=_check_hold_target(state, command))
+
+    # Restore and Forget wait while they have a target. Forget also ends a reported problem.
     stopped = _stopped_targets(state, command)
-    if stopped or (
-        command.verb == CommandVerb.FORGET and command.target in state.restores.reported
-    ):
-        if command.verb == CommandVerb.RESTORE and (why := _explain_unstartable(state, stopped)):
-            return _build_answer(topic, command, CommandState.REFUSED, why)
-        return _build_answer(
-            topic,
-            command,
-            CommandState.WAITING,
-            _describe_waiting(command, stopped, observed=observed),
-        )
+    if command.verb == CommandVerb.RESTORE and stopped and _is_none_startable(state, stopped):
+        return build_status(CommandState.REFUSED, _describe_refusal(stopped))
+    has_problem = command.verb == CommandVerb.FORGET and command.target in state.restores.reported
+    if stopped or has_problem:
+        message = _describe_waiting(command, stopped, observed=observed)
+        return build_status(CommandState.WAITING, message)
+
+    # A command that has been waiting is now done. A new one has never had a target.
     if before is not None:
-        return _build_answer(
-            topic, command, CommandState.DONE, _describe_completion(state, command)
-        )
+        return build_status(CommandState.DONE, _describe_completion(state, command))
     if not observed:
         return None
-    refusal = "no workloads are stopped by evictd"
     if command.target:
-        refusal = f"{command.target} is not among the workloads stopped by evictd"
-    return _build_answer(topic, command, CommandState.REFUSED, refusal)
+        message = f"{command.target} is not among the workloads stopped by evictd"
+        return build_status(CommandState.REFUSED, message)
+    return build_status(CommandState.REFUSED, "no workloads are stopped by evictd")
 
 
 def _check_hold_target(state: EvictorState, hold: OperatorCommand) -> str | None:
     """Warn if a hold covers no workload. It stays in force, since one may be about to start."""
     if hold.target is None or state.last_pass.workloads is None:
         return None
+
     stopped = (
         identify_stopped(name, item.stopped) for name, item in state.restores.stopped.items()
     )
@@ -237,18 +239,24 @@ def _stopped_targets(state: EvictorState, command: OperatorCommand) -> dict[str,
     stopped = state.restores.stopped
     if command.target is None:
         return stopped
+
     workload = stopped.get(command.target)
     if workload is None or (workload.record_cleared and command.verb == CommandVerb.FORGET):
         return {}
     return {command.target: workload}
 
 
-def _explain_unstartable(state: EvictorState, stopped: dict[str, StoppedWorkload]) -> str:
-    """Explain why none of these workloads can be started; empty if one of them still may be."""
+def _is_none_startable(state: EvictorState, stopped: dict[str, StoppedWorkload]) -> bool:
+    """Return whether a runtime has refused to start each workload, or one that it depends on."""
     refused = [name for name, workload in stopped.items() if workload.refusal]
-    for name in stopped.keys() - refused:
-        if not any(depends_on(state.restores, name, other) for other in refused):
-            return ""
+    return all(
+        any(depends_on(state.restores, name, other) for other in refused)
+        for name in stopped.keys() - refused
+    )
+
+
+def _describe_refusal(stopped: dict[str, StoppedWorkload]) -> str:
+    refused = [name for name, workload in stopped.items() if workload.refusal]
     target = abbreviate(refused, 1, total=len(stopped))
     return f"cannot restore {target}: {stopped[refused[0]].refusal}"
 
@@ -256,11 +264,11 @@ def _explain_unstartable(state: EvictorState, stopped: dict[str, StoppedWorkload
 def describe_hold(command: OperatorCommand) -> str:
     """Describe a hold: its target, expiry and effect on hard evictions."""
     target = command.target or "every workload"
-    exception = "if it has opted in" if command.target else "of those that have opted in"
-    kind = f", except for hard evictions {exception}"
+    hold = f"{target} is on hold {format_hold_expiry(command)}"
     if command.include_hard:
-        kind = ", even for hard evictions"
-    return f"{target} is on hold {format_hold_expiry(command)}{kind}"
+        return f"{hold}, even for hard evictions"
+    exception = "if it has opted in" if command.target else "of those that have opted in"
+    return f"{hold}, except for hard evictions {exception}"
 
 
 def _describe_waiting(
@@ -276,24 +284,25 @@ def _describe_waiting(
     target = abbreviate(list(stopped), 1)
     if not observed:
         return f"restore of {target} queued"
-    return (
-        f"restore of {target} is waiting: {workload.why}" if workload.why else f"restoring {target}"
-    )
+    if workload.why:
+        return f"restore of {target} is waiting: {workload.why}"
+    return f"restoring {target}"
 
 
 def _describe_completion(state: EvictorState, command: OperatorCommand) -> str:
-    if not command.target:
-        return "no workloads remain stopped"
     target = command.target
-    if command.verb == CommandVerb.FORGET:
-        is_running = target in map(qualified_name, state.last_pass.workloads or ())
-        if is_running and target not in state.restores.stopped:
-            return f"the problem with {target} is forgotten"
-        return f"{target} is forgotten and will not be restored"
-    return f"{target} is no longer stopped"
+    if not target:
+        return "no workloads remain stopped"
+    if command.verb != CommandVerb.FORGET:
+        return f"{target} is no longer stopped"
+
+    is_running = target in map(qualified_name, state.last_pass.workloads or ())
+    if is_running and target not in state.restores.stopped:
+        return f"the problem with {target} is forgotten"
+    return f"{target} is forgotten and will not be restored"
 
 
-def _build_answer(
+def _build_status(
     topic: str, command: OperatorCommand, state: CommandState, message: str
 ) -> OperatorCommandStatus:
     parsed = topics.parse(topic)
@@ -312,12 +321,12 @@ def _expiry_in_utc(command: OperatorCommand) -> datetime | None:
     return None if command.until is None else in_utc(command.until)
 
 
-def is_answer_to(answer: OperatorCommandStatus, command: OperatorCommand) -> bool:
+def is_status_for(status: OperatorCommandStatus, command: OperatorCommand) -> bool:
     """Whether a status was computed for this version of a command."""
     expected = (command.verb, command.target, _expiry_in_utc(command))
-    return (answer.verb, answer.target, answer.until) == expected
+    return (status.verb, status.target, status.until) == expected
 
 
-def _command_topic(node: str, answer: OperatorCommandStatus) -> str:
-    domain, key, name = answer.command.split("/")
+def _command_topic(node: str, status: OperatorCommandStatus) -> str:
+    domain, key, name = status.command.split("/")
     return topics.OPERATOR_COMMAND.at(node, domain=domain, key=key, name=name)

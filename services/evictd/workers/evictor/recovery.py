@@ -114,7 +114,7 @@ def _with_persistent_state(
         stuck=stuck[:ROWS_MAX],
         raised_restart_levels=keep_newest(raised_levels, ROWS_MAX),
         steered=tuple(build_cause(cause.pod, cause.growth) for cause in steered),
-        commands=operator_commands.list_answers(state),
+        commands=operator_commands.list_statuses(state),
     )
 
 
@@ -163,7 +163,7 @@ def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, n
     state = recover_own_limits(state, decision.stuck[:ROWS_MAX], now)
     earlier = decision.concerns or ()
     state = structs.replace(state, concerns=continue_concerns(earlier, (*state.concerns, *earlier)))
-    state = operator_commands.recover_answers(state, decision.commands, decision.node)
+    state = operator_commands.recover_statuses(state, decision.commands, decision.node)
     state, effects = _recover_records(rules, _merge_histories(state, decision, now), decision, now)
     if rules.profile.failed_victim_moves_on:
         victims = {**recover_victims(state.restores, now), **state.victims.recent}

@@ -177,7 +177,7 @@ def _apply_commands(
     state = structs.replace(state, restores=restores)
 
     observed = isinstance(update, PressureUpdate) and not update.is_retained
-    state, answers = operator_commands.update_answers(rules, state, now, observed=observed)
+    state, answers = operator_commands.update_statuses(rules, state, now, observed=observed)
     return state, (*forget_effects, *cancellations, *answers)
 
 

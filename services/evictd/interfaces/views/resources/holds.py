@@ -15,7 +15,7 @@ from evictd.core.protocol.constants import CLI_PARTICIPANT
 from evictd.core.protocol.holds import CommandVerb, is_hold_active
 from evictd.interfaces.problems.node_state import ActiveHold
 from evictd.interfaces.views.health.node_health import explain_unreachable
-from evictd.rules.host.operator_commands import CommandState, describe_hold, is_answer_to
+from evictd.rules.host.operator_commands import CommandState, describe_hold, is_status_for
 from evictd_schemas import OperatorCommand, topics
 
 
@@ -67,7 +67,7 @@ def list_holds(cache: Cache, node: str, now: datetime) -> Iterator[Hold]:
             entry.parsed_topic.names["name"],
         )
         answer = answered.get(f"{sender}/{name}")
-        if is_hold_active(command, now) and not (answer and is_answer_to(answer, command)):
+        if is_hold_active(command, now) and not (answer and is_status_for(answer, command)):
             yield Hold(
                 sender=sender, name=name, message=command, description=describe_hold(command)
             )

@@ -1,4 +1,8 @@
-"""Count a workload's evictions, and skip a victim that something else starts again at once."""
+"""Follow up on an eviction: count it, and notice if something else restarts the victim.
+
+A supervisor that starts a victim again at once undoes the eviction. evictd then skips that workload
+for a while, so that the next pass selects another one.
+"""
 
 from evictd.core.backoff import back_off_seconds
 from evictd.core.compiled_config import Rules
@@ -20,13 +24,13 @@ from evictd.rules.host.state.victims import Victim, add_victim, detect_external_
 def watch_for_restart(
     rules: Rules, state: EvictorState, request: TrackedRequest, now: Now
 ) -> EvictorState:
-    """Remember an evicted pod, if the profile skips workloads that are restarted externally.
-
-    Skipping makes way for another victim, which cannot help if this one alone was at fault.
-    """
-    is_irreplaceable = request.signal == RESTART_SIGNAL or request.resource in DISK_RESOURCES
-    if not rules.profile.failed_victim_moves_on or is_irreplaceable:
+    """Remember a victim that has exited, so that `skip_restarted_victims` can recognize it."""
+    # A disk writer, or a workload above its `restartAbove`, is alone at fault. Skipping it for
+    # another victim would not help.
+    has_no_substitute = request.signal == RESTART_SIGNAL or request.resource in DISK_RESOURCES
+    if has_no_substitute or not rules.profile.failed_victim_moves_on:
         return state
+
     name = qualified_name(request.pod)
     reason = request.request.spec.reason
     victim = Victim(
@@ -35,28 +39,32 @@ def watch_for_restart(
         for_good=not allows_restart(reason),
         was_cause=read_annotations(reason).cause == name,
     )
-    victims = add_victim(state.victims.recent, name, victim)
-    return state.with_victims(recent=victims)
+    return state.with_victims(recent=add_victim(state.victims.recent, name, victim))
 
 
 def skip_restarted_victims(state: EvictorState, update: PressureUpdate, now: Now) -> EvictorState:
-    """Spare them for twice as long after each eviction, to avoid fighting their supervisor."""
+    """Temporarily skip each recent victim that something other than evictd has started again.
+
+    Even a last-resort eviction of it has to wait. That delay doubles with each of the workload's
+    evictions, so that evictd does not fight its supervisor.
+    """
     pods = update.observation.pods or ()
     victims, restarted = detect_external_restarts(state.victims.recent, state.restores, pods, now)
-    restarted = {
-        name: delay_retry(
-            failure, now, back_off_seconds(len(state.restores.record_of(name).list_evictions(now)))
-        )
-        for name, failure in restarted.items()
-    }
-    failures = {**state.evictions.failures, **restarted}
+
+    failures = dict(state.evictions.failures)
+    for name, failure in restarted.items():
+        evictions = state.restores.record_of(name).list_evictions(now)
+        failures[name] = delay_retry(failure, now, back_off_seconds(len(evictions)))
     return state.with_victims(recent=victims).with_evictions(failures=failures)
 
 
 def count_eviction(rules: Rules, state: EvictorState, request: TrackedRequest, now: Now) -> Step:
-    before = state.restores
-    key = record_key(request.pod, request.owner)
+    """Add a successful eviction to its workload's record, and report a loop of evictions."""
     end = EvictionTime(boot_seconds=now.boot_seconds, time=now.utc)
-    added = WorkloadEvictions(pod=request.pod, ends=(end,), owner=request.owner)
-    restores = before.with_record(key, before.record_of(key).with_evictions(added, now))
-    return apply_restore_step(state, loops.detect_loop(rules, before, restores, key, now))
+    eviction = WorkloadEvictions(pod=request.pod, ends=(end,), owner=request.owner)
+
+    key = record_key(request.pod, request.owner)
+    record = state.restores.record_of(key).with_evictions(eviction, now)
+    restores = state.restores.with_record(key, record)
+
+    return apply_restore_step(state, loops.detect_loop(rules, state.restores, restores, key, now))

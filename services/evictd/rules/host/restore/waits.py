@@ -18,6 +18,8 @@ HEALTHY_SECONDS = 600.0
 
 
 class Wait(Struct, frozen=True):
+    """A wait that starts at `first_seconds`, and doubles up to `longest_seconds`."""
+
     first_seconds: float
     longest_seconds: float
 
@@ -45,10 +47,10 @@ def is_restarted_by_engine(pod: Pod) -> bool:
 
 
 def choose_back_off(
-    cause: Pod, uptime_seconds: float, harm: str, *, is_repeat: bool, follows_engine: bool
+    cause: Pod, uptime_seconds: float, harm: str | None, *, is_repeat: bool, follows_engine: bool
 ) -> tuple[Wait, str]:
     """Return a cause's back-off with its reason. `harm` says what others suffered, if anything."""
-    if harm:
+    if harm is not None:
         return HARMFUL_RUN, harm
     if uptime_seconds < USEFUL_SECONDS:
         wait = CRASH_LOOP if follows_engine else USELESS_RUN
