@@ -12,6 +12,6 @@ runs, replay, simulation and conformance tests can therefore run the same code.
 - `text`: shared sentences and formats
 - `network`: addresses, certificates and bridges
 
-A step reads `compiled_config` and `time`, and returns `effects`. `admission` is the
-kubelet's rule for new pods. The remaining modules are small utilities.
+A step reads `compiled_config` and `time`, and returns `effects`. The remaining modules are small
+utilities.
 """

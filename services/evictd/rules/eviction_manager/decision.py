@@ -147,7 +147,8 @@ def _describe_partial_breach(threshold: ThresholdStatus) -> str | None:
 
     Returns None for any other threshold.
     """
-    available, quantity = threshold.available, threshold.quantity
+    available = threshold.available
+    quantity = threshold.quantity
     if available is None or quantity is None or available >= quantity:
         return None
     missing = [_describe_unmet(term) for term in threshold.all_of or () if not term.met]

@@ -17,8 +17,6 @@ def describe_mode(rules: Rules) -> str:
 
 def describe_mode_fallback(rules: Rules, state: ManagerState) -> str:
     """Explain why a node configured to `act` is only observed; empty if it is not."""
-    return (
-        f"; {NO_CANDIDATES_HINT}"
-        if state.last_pass.is_configured_to_act and rules.mode is Mode.OBSERVE
-        else ""
-    )
+    if state.last_pass.is_configured_to_act and rules.mode is Mode.OBSERVE:
+        return f"; {NO_CANDIDATES_HINT}"
+    return ""

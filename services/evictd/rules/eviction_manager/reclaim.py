@@ -43,7 +43,8 @@ RECHECK_SECONDS = 30.0
 
 REPEAT_DECLINE = 0.1
 """A reclaim is repeated once this fraction of the remaining space has been used."""
-REPEAT_SECONDS_MIN, REPEAT_SECONDS_MAX = 5.0, 60.0
+REPEAT_SECONDS_MIN = 5.0
+REPEAT_SECONDS_MAX = 60.0
 """Otherwise the pause doubles between these. An old image is unused only after its deployment."""
 
 
@@ -51,7 +52,7 @@ def steps_for(rules: Rules, layout: Layout, signal: str) -> tuple[str, ...]:
     """Return the reclaim steps for a signal, in execution order.
 
     In the host profile, a step runs only for the disk and the resource that it frees. Data whose
-    place is unknown is taken to be on imagefs or containerfs.
+    location is unknown is taken to be on imagefs or containerfs.
     """
     if rules.reclaim_steps is None:  # the kubelet's `buildSignalToNodeReclaimFuncs`
         return reclaim_steps(layout).get(signal, ())

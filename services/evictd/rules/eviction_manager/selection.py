@@ -87,7 +87,7 @@ def select(subject: Subject) -> VictimChoice:
         described_max=subject.described_max,
     )
 
-    # As in the kubelet, a critical pod keeps its place in the ranking, and is passed over.
+    # As in the kubelet, a critical pod keeps its place in the ranking, and is skipped.
     victim_uid = next(iter(eligible_uids(rows)), None)
     unit = tuple(entry.pod for entry in entries if entry.pod.uid == victim_uid)
     choice = VictimChoice(ranking=mark_victim(rows, victim_uid), unit=unit[:1])

@@ -3,7 +3,7 @@
 These checks need neither node pressure nor new statistics.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 
 from msgspec import Struct
 
@@ -31,26 +31,22 @@ def find_violations(
 
     Pods that are not evictable or have no statistics are skipped.
     """
-    return tuple(
-        violation
-        for pod in pods
-        if pod.stats is not None and _declares_limit(pod) and evictable(pod)
-        for violation in _first_violation(pod, layout)
+    checked = (
+        pod for pod in pods if pod.stats is not None and _declares_limit(pod) and evictable(pod)
     )
+    return tuple(violation for pod in checked if (violation := _find_first_violation(pod, layout)))
 
 
 def _declares_limit(pod: Pod) -> bool:
     return bool(pod.volumes) or storage_limit(pod) is not None
 
 
-def _first_violation(pod: Pod, layout: Layout) -> Iterator[LimitViolation]:
-    violation = (
+def _find_first_violation(pod: Pod, layout: Layout) -> LimitViolation | None:
+    return (
         _check_empty_dir_limits(pod)
         or _check_pod_limit(pod)
         or _check_container_limits(pod, layout)
     )
-    if violation is not None:
-        yield violation
 
 
 def _check_empty_dir_limits(pod: Pod) -> LimitViolation | None:

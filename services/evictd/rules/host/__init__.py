@@ -8,7 +8,7 @@ few workloads have requests, and nothing else starts a victim again. So, in each
 3. `requests` evicts the victim's followers, and `pressure` checks whether the stop has helped.
 4. `restore` orders the start of a stopped workload that fits again.
 
-`restarts` applies `restartAbove`, `warnings` reports leaks and coming pressure, and
+`restart_requests` applies `restartAbove`, `warnings` reports leaks and coming pressure, and
 `operator_commands` tracks holds, restores and forgets. `policy` connects all this to the kubelet's
 pass, and `state` has what it remembers. Like the eviction manager, the package is pure.
 
@@ -18,5 +18,5 @@ pass, and `state` has what it remembers. Like the eviction manager, the package 
 - A *unit* is a victim with the *followers* that must stop together with it.
 - *Relief* is what an eviction frees.
 
-Start reading at `policy`, and then at `selection.policies.cause.rules`.
+Start reading at `policy`, and then at `selection.cause.rules`.
 """

@@ -67,8 +67,10 @@ class HostPolicy(PassPolicy[EvictorState]):
         )
 
         def is_deferred(threshold: ThresholdStatus) -> bool:
-            if threshold.lead_seconds is None or is_urgent:
-                return threshold.lead_seconds is not None
+            if threshold.lead_seconds is None:
+                return False
+            if is_urgent:  # Memory is low already, which takes precedence over a forecast.
+                return True
             if not context.rankable or wait_reason(context, state, threshold) is not None:
                 return False
             return timing.is_premature(context.rules, state, threshold, select(threshold))
@@ -77,7 +79,7 @@ class HostPolicy(PassPolicy[EvictorState]):
         return context if fresh == context.fresh else structs.replace(context, fresh=fresh)
 
     def pick_threshold(self, context: PassContext, state: EvictorState, select: Select) -> Wait:
-        """Also wait until a stop has freed its memory, and pass over a hopeless threshold.
+        """Also wait until a stop has freed its memory, and skip a hopeless threshold.
 
         A threshold that no reclaim or eviction can help gives way to the next one, or to a disk
         that has not been reported yet.
@@ -101,6 +103,7 @@ class HostPolicy(PassPolicy[EvictorState]):
         first_signal = unblocked[0].signal
         is_reported = first_signal in state.breaches.no_victim_boot_seconds
         may_give_way = is_reported or disk_selection.stops_only_writer(rules, first_signal)
+
         relievable = (item for item in unblocked if self._can_relieve(context, state, item, select))
         unreported_disks = filter(is_unreported_disk, unblocked if may_give_way else ())
         return next(chain(relievable, unreported_disks, unblocked)), None

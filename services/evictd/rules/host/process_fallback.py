@@ -59,18 +59,20 @@ def handle_refusal(rules: Rules, state: EvictorState, update: EvictionUpdate, no
     layout = state.last_pass.layout
     if not (eviction and latest and layout and (target := eviction.spec.target.pod)):
         return state, ()
+
     attempt = next((a for a in state.victims.processes if a.process.uid == target.uid), None)
-    entry = next((e for e in eviction.status.responders if e.name == DEFAULT_RESPONDER), None)
-    if (
-        not (attempt and entry and entry.retryable_failure)
-        or attempt.outcome != ProcessOutcome.PENDING
-    ):
+    if attempt is None or attempt.outcome != ProcessOutcome.PENDING:
         return state, ()
+    entry = next((e for e in eviction.status.responders if e.name == DEFAULT_RESPONDER), None)
+    if entry is None or entry.retryable_failure is None:
+        return state, ()
+
     attempt = structs.replace(attempt, outcome=ProcessOutcome.REFUSED)
-    context = build_context(rules, latest, layout, {}, now)
     state = store_attempt(state, target.uid, attempt)
-    refusal = (entry.retryable_failure and entry.retryable_failure.cause_detail) or entry.message
+    context = build_context(rules, latest, layout, {}, now)
+    refusal = entry.retryable_failure.cause_detail or entry.message
     state, effects = _fall_back(context, state, attempt, refusal)
+
     if state.reclaims.pending is not None:  # The next sample decides whether to interrupt it.
         return state, effects
     state, evictions = eviction_pass.synchronize(HOST_POLICY, context, state)
@@ -80,10 +82,13 @@ def handle_refusal(rules: Rules, state: EvictorState, update: EvictionUpdate, no
 def _fall_back(
     context: PassContext, state: EvictorState, attempt: ProcessEviction, detail: str = ""
 ) -> Step:
+    """Report a failed attempt, and deal with its workload as far as the failure requires."""
     name = qualified_name(attempt.pod)
-    effects = tuple[BusEffect, ...]()
     failure = f"{describe_process(name, attempt.process)} {FAILURES[attempt.outcome]}"
-    failure += f" ({detail})" if detail else ""
+    if detail:
+        failure += f" ({detail})"
+
+    effects: tuple[BusEffect, ...] = ()
     sequel = USUAL_RULES
     needs_operator = False
     if attempt.ended is None:
@@ -95,8 +100,10 @@ def _fall_back(
         state, effects = _evict_workload(context, _stop_waiting(state, attempt), attempt, failure)
         if effects:
             sequel = f"evicting {name}"
-        elif needs_operator := attempt.outcome == ProcessOutcome.NOT_REPLACED:
+        elif attempt.outcome == ProcessOutcome.NOT_REPLACED:
+            needs_operator = True
             sequel = f"evictd may not stop {name}, so restart it if it no longer works"
+
     event = events.process_eviction_failed(
         context.rules, attempt, f"{failure}; {sequel}", context.now, needs_operator=needs_operator
     )
@@ -122,7 +129,7 @@ def _stop_waiting(state: EvictorState, attempt: ProcessEviction) -> EvictorState
 def _plan_restore(
     context: PassContext, state: EvictorState, attempt: ProcessEviction
 ) -> EvictorState:
-    """Let the workload return like a cause. The responder publishes its `Stopped` record."""
+    """Restore the workload like a cause. The responder publishes its `Stopped` record."""
     plan = RestorePlan(
         pod=attempt.pod,
         leader=attempt.pod,
@@ -142,6 +149,7 @@ def _evict_workload(
     choice = select_workload(subject, attempt.pod.uid, attempt.cause)
     if not choice.unit or context.rules.mode is not Mode.ACT:
         return state, ()
+
     choice = structs.replace(
         choice,
         unit=tuple(_limit_grace_period(context.rules, pod, attempt) for pod in choice.unit),

@@ -1,8 +1,9 @@
 """Request, hurry and withdraw the restarts of workloads that stay above their `restartAbove`.
 
 These requests do not depend on node pressure, and only the replicas of a service wait for each
-other (see `turns`). A request is soft, so that responders run and the workload gets its own grace
-period. It becomes hard, without a grace period, only when the kernel is about to kill the workload.
+other (see `rolling_restarts`). A request is soft, so that responders run and the workload gets its
+own grace period. It becomes hard, without a grace period, only when the kernel is about to kill the
+workload.
 """
 
 from collections.abc import Iterable
@@ -81,19 +82,24 @@ def check_restart_levels(context: PassContext, state: EvictorState) -> Step:
     known = state.restart_excesses
     if not (pods or known or state.evictions.requests):
         return state, ()
+
     time = now.boot_seconds if observation.uptime_seconds is None else observation.uptime_seconds
-    state = structs.replace(state, restart_excesses={})
-    effects: list[BusEffect] = []
     services = _list_services(observation.pods or (), pods)
+    state = structs.replace(state, restart_excesses={})
     state = restart_turns.update_turns(context, state, services)
+
+    # The largest replica of a service is the first to restart.
+    effects: list[BusEffect] = []
     for pod in sorted(pods, key=lambda pod: -(usage_of(pod, MEMORY_AVAILABLE) or 0)):
+        use = measure_memory_use(pod)
         excess = known.get(pod.uid) or Excess(last=time)
         excess = excess.with_polls(pod.stats.polls if pod.stats else (), time)
-        use = measure_memory_use(pod)
-        excess = (
-            structs.replace(excess, samples=()) if use is None else excess.with_sample(use, time)
-        )
+        if use is None:
+            excess = structs.replace(excess, samples=())
+        else:
+            excess = excess.with_sample(use, time)
         state = _store(state, pod, excess)
+
         more: tuple[BusEffect, ...] = ()
         if (why := describe_ignored_level(pod)) is not None:
             state, more = _report_ignored(rules, state, pod, why, now)
@@ -101,6 +107,7 @@ def check_restart_levels(context: PassContext, state: EvictorState) -> Step:
             instance = _Instance(pod=pod, use=use, excess=excess)
             state, more = _restart(context, state, instance, services)
         effects.extend(more)
+
     running = {pod.uid for pod in observation.pods or () if is_active(pod)}
     state, withdrawals = _withdraw_unneeded(state, running, time, now)
     return state, (*effects, *withdrawals)
@@ -109,9 +116,9 @@ def check_restart_levels(context: PassContext, state: EvictorState) -> Step:
 def _list_services(listed: Iterable[Pod], with_level: Iterable[Pod]) -> restart_turns.Services:
     """Return the running replicas of the services that have `restartAbove`."""
     keys = set(map(service_key, with_level))
-    return group_by_service(
-        pod for pod in (listed if keys else ()) if is_active(pod) and service_key(pod) in keys
-    )
+    if not keys:
+        return {}
+    return group_by_service(pod for pod in listed if is_active(pod) and service_key(pod) in keys)
 
 
 def preview_restart(
@@ -120,13 +127,18 @@ def preview_restart(
     """Return the restart that growth at this rate leads to; None without a level in effect."""
     if (use := measure_memory_use(pod)) is None:
         return None
-    rules, now = context.rules, context.now
+
+    rules = context.rules
+    now = context.now
     excess = state.restart_excesses.get(pod.uid, Excess())
     seconds = min(excess.seconds_until_due(use, per_second), PREVIEW_SECONDS_MAX)
     then = Now(boot_seconds=now.boot_seconds + seconds, utc=add_seconds(now.utc, seconds))
+
+    # A hold or a failure may block the soft request, but not the hard one just before the kill.
     is_blocked = _is_blocked(state, pod, then, hard=False)
     may_be_hard = use.kill_headroom is not None and RESTART_ABOVE in rules.hard_requesters
     is_hard = is_blocked and may_be_hard and not _is_blocked(state, pod, then, hard=True)
+
     instance = _Instance(pod=pod, use=use, excess=excess)
     _, reason = _plan_restart(structs.replace(context, now=then), state, instance)
     return RestartPreview(
@@ -148,32 +160,38 @@ def _restart(
     context: PassContext, state: EvictorState, instance: _Instance, services: restart_turns.Services
 ) -> Step:
     """Request the restart of an instance that is due, or make its request hard."""
-    pod, use, excess = instance.pod, instance.use, instance.excess
-    rules, now = context.rules, context.now
+    pod = instance.pod
+    use = instance.use
+    excess = instance.excess
+    rules = context.rules
+    now = context.now
     requests = (item for item in state.evictions.requests if item.signal == RESTART_SIGNAL)
     own = (item for item in requests if item.pod.uid == pod.uid)
     existing = max(own, key=attrgetter("hard"), default=None)
-    if existing is None and _was_just_restarted(context, state, pod) and excess.is_steady(use):
-        return _accept_size(rules, state, instance, now)
-    with_swap = structs.replace(use, headroom=use.kill_headroom)
-    is_urgent = excess.seconds_to_limit(with_swap) <= restart_turns.URGENT_SECONDS
-    if (
-        existing is None
-        and not is_urgent
-        and restart_turns.must_wait(context, state, services, pod)
-    ):
+
+    # 1. Before the first request, check whether a restart would help, and whether it can wait.
+    if existing is None:
+        if _was_just_restarted(context, state, pod) and excess.is_steady(use):
+            return _accept_size(rules, state, instance, now)
+        with_swap = structs.replace(use, headroom=use.kill_headroom)
+        is_urgent = excess.seconds_to_limit(with_swap) <= restart_turns.URGENT_SECONDS
+        if not is_urgent and restart_turns.must_wait(context, state, services, pod):
+            return state, ()
+    elif existing.hard or existing.dry_run:
         return state, ()
-    is_hard = excess.is_kill_imminent(use) and RESTART_ABOVE in rules.hard_requesters
-    if existing is None and not _is_blocked(state, pod, now, hard=False):
-        is_hard = False  # The workload gets SIGTERM first, however late it is.
-    elif not is_hard or _is_blocked(state, pod, now, hard=True):
+
+    # 2. The workload gets SIGTERM first, however late it is. Only an imminent kill justifies more.
+    is_hard = existing is not None or _is_blocked(state, pod, now, hard=False)
+    may_be_hard = excess.is_kill_imminent(use) and RESTART_ABOVE in rules.hard_requesters
+    if is_hard and (not may_be_hard or _is_blocked(state, pod, now, hard=True)):
         return state, ()
-    if existing is not None and (existing.hard or existing.dry_run):
-        return state, ()
+
+    # 3. Publish the request, or only report it.
     if rules.mode is Mode.OBSERVE:
         message = f"Would restart {qualified_name(pod)}: {_describe_excess(instance)}"
         data = WouldEvict(message=message, growth=_summarize_excess(instance))
         return _report(rules, state, pod, now, data)
+
     reason = None if existing is None else existing.request.spec.reason
     if reason is None:
         state, reason = _plan_restart(context, state, instance)
@@ -208,11 +226,13 @@ def _plan_restart(
     growth = _describe_excess(instance)
     state = plan_restores(context, state, VictimChoice(unit=(pod,)), RESTART_SIGNAL)
     annotations = restore_annotations(context.rules, state, pod, RESTART_SIGNAL, context.now)
+
     outcome = "The workload is restarted"
     if pod.kind == Kind.SWARM_TASK:
         outcome = "The task is stopped, and Swarm replaces it"
     elif pod.restore == RestorePolicy.NEVER or annotations.action:
         outcome = "The workload is stopped"
+
     annotations |= RequestAnnotations(
         growth_text=growth, growth=_summarize_excess(instance), owner=pod.owner
     )
@@ -227,7 +247,9 @@ def _summarize_excess(instance: _Instance) -> CauseGrowth:
 
 
 def _describe_excess(instance: _Instance) -> str:
-    pod, use, excess = instance.pod, instance.use, instance.excess
+    pod = instance.pod
+    use = instance.use
+    excess = instance.excess
     text = f"it uses {_format(use.usage)}, above restartAbove ({_format(use.level)})"
     if excess.seconds >= SUSTAINED_SECONDS or use.headroom is None:
         return f"{text} for {format_period(excess.seconds)}"

@@ -24,35 +24,42 @@ def update_turns(context: PassContext, state: EvictorState, services: Services) 
     """Note the services in which a replica is being evicted, and forget the old restarts."""
     now_seconds = context.now.boot_seconds
     evicting = _list_evicting(state)
-    turns = {
-        key: turn
-        if turn.uids.isdisjoint(evicting)
-        else structs.replace(turn, boot_seconds=now_seconds)
-        for key, turn in state.restart_turns.items()
-        if now_seconds - turn.boot_seconds < READY_SECONDS
-    }
+
+    restarts = {}
+    for key, restart in state.restart_turns.items():
+        if now_seconds - restart.boot_seconds >= READY_SECONDS:
+            continue
+        is_running = not restart.uids.isdisjoint(evicting)
+        restarts[key] = (
+            structs.replace(restart, boot_seconds=now_seconds) if is_running else restart
+        )
+
     for key, replicas in services.items():
         uids = frozenset(pod.uid for pod in replicas)
         if not uids.isdisjoint(evicting):
-            turns[key] = RestartTurn(uids=uids, boot_seconds=now_seconds)
-    return structs.replace(state, restart_turns=turns)
+            restarts[key] = RestartTurn(uids=uids, boot_seconds=now_seconds)
+    return structs.replace(state, restart_turns=restarts)
 
 
 def must_wait(context: PassContext, state: EvictorState, services: Services, pod: Pod) -> bool:
     """Whether another replica is being evicted, or its replacement is not ready yet."""
     key = service_key(pod)
-    if (turn := state.restart_turns.get(key)) is None:
+    if (restart := state.restart_turns.get(key)) is None:
         return False
     replicas = {item.uid: item for item in services[key]}
-    others = turn.uids - {pod.uid}
-    if pod.uid not in turn.uids and len(replicas) == 1:
+    if pod.uid not in restart.uids and len(replicas) == 1:
         return False  # It has replaced the only one.
+
+    # Wait for the eviction to end, for the replacement to appear, and for that to become ready.
+    others = restart.uids - {pod.uid}
     if not others.isdisjoint(_list_evicting(state)):
         return True
+
     ended = len(others - replicas.keys())
-    new = [item for uid, item in replicas.items() if uid not in turn.uids]
-    if len(new) < ended and context.now.boot_seconds - turn.boot_seconds < REPLACEMENT_SECONDS:
+    new = [item for uid, item in replicas.items() if uid not in restart.uids]
+    if len(new) < ended and context.now.boot_seconds - restart.boot_seconds < REPLACEMENT_SECONDS:
         return True
+
     time = context.update.observation.time
     return bool(ended) and not all(is_ready(item, time) for item in new if item is not pod)
 

@@ -18,8 +18,10 @@ def next_observation_seconds(state: EvictorState, now: Now) -> float | None:
     """Return the longest acceptable delay before the next sample, or None if any will do."""
     if any(item.outcome == ProcessOutcome.PENDING for item in state.victims.processes):
         return INTERVAL_SECONDS
+
+    # List the times that need a sample, each with the interval that applies from then on. A cause's
+    # exit must be seen before its wait ends.
     restores = state.restores
-    # A cause's exit must be seen before its wait ends.
     intervals = {
         plan.pod.uid: min(INTERVAL_SECONDS, plan.wait_seconds or INTERVAL_SECONDS)
         for plan in restores.plans.values()
@@ -35,9 +37,12 @@ def next_observation_seconds(state: EvictorState, now: Now) -> float | None:
         for workload in restores.stopped.values()
         if is_restored_automatically(workload.stopped)
     )
-    delays = (
-        max(0, round(time - now.boot_seconds, 3)) or interval
-        for time, interval in times
-        if now.boot_seconds < time + URGENT_SECONDS
-    )
+
+    delays = []
+    for time, interval in times:
+        remaining_seconds = round(time - now.boot_seconds, 3)
+        if remaining_seconds > 0:
+            delays.append(remaining_seconds)
+        elif now.boot_seconds < time + URGENT_SECONDS:
+            delays.append(interval)
     return min(delays, default=None)

@@ -59,7 +59,8 @@ def _advance(mark: LowWaterMark | None, available: Number, now: Moment) -> LowWa
         return LowWaterMark(latest=current, checkpoints=((current,),) * len(SPACINGS_SECONDS))
 
     low = Sample(at=now, available=min(available, mark.latest.available))
-    rate = latest_rate = 0.0
+    rate = 0.0
+    latest_rate = 0.0
     checkpoints = []
     for spacing, series in zip(SPACINGS_SECONDS, mark.checkpoints, strict=True):
         is_complete = elapsed_seconds(series[-1].at, now) >= spacing

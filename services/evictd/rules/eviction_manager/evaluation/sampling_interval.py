@@ -115,9 +115,11 @@ def _interval_during_breach(status: ThresholdStatus, now: Moment, elevated_secon
     remaining_seconds = status.grace_period_seconds - age_seconds
     if remaining_seconds > 0:
         return remaining_seconds
-    urgent = age_seconds < status.grace_period_seconds + URGENT_SECONDS
-    urgent &= status.signal != PSI_STARVED  # It is measured over seconds, and exhausts nothing.
-    return MINIMUM_INTERVAL_SECONDS if urgent else elevated_seconds
+
+    # Starvation is measured over seconds, and exhausts nothing.
+    is_recent = age_seconds < status.grace_period_seconds + URGENT_SECONDS
+    is_urgent = is_recent and status.signal != PSI_STARVED
+    return MINIMUM_INTERVAL_SECONDS if is_urgent else elevated_seconds
 
 
 def _decline_since_last_pass(

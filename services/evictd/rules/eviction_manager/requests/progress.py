@@ -97,9 +97,8 @@ def retract_matching[State: ManagerState](
     """Clear the retained requests that match the predicate, and stop tracking them."""
     gone = [request for request in state.evictions.requests if unwanted(request)]
     kept = tuple(request for request in state.evictions.requests if request not in gone)
-    return state.with_evictions(requests=kept), tuple(
-        Retract(topic=request.topic) for request in gone
-    )
+    retractions = tuple(Retract(topic=request.topic) for request in gone)
+    return state.with_evictions(requests=kept), retractions
 
 
 def is_from_other_mode(rules: Rules, request: TrackedRequest) -> bool:

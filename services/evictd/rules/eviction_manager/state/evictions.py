@@ -72,7 +72,8 @@ class TrackedRequest(Struct, frozen=True, kw_only=True):
     @property
     def name(self) -> str:
         """The request's name in the Decision: `{domain}/{key}/{namespace}/{name}`."""
-        spec, metadata = self.request.spec, self.request.metadata
+        spec = self.request.spec
+        metadata = self.request.metadata
         return f"{spec.requester}/{metadata.namespace}/{metadata.name}"
 
 

@@ -24,7 +24,7 @@ EVICTION_FAILED_REASON = "its eviction failed"
 class Failure(Struct, frozen=True, kw_only=True):
     """A workload that is temporarily skipped because its eviction failed or was undone.
 
-    `told` is the entry published in the Decision. The workload is skipped until
+    `published` is its entry in the Decision. The workload is skipped until
     `until_boot_seconds`, but may be evicted as a last resort from `open_boot_seconds`.
     """
 

@@ -11,8 +11,8 @@ class PendingReclaim(Struct, frozen=True, kw_only=True):
 
     - `sequence`: the Pressure that caused the order; the recheck needs a later one.
     - `dry_run`: the order only lists what would be removed.
-    - `given`, `fresh`: the suspended pass's update and its thresholds, most urgent first. None and
-      empty after a restart.
+    - `suspended`, `fresh`: the suspended pass's update and its thresholds, most urgent first. None
+      and empty after a restart.
     - `outcome`: the order's final status, once received.
     - `latest`: the newest update received in the meantime.
     - `is_routine`: it has had the same lack of effect as the one before, so no event reports it.

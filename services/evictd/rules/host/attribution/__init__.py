@@ -5,8 +5,8 @@ docs/development/from-sample-to-restore.md#attribution has an overview.
 Each special case remains because a realistic incident goes wrong without it. Their tests are in
 `tests/unit/rules/host/`:
 
-- Time in a shortage settles nothing: `test_leak_that_has_exhausted_the_host_costs_no_bystander`
-- A shortage begins before a lagging threshold:
+- Time under pressure settles nothing: `test_leak_that_has_exhausted_the_host_costs_no_bystander`
+- Pressure begins before a lagging threshold:
   `test_new_workload_that_makes_the_host_stall_is_the_cause`
 - Periods without a run are ignored: `test_job_that_always_fitted_is_not_blamed_for_a_leak`
 - Briefer peaks settle nothing: `test_rare_peaks_hide_no_part_of_a_leak`

@@ -117,17 +117,21 @@ def find_causes(
     weighed together, and what the latest victims have left `unreleased`, which is not growth.
     """
     pool = _combine(processes) if processes else None
-    consumers = [*_combine_groups(workloads), *([pool] if pool else [])]
+    consumers = list(_combine_groups(workloads))
+    if pool is not None:
+        consumers.append(pool)
+
     if outside is not None and not is_single_step(outside, unreleased):
         unsettled = max(0, outside.unsettled - unreleased - (pool.unsettled if pool else 0))
         remainder = GrowingConsumer.of(None, outside, Exemption.UNLISTED)
         consumers.append(structs.replace(remainder, unsettled=unsettled))
+
     if not consumers or _is_growing_together(consumers):
         return []
+
+    # The pool stands for its heaviest processes.
     causes = _list_rivals(consumers, max(1, reserve * NOTABLE_FRACTION))
-    return [
-        item for cause in causes for item in (_list_rivals(processes) if cause is pool else [cause])
-    ]
+    return [*(_list_rivals(processes) if cause is pool else [cause]) for cause in causes]
 
 
 def is_single_step(growth: Growth, unreleased: float = 0) -> bool:
@@ -155,20 +159,21 @@ def _combine_groups(workloads: Iterable[GrowingConsumer]) -> Iterable[GrowingCon
     services: defaultdict[Hashable, list[GrowingConsumer]] = defaultdict(list)
     for item in workloads:
         services[item.pod and (service_key(item.pod), item.pod.group)].append(item)
+
     groups: defaultdict[Hashable, list[GrowingConsumer]] = defaultdict(list)
     for key, replicas in services.items():
         item = _combine(replicas)
         if len(replicas) > 1:
             heaviest_first = sorted(replicas, key=attrgetter("weight"), reverse=True)
             item = structs.replace(item, replicas=tuple(heaviest_first))
-        groups[(item.pod.namespace, item.pod.group) if item.pod and item.pod.group else key].append(
-            item
-        )
+
+        group = (item.pod.namespace, item.pod.group) if item.pod and item.pod.group else key
+        groups[group].append(item)
     return map(_combine, groups.values())
 
 
 def _list_rivals(consumers: Iterable[GrowingConsumer], least: float = 0) -> list[GrowingConsumer]:
-    """Return those near the largest weight.
+    """Return the consumers whose weight is at least `least` and near the largest, heaviest first.
 
     A less exempt consumer need not come as near, unless that would stop it for a traffic carrier.
     """

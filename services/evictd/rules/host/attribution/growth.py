@@ -11,7 +11,6 @@ from copy import copy
 from functools import cached_property
 from itertools import accumulate, pairwise
 from math import inf
-from operator import sub
 from statistics import median_low
 from typing import Self
 
@@ -117,7 +116,8 @@ class Growth(Struct, frozen=True, kw_only=True, dict=True):
             for (start, end), level in zip(pairwise(self.times), self.levels, strict=False)
             if end < start + STEP_SECONDS and end < latest
         )
-        return float(max((*map(sub, self.levels[1:], self.levels, strict=False), *longer)))
+        between_samples = (high - low for low, high in pairwise(self.levels))
+        return float(max((*between_samples, *longer)))
 
     def find_plateau(self, below: float) -> float | None:
         """Return the highest level under `below` that has lasted for much of the rise."""
@@ -385,7 +385,7 @@ class Timeline:
 class Measurement(Struct, frozen=True, kw_only=True, dict=True):
     """The growth in one history at its latest sample. Each consumer is measured at most once.
 
-    `shortage_seconds` is how long the resource has been short; None if it is not.
+    `shortage_seconds` is how long the resource has been under pressure; None if it is not.
     """
 
     history: UsageHistory = UsageHistory()

@@ -94,21 +94,27 @@ def take_sample(
     reading = observation.signals.get(gauge)
     if reading is None or gauge not in GAUGES:
         return None
-    free, total = effective_amount(rules, reading), reading.capacity
+
+    free = effective_amount(rules, reading)
+    total = reading.capacity
     active = tuple(filter(pods.is_active, observation.pods or ()))
+    usage = {pod.uid: pods.usage_of(pod, gauge) for pod in active}
+    is_memory = gauge != PID_AVAILABLE
+
     unattributed_swap = 0
-    if gauge != PID_AVAILABLE and (swap := observation.signals.get(SWAP_AVAILABLE)):
+    if is_memory and (swap := observation.signals.get(SWAP_AVAILABLE)):
         free_swap = swap.views.get(WITH_SWAP_CACHE, swap.available)
-        free, total = free + free_swap, total + swap.capacity
+        free += free_swap
+        total += swap.capacity
         statistics = (pod.stats.memory for pod in active if pod.stats is not None)
         if any(memory is not None and memory.swap_bytes is None for memory in statistics):
             unattributed_swap = int(swap.capacity - free_swap)
-    tracked = () if gauge == PID_AVAILABLE else observation.tracked_processes or ()
-    members = () if gauge == PID_AVAILABLE else observation.workload_processes or ()
-    usage = {pod.uid: pods.usage_of(pod, gauge) for pod in active}
-    limits = (
-        {} if gauge == PID_AVAILABLE else {pod.uid: pod.limits.get(pods.MEMORY) for pod in active}
-    )
+
+    # Single processes and a workload's own limit are followed only for memory.
+    tracked = (observation.tracked_processes or ()) if is_memory else ()
+    members = (observation.workload_processes or ()) if is_memory else ()
+    limits = {pod.uid: pod.limits.get(pods.MEMORY) for pod in active} if is_memory else {}
+
     return UsageSample(
         moment=moment,
         capacity=int(reading.capacity),

@@ -1,4 +1,4 @@
-"""Find how long a resource has been short, which can be longer than a threshold has been met.
+"""Find how long a resource has been under pressure, which can begin before a threshold is met.
 
 Swap absorbs a rise until its pages are needed again, and the average of stalls follows them slowly.
 Such a rise did not fit, so it must not settle while the threshold lags.
@@ -20,19 +20,22 @@ STALL_DELAY_SECONDS = 30.0
 def measure_shortage(
     thresholds: Sequence[ThresholdStatus], now: Moment, continued_seconds: float
 ) -> float | None:
-    """Return how long the thresholds' resource has been short, or None. A forecast does not count.
+    """Return how long the thresholds' resource has been under pressure, or None if it is not.
 
-    `continued_seconds` is the duration if it was already short at the previous sample, or else 0.
+    `continued_seconds` is the duration if the previous sample already showed pressure, or else 0.
+    A forecast does not count.
     """
     durations = [
         elapsed_seconds(item.first_observed or now, now)
-        + STALL_DELAY_SECONDS * (item.signal in STALL_SIGNALS)
+        + (STALL_DELAY_SECONDS if item.signal in STALL_SIGNALS else 0)
         for item in thresholds
         # A database that is larger than memory is starved for months, so that counts as low only.
         if item.met and item.lead_seconds is None and item.signal != PSI_STARVED
     ]
     if durations:
         return max(continued_seconds, *durations)
+
+    # The signal may be low while the threshold's other conditions, such as swap, lag behind.
     hard = (item for item in filter(is_hard_threshold, thresholds) if item.available is not None)
     is_low = any((item.available or 0) < (item.quantity or 0) for item in hard)
     return min(continued_seconds, SWAP_DELAY_SECONDS_MAX) if is_low else None

@@ -40,6 +40,7 @@ def record_samples(
     """Add the samples taken from an observation. A signal that is missing keeps its history."""
     if observation.pods is None:
         return histories
+
     running = {qualified_name(pod): pod for pod in observation.pods}
     recorded = {
         signal: _record(
@@ -51,6 +52,7 @@ def record_samples(
         for signal in TRACKED_SIGNALS
         if signal in samples
     }
+
     if observation.tracked_processes is not None and MEMORY_AVAILABLE in samples:
         history = histories.get(HOST_PROCESSES, UsageHistory())
         sample = samples[MEMORY_AVAILABLE]
@@ -82,12 +84,15 @@ def follow_renames(history: UsageHistory, running: Mapping[str, Pod]) -> UsageHi
     changed = {name: pod for name, pod in running.items() if not _is_known(history, name, pod.uid)}
     if not changed:
         return history
+
     names_by_uid = {item.uid: name for name, item in history.series.items()}
     sources = {}
     for name, pod in changed.items():
         former = find_predecessor(pod) or find_former_name(pod)
-        if source := names_by_uid.get(pod.uid) or (None if former in running else former):
+        source = names_by_uid.get(pod.uid) or (None if former in running else former)
+        if source:
             sources[name] = source
+
     moved = {name: history.series[old] for name, old in sources.items() if old in history.series}
     series = {name: item for name, item in history.series.items() if name not in sources.values()}
     series |= {name: merge(series.get(name), item) for name, item in moved.items()}
@@ -128,16 +133,22 @@ def _record(
     series = {OUTSIDE: Series(uid=OUTSIDE, usage=array("f"), since_seconds=seconds)}
     series |= history.series
     usage = {name: item.usage[-1] for name, item in history.series.items() if item.uid is not None}
+
+    # Close the series of the instances that have exited.
     listed = {name: pod for name, pod in pods.items() if pod.uid in sample.usage}
     missing = [name for name, item in series.items() if item.uid and name not in listed]
     ended = [name for name in missing if is_complete or name in pods]
     for name in ended:
         series[name] = structs.replace(series[name], uid=None)
         usage[name] = 0
+
+    # The usage outside the workloads is known only if each of them is accounted for.
     if total is not None:
         usage[OUTSIDE] = _clamp(total)
     elif len(ended) == len(missing):
         usage[OUTSIDE] = _clamp(sample.outside - sample.unattributed_swap)
+
+    # Record each listed instance. A new one continues the series of its name once it is measured.
     for name, pod in listed.items():
         known = series.get(name)
         amount = sample.usage[pod.uid]
@@ -150,12 +161,14 @@ def _record(
         elif known is not None and known.uid != pod.uid:
             series[name] = structs.replace(known, uid=None)
             usage[name] = 0
+
     history = append(structs.replace(history, series=series), sample.moment, seconds, usage)
     return drop_stopped(history) if ended else history
 
 
 def _start_series(history: UsageHistory, pod: Pod, sample: UsageSample, seconds: float) -> Series:
     age = 0 if pod.start_time is None else (sample.moment.time - pod.start_time).total_seconds()
+
     if not history.times or age > NEW_SECONDS:
         return Series(uid=pod.uid, usage=array("f"), since_seconds=seconds)
     started = seconds - max(age, SPACING_SECONDS_MIN)
@@ -176,17 +189,21 @@ def forget_growth(
     """
     reset = {}
     notable = capacity * RESERVE_FRACTION_MAX * NOTABLE_FRACTION
+
     for name, earlier in before.history.series.items():
         if earlier.uid not in uids or (series := history.series.get(name)) is None:
             continue
+
         has_ended = series.uid != earlier.uid
         usage = series.usage[-1]
         if not has_ended and usage >= earlier.usage[-1]:
             continue
+
         timeline = before.timeline_of(name)
         baseline = timeline.baseline
         peak = timeline.final_peak
         has_released = peak - baseline >= notable and is_released(baseline, peak, usage)
+
         if baseline < peak and (has_ended or has_released or earlier.uid in relieved):
             since = before.history.times[-1] + SPACING_SECONDS_MIN / 2
             steady = timeline.find_steady(below=peak * SIMILAR_FRACTION)

@@ -1,6 +1,6 @@
 """Read from the usage history whether a consumer is growing steadily.
 
-This is the test that `evaluator/decline.py` applies to a signal, turned around: noise, garbage
+This is the test that `evaluation/decline.py` applies to a signal, turned around: noise, garbage
 collection and a single allocation soon stop setting new highs, and a leak keeps setting them.
 """
 

@@ -44,10 +44,14 @@ def diagnose(
     signal = threshold.signal
     least = NEGLIGIBLE_SHARE * (threshold.available or 0)
     lost = _drop_negligible(find_loss(context.layout, state, signal), least)
-    if not ((lost and lost.growing) or eligible_uids(ranking)):
+
+    has_writers = lost is not None and bool(lost.growing)
+    if not has_writers and not eligible_uids(ranking):
         return Diagnosis("")
-    result = Diagnosis("no workload is known to be filling the disk; stopping frees no space")
-    if lost is not None:
+
+    if lost is None:
+        result = Diagnosis("no workload is known to be filling the disk; stopping frees no space")
+    else:
         result = _diagnose_writers(context, lost, signal, ranking)
     return structs.replace(result, text=result.text + _describe_unmeasured(context, ranking))
 
@@ -61,6 +65,7 @@ def _drop_negligible(lost: DiskDecline | None, least: float) -> DiskDecline | No
         return None
     if forecast(significant_writers(lost)) in (DiskForecast.FILLING, DiskForecast.UNCONFIRMED):
         return lost
+
     growing = tuple(item for item in lost.growing if max(item.grown, item.sustained) >= least)
     return structs.replace(lost, growing=growing) if growing or lost.unattributed > least else None
 
@@ -69,6 +74,7 @@ def _diagnose_writers(
     context: PassContext, lost: DiskDecline, signal: str, ranking: Sequence[RankedPod]
 ) -> Diagnosis:
     """Explain why the disk writers are not stopped, or that no pod accounts for the growth."""
+    # 1. Find the writers that are worth naming, and what they will do.
     writers = significant_writers(lost) or lost.growing
     outlook = forecast(writers)
     if outlook is not DiskForecast.FILLING and forecast(lost.growing[:1]) is DiskForecast.BOUNDED:
@@ -78,31 +84,35 @@ def _diagnose_writers(
     if outlook is DiskForecast.MINOR and not is_unexplained:  # The main writer has paused.
         writers = lost.growing[:1]
         outlook = DiskForecast.ENDED
+
     if not writers or is_unexplained:
-        total, unknown = (format_with_unit(signal, part) for part in (lost.lost, lost.unattributed))
+        total = format_with_unit(signal, lost.lost)
+        unknown = format_with_unit(signal, lost.unattributed)
         return Diagnosis(
             f"no workload's growth explains the {total} consumed in {lost.seconds:.0f} s, "
             f"of which {unknown} is unattributed",
             DiskForecast.MINOR,
         )
+
+    # 2. Name one of them. A running writer that cannot be evicted needs the operator most.
     candidates = eligible_uids(ranking)
     rows = {row.pod.uid: row for row in ranking}
-    # A running writer that cannot be evicted needs the operator most.
     writer = min(writers, key=lambda item: (item.pod.uid in candidates, item.pod.uid not in rows))
     wrote = f"{qualified_name(writer.pod)} {format_writes(signal, writer)}"
+
+    # 3. Say why it is not stopped.
     pod = next((pod for pod in context.active_pods if pod.uid == writer.pod.uid), None)
     if pod is None or pod.uid not in rows:
         return Diagnosis(f"{wrote} and filled the disk, but is no longer running")
     if (reason := _describe_forecast(signal, writer, outlook)) is not None:
         return Diagnosis(f"{wrote}: {reason}", outlook, writer)
+
     seconds = writer.left / max(writer.latest_lost_per_second, 1e-9)
-    end = f"will fill the disk in about {format_period(seconds)}"
+    end = "has filled the disk"
+    if seconds >= 1:
+        end = f"will fill the disk in about {format_period(seconds)}"
     obstacle = _describe_obstacle(context, pod, rows[pod.uid])
-    return Diagnosis(
-        f"{wrote}, and {end if seconds >= 1 else 'has filled the disk'}, but {obstacle}",
-        outlook,
-        writer,
-    )
+    return Diagnosis(f"{wrote}, and {end}, but {obstacle}", outlook, writer)
 
 
 def _describe_obstacle(context: PassContext, pod: Pod, row: RankedPod) -> str:
@@ -151,14 +161,17 @@ def format_writes(signal: str, growth: DiskGrowth) -> str:
     """Describe how much a pod wrote to disk, how fast, and how much went to logs and volumes."""
     amount = format_with_unit(signal, growth.grown)
     rate = f"wrote {amount} in {growth.seconds:.0f} s ({format_rate(signal, growth.per_second)})"
-    least, most = max(0, NEGLIGIBLE_SHARE * growth.grown), (1 - NEGLIGIBLE_SHARE) * growth.grown
+
+    locations = {
+        "its logs": growth.logs,
+        "its volumes": growth.volumes,
+        "deleted files that it has open": growth.deleted,
+    }
+    least = max(0, NEGLIGIBLE_SHARE * growth.grown)
+    most = (1 - NEGLIGIBLE_SHARE) * growth.grown
     parts = [
         f"{'all' if part >= most else format_with_unit(signal, part)} of it to {name}"
-        for name, part in (
-            ("its logs", growth.logs),
-            ("its volumes", growth.volumes),
-            ("deleted files that it has open", growth.deleted),
-        )
+        for name, part in locations.items()
         if part > least
     ]
     return ", ".join((rate, *parts))
@@ -192,7 +205,6 @@ def add_disk_usage(
 ) -> NothingLeftToEvict:
     """Add the growing pods and the unattributed usage to the event data on a full disk."""
     lost = find_loss(context.layout, state, signal)
-    reading = context.newest.observation.signals.get(signal)
     if lost is not None:
         growing = tuple(
             GrowingWorkload(
@@ -210,12 +222,11 @@ def add_disk_usage(
             lost_unattributed=lost.unattributed,
             growing=growing,
         )
-    if (
-        state.disk.growth_tracker is not None
-        and state.disk.growth_tracker.tracks
-        and reading is not None
-    ):
-        attributed = disk_growth.total_usage(state.disk.growth_tracker, context.layout, signal)
+
+    tracker = state.disk.growth_tracker
+    reading = context.newest.observation.signals.get(signal)
+    if tracker is not None and tracker.tracks and reading is not None:
+        attributed = disk_growth.total_usage(tracker, context.layout, signal)
         used = (reading.capacity or 0) - reading.available
         details = structs.replace(details, used=used, unattributed=max(0, used - attributed))
     return details

@@ -62,6 +62,7 @@ def _limit_log(rules: Rules, state: EvictorState, signal: str, growth: DiskGrowt
         return growth
     if (size := find_truncation_size(rules, state, track)) is None:
         return growth
+
     usage = 0 if _was_truncated(state, track) else track.log_usage(signal)
     remaining = size + growth.latest_per_second * rules.profile.reclaim_pause_seconds - usage
     if not 0 <= remaining <= FITTING_SHARE * (growth.left + track.log_usage(signal) - usage):

@@ -33,11 +33,13 @@ def select_disk_victims(
 ) -> tuple[Pod, ...]:
     """Return the candidates that are filling the disk, each with its dependents and group."""
     lost = find_loss(context.layout, state, signal)
+
     # Only thresholds from evictionHard and evictionSoft have no name.
     is_reserved = any(
         threshold.signal == signal and threshold.met and threshold.name is None
         for threshold in context.newest.pressure.thresholds
     )
+
     writers = () if lost is None else find_writers(lost, set(candidates), is_reserved=is_reserved)
     pods = {pod.uid: pod for pod in context.active_pods}
     return tuple({pod.uid: pod for uid in writers for pod in unit_of(pods[uid])}.values())
@@ -49,28 +51,24 @@ def deduplicate_by_disk(
     """Drop thresholds whose file system is already covered by an earlier signal."""
     kept: list[ThresholdStatus] = []
     for threshold in thresholds:
-        same_disk = (
-            signals_on_same_disk(layout, threshold.signal)
-            if stops_only_writer(rules, threshold.signal)
-            else ()
-        )
-        if not any(
-            earlier.signal in same_disk for earlier in kept if earlier.signal != threshold.signal
-        ):
+        signal = threshold.signal
+        same_disk = signals_on_same_disk(layout, signal) if stops_only_writer(rules, signal) else ()
+        is_covered = any(other.signal in same_disk for other in kept if other.signal != signal)
+        if not is_covered:
             kept.append(threshold)
     return tuple(kept)
 
 
 def is_scan_pending(context: PassContext, state: EvictorState, threshold: ThresholdStatus) -> bool:
     """Return whether the first disk usage scan since the breach is still worth waiting for."""
-    first = threshold.first_observed
-    observed = context.newest.pressure.observed
-    if state.disk.growth_tracker is None or first is None:
+    tracker = state.disk.growth_tracker
+    began = threshold.first_observed
+    if tracker is None or began is None:
         return False
-    since = elapsed_seconds(first, observed or observation_moment(context.newest.observation))
-    return since < SCAN_TIMEOUT_SECONDS and not disk_growth.has_scan_since(
-        state.disk.growth_tracker, first
-    )
+
+    observed = context.newest.pressure.observed or observation_moment(context.newest.observation)
+    is_recent = elapsed_seconds(began, observed) < SCAN_TIMEOUT_SECONDS
+    return is_recent and not disk_growth.has_scan_since(tracker, began)
 
 
 def is_disk_filling(context: PassContext, state: EvictorState, signal: str) -> bool:

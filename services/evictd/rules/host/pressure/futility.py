@@ -33,19 +33,23 @@ def record_beneficiary(
 ) -> EvictorState:
     """Start to watch the workload that an eviction should help, if there is one."""
     shortfall = choice.shortfall
-    now = context.now.utc
     if context.rules.mode is not Mode.ACT or not shortfall or shortfall.rule == Rule.FULL:
         return state
+
+    # The beneficiary is the starved workload, or else the cause, unless it is evicted itself.
     cause = None if shortfall.starved_pod else shortfall.cause
     target = cause.pod if cause else shortfall.starved_pod
-    pod = _list_running(context).get(target.uid if target else "")
+    pod = _list_running(context).get(target.uid) if target else None
     victims = choice.unit
     is_own_process = cause and choice.process
     if pod is None or is_own_process or any(victim.uid == pod.uid for victim in victims):
         return state
+
     record = state.restores.record_of(beneficiary_key(pod))
     if record.find_futility_end(context.now):  # An earlier request has only become hard.
         return state
+
+    now = context.now.utc
     entry = Beneficiary(
         pod=pod_reference(pod),
         signal=signal,
@@ -56,6 +60,7 @@ def record_beneficiary(
         starved_percent=measure_starvation(pod),
         usage=_measure_with_cache(pod),
     )
+
     if (earlier := record.beneficiary) and (earlier.pod, earlier.signal) == (entry.pod, signal):
         # A Swarm task is replaced at once and grows again, which must not defer the deadline.
         is_repeat = not cause and entry.victims[0].name in (item.name for item in earlier.victims)
@@ -63,6 +68,7 @@ def record_beneficiary(
         entry = structs.replace(
             earlier if is_repeat else entry, victims=both, is_short=earlier.is_short
         )
+
     restores = state.restores.with_parts(beneficiary_key(pod), beneficiary=entry)
     return structs.replace(state, restores=restores)
 
@@ -75,12 +81,14 @@ def check_beneficiaries(context: PassContext, state: EvictorState) -> Step:
     for key, record in restores.records.items():
         if (entry := record.beneficiary) is None or not context.update.observation.pods_complete:
             continue
+
         if entry.outcome == Fate.PENDING:
             if fate := _find_fate(context, state, key, entry):
                 entry = structs.replace(entry, outcome=fate, until=add_seconds(now, EXPIRY_SECONDS))
                 effects.append(events.did_not_help(context.rules, entry, context.now))
             else:
                 entry = _keep_watching(context, state, entry)
+
         until = min(entry.until, add_seconds(now, EXPIRY_SECONDS))  # The clock can be set back.
         kept = structs.replace(entry, until=until) if now < until else None
         restores = restores.with_parts(key, beneficiary=kept)
@@ -95,18 +103,26 @@ def _find_fate(
     running = _list_running(context)
     if all(victim.uid in running for victim in entry.victims):
         return None
+
     kills = (kill for kill in observation.oom_kills if entry.time <= kill.time <= entry.until)
     if any(kill.pod and kill.pod.uid == entry.pod.uid for kill in kills):
         return Fate.KILLED
+
+    # For a starved workload, the stop has helped if it has clearly reduced the starvation.
     pod = running.get(entry.pod.uid)
-    if entry.cause is None:  # If the stop has clearly reduced the starvation, it has helped.
+    if entry.cause is None:
         limit = starvation_limit(context.update.pressure.thresholds)
         is_starved = pod and measure_starvation(pod) > max(limit, entry.starved_percent - limit)
         return Fate.STARVED if is_starved and not _has_time(context, entry) else None
+
+    # A cause must have exited or lost its growth in time.
     if context.now.utc > entry.until or not has_cause_ended(state, entry.signal, entry.cause):
         return None
-    if entry.is_short and not observation.counts_oom_kills:  # Without a counter, a kill looks so.
+
+    # Without a counter of kills, assume one if that happened while the host was exhausted.
+    if entry.is_short and not observation.counts_oom_kills:
         return Fate.KILLED if pod else Fate.ENDED
+
     is_evicted = any(relief.pod.uid == entry.pod.uid for relief in state.victims.reliefs)
     # A finished job, a restart and a deployment say nothing against the stop.
     has_crashed = any(p.follows_crash and beneficiary_key(p) == key for p in context.active_pods)
@@ -128,7 +144,8 @@ def _keep_watching(context: PassContext, state: EvictorState, entry: Beneficiary
     if entry.cause is None:
         stops = state.restores.record_of(qualified_name(entry.victims[-1])).stops
         is_back = stops and stops.published.is_restored and stops.published.pod == entry.victims[-1]
-        until = until if _has_time(context, entry) and not is_back else context.now.utc
+        if is_back or not _has_time(context, entry):
+            until = context.now.utc
     elif has_cause_ended(state, entry.signal, entry.cause):  # A kill is reported with a delay.
         until = min(until, add_seconds(context.now.utc, KILL_SECONDS))
     return structs.replace(entry, until=until, is_short=is_exhausted(thresholds, entry.signal))

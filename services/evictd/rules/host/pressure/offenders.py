@@ -27,14 +27,16 @@ def find_offender(
         if (pod := next((pod for pod in running if pod.uid == cause.pod.uid), None)) is None:
             return None
         offender = measure_offender(context, state, pod, signal, cause.usage, at_limit=False)
-        process = choice.process or (
-            _find_pool(context, pod, cause) if signal != PID_AVAILABLE else None
-        )
+
+        process = choice.process
+        if process is None and signal != PID_AVAILABLE:
+            process = _find_pool(context, pod, cause)
         if process is None:
             return offender
-        return structs.replace(
-            offender, program=process.name, is_pool=is_growing_in_number(process)
-        )
+        is_pool = is_growing_in_number(process)
+        return structs.replace(offender, program=process.name, is_pool=is_pool)
+
+    # Disk pressure has no `Cause`. Its offender is the workload that has written most.
     named = (pod for pod in context.active_pods if writer and qualified_name(pod) == writer)
     writes = [
         (growth, pod)

@@ -28,7 +28,8 @@ UNVERIFIED_SECONDS = 30.0
 """A replacement that the collector cannot confirm for this long counts as missing."""
 RETRY_SECONDS = 60.0
 ATTEMPTS_MAX = 50
-FLOOR_WITH_KILL, FLOOR_WITHOUT_KILL = 1 / 4, 2 / 3
+FLOOR_WITH_KILL = 1 / 4
+FLOOR_WITHOUT_KILL = 2 / 3
 """The fraction of the free memory at which the evictor stops waiting for a process's exit.
 
 Without the attempt, a victim would get SIGKILL at one half. If the process gets none, the usual
@@ -47,12 +48,14 @@ def record_attempt(
     sample = state.usage.samples.get(gauge_of(threshold.signal))
     if not (process and cause and sample) or context.rules.mode is not Mode.ACT:
         return state
+
     workload = next(pod for pod in context.active_pods if pod.uid == process.workload_uid)
     floor = FLOOR_WITHOUT_KILL
     grace_seconds = 0
     if may_kill(workload, process):
         floor = FLOOR_WITH_KILL
         grace_seconds = choice.unit[0].termination_grace_period_seconds or 0
+
     cutoff_seconds = sample.free * CUTOFF_THRESHOLD_FRACTION / max(1, process.workload_per_second)
     attempt = ProcessEviction(
         pod=pod_reference(workload),
@@ -81,21 +84,25 @@ def advance_attempt(
     """Apply the pass's sample. Return None once the attempt has succeeded or expired."""
     if (sample := state.usage.samples.get(gauge_of(attempt.threshold.signal))) is None:
         return attempt if context.rules.profile.attributes_growth else None
+
     seconds = elapsed_seconds(attempt.requested, sample.moment)
     if attempt.outcome != ProcessOutcome.PENDING:
         lifetime = EXPIRY_SECONDS if attempt.outcome in LASTING_OUTCOMES else RETRY_SECONDS
         return attempt if seconds < lifetime else None
+
     if has_rebooted(attempt.requested, sample.moment) or _is_being_stopped(state, attempt.pod.uid):
         return None
+
+    # 1. Wait for the process to exit.
     if attempt.ended is None and sample.has(attempt.process.uid):
-        is_late = seconds > attempt.timeout_seconds or sample.free < attempt.free_floor
-        return (
-            structs.replace(attempt, outcome=ProcessOutcome.STILL_RUNNING) if is_late else attempt
-        )
+        if seconds > attempt.timeout_seconds or sample.free < attempt.free_floor:
+            return structs.replace(attempt, outcome=ProcessOutcome.STILL_RUNNING)
+        return attempt
     if attempt.ended is None:  # This sample may have read the workload before the process's exit.
         return structs.replace(attempt, ended=sample.moment)
-    outcome = _find_outcome(context, attempt, sample, elapsed_seconds(attempt.ended, sample.moment))
-    return None if outcome is None else structs.replace(attempt, outcome=outcome)
+
+    # 2. Check that the workload has survived it.
+    return _check_workload(context, attempt, sample, elapsed_seconds(attempt.ended, sample.moment))
 
 
 def _is_being_stopped(state: EvictorState, uid: str) -> bool:
@@ -108,19 +115,26 @@ def _is_being_stopped(state: EvictorState, uid: str) -> bool:
     )
 
 
-def _find_outcome(
+def _check_workload(
     context: PassContext, attempt: ProcessEviction, sample: UsageSample, seconds: float
-) -> ProcessOutcome | None:
-    """Assess a workload `seconds` after its process has exited. None means success."""
+) -> ProcessEviction | None:
+    """Assess a workload `seconds` after its process has exited.
+
+    Returns the attempt while it is pending or has failed, and None once it needs no more tracking.
+    """
     observation = context.update.observation
     if not sample.has(attempt.pod.uid):
-        is_proven = observation.pods_complete or seconds >= UNVERIFIED_SECONDS
-        return ProcessOutcome.WORKLOAD_EXITED if is_proven else ProcessOutcome.PENDING
+        if observation.pods_complete or seconds >= UNVERIFIED_SECONDS:
+            return structs.replace(attempt, outcome=ProcessOutcome.WORKLOAD_EXITED)
+        return attempt
+
     has_regained = (sample.usage[attempt.pod.uid] or 0) >= attempt.cause.usage
     is_met = any(item.signal == attempt.threshold.signal for item in context.fresh)
     if has_regained and is_met and seconds < RELIEF_SECONDS:
-        return ProcessOutcome.STILL_GROWING
+        return structs.replace(attempt, outcome=ProcessOutcome.STILL_GROWING)
+
+    # Only a process with a slot in a pool needs a successor. The collector may not know of one yet.
     is_filled = attempt.process.slot is None or observation.replacements.get(attempt.process.uid)
     if seconds < (UNVERIFIED_SECONDS if is_filled is None else REPLACEMENT_SECONDS):
-        return ProcessOutcome.PENDING
-    return None if is_filled else ProcessOutcome.NOT_REPLACED
+        return attempt
+    return None if is_filled else structs.replace(attempt, outcome=ProcessOutcome.NOT_REPLACED)

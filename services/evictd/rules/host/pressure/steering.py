@@ -51,6 +51,8 @@ def update_steering(
     sample = state.usage.samples.get(MEMORY_AVAILABLE)
     if context.rules.last_resort is LastResort.NONE or sample is None:
         return state
+
+    # Follow the causes near a threshold. Afterwards, start the timer that releases them.
     now_seconds = context.now.boot_seconds
     earlier = steering.steered
     if (threshold := _find_near_threshold(context, previous, sample, NEAR_RATIO)) is not None:
@@ -59,6 +61,7 @@ def update_steering(
         steering = structs.replace(steering, near_boot_seconds=now_seconds)
     elif _has_recovered(context, steering, sample):
         steering = SteeringState(released=steering.released)
+
     if steering.steered:
         is_met = threshold is not None and threshold.met
         steered = _keep_causes(context, state, steering, sample, is_met=is_met)
@@ -116,7 +119,8 @@ def _note_releases(
         uid: seconds
         for uid, seconds in steering.released.items()
         if uid in uids or now_seconds - seconds < HOVER_SECONDS
-    } | {cause.uid: now_seconds for cause in earlier if cause.uid not in uids}
+    }
+    released |= {cause.uid: now_seconds for cause in earlier if cause.uid not in uids}
     return structs.replace(steering, released=keep_newest(released, RELEASED_MAX))
 
 
@@ -132,6 +136,7 @@ def _find_near_threshold(
     ]
     if met := sort_by_urgency(item for item in thresholds if item.met):
         return met[0]
+
     expected_decline = 0.0
     if previous is not None and (seconds := elapsed_seconds(previous.moment, sample.moment)) > 0:
         expected_decline = max(0, previous.free - sample.free) / seconds * LOOKAHEAD_SECONDS
@@ -148,17 +153,21 @@ def _follow_causes(breach: Breach) -> SteeringState:
     """Look for the causes again, unless little has changed or that would delay an eviction."""
     now_seconds = breach.context.now.boot_seconds
     free = breach.sample.free
-    steering, decision = breach.state.steering, breach.state.decision
+    steering = breach.state.steering
+    decision = breach.state.decision
     steering = structs.replace(
         steering, near_boot_seconds=math.inf, checked_free=max(steering.checked_free, free)
     )
+
     is_due = (
         now_seconds - steering.checked_boot_seconds >= RECHECK_SECONDS
         or steering.checked_free - free >= breach.reserve * RECHECK_FRACTION
         or (breach.threshold.met and not steering.steered)
     )
-    if not is_due or (steering.steered and decision and decision.action == Action.EVICT):
+    is_evicting = decision is not None and decision.action == Action.EVICT
+    if not is_due or (steering.steered and is_evicting):
         return steering
+
     steering = structs.replace(steering, checked_boot_seconds=now_seconds, checked_free=free)
     named = tuple(breach.named_causes)
     return structs.replace(steering, steered=named or steering.steered)

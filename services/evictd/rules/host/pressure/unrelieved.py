@@ -28,6 +28,7 @@ def record_unrelieved(
     workload = result.details.culprit
     detail = ""
     advice = result.why
+
     if shortfall and shortfall.starved_pod:
         workload = qualified_name(shortfall.starved_pod)
     elif shortfall and shortfall.rule not in (Rule.HELD, Rule.SETTLED):
@@ -35,6 +36,7 @@ def record_unrelieved(
         detail = describe_cause(threshold.signal, shortfall.cause) if shortfall.cause else ""
     if held := [qualified_name(row.pod) for row in choice.ranking if row.verdict == Verdict.HELD]:
         advice = f"a hold covers {format_names(held)}; {advice}"
+
     concern = Concern(
         kind=ConcernKind.UNRELIEVED,
         subject=threshold.signal,
@@ -50,10 +52,11 @@ def record_unrelieved(
 
 def list_unrelieved(context: PassContext, state: EvictorState) -> Iterator[Concern]:
     """Yield the records whose threshold is still met. The condition would outlast that."""
+    met = {
+        (item.signal, is_hard_threshold(item))
+        for item in context.update.pressure.thresholds
+        if item.met and not item.subsided
+    }
     for concern in state.concerns:
-        if concern.kind == ConcernKind.UNRELIEVED and any(
-            (item.signal, is_hard_threshold(item)) == (concern.subject, concern.hard)
-            for item in context.update.pressure.thresholds
-            if item.met and not item.subsided
-        ):
+        if concern.kind == ConcernKind.UNRELIEVED and (concern.subject, concern.hard) in met:
             yield concern

@@ -30,12 +30,11 @@ def restore_annotations(
     A restart gets one chance to help if the workload is not the cause. Where the restore rule does
     not apply, a stop lasts long, so only the third eviction within an hour becomes one.
     """
-    annotations = RequestAnnotations()
     record = state.restores.record_of(qualified_name(pod))
-    plan = record.plan
+    plan = record.plan if record.plan and record.plan.pod.uid == pod.uid else None
+    annotations = RequestAnnotations()
     must_wait = len(record.list_evictions(now)) >= LOOP_EVICTIONS - 1
-    if plan is not None and plan.pod.uid != pod.uid:
-        plan = None
+
     if not is_freed_by_stop(signal):
         if plan is None or pod.restore != RestorePolicy.AUTO:
             return annotations
@@ -46,17 +45,20 @@ def restore_annotations(
             annotations = annotate_plan(plan) | RequestAnnotations(returns_soon=_is_prompt(plan))
             must_wait = bool(plan.wait_seconds or plan.starved) if plan.is_cause else is_repeat
         elif signal == RESTART_SIGNAL:
-            must_wait &= is_repeat
+            must_wait = must_wait and is_repeat
+
     if (hold := state.hold(pod, hard=False, now=now)) is not None:
         annotations = RequestAnnotations(
             restore=f"after its hold, which lasts {format_hold_expiry(hold)}"
         )
+
     if must_wait and is_restarted(pod, Reason(signal=signal)):
         annotations |= RequestAnnotations(action=EvictionAction.STOP)
     return annotations
 
 
 def _is_prompt(plan: RestorePlan) -> bool:
+    """Return whether the workload starts again so soon that its stop amounts to a restart."""
     is_delayed = plan.wait_seconds >= NOTABLE_WAIT_SECONDS or plan.starved is not None
     return plan.is_cause and not is_delayed
 

@@ -51,9 +51,10 @@ def exclude(
         return state, update
     if view.pods_complete and (rules.simulated or not rules.profile.failed_victim_moves_on):
         return state.with_evictions(evicted_uids=()), update
-    stale = ({pod.uid for pod in view.pods} | process_uids(view)).intersection(
-        state.evictions.evicted_uids
-    )
+
+    listed = {pod.uid for pod in view.pods} | process_uids(view)
+    stale = listed.intersection(state.evictions.evicted_uids)
+
     running = structs.replace(view, pods=tuple(pod for pod in view.pods if pod.uid not in stale))
     if view.tracked_processes:
         processes = tuple(item for item in view.tracked_processes if item.uid not in stale)
@@ -61,9 +62,6 @@ def exclude(
     if view.workload_processes:
         members = tuple(item for item in view.workload_processes if item.uid not in stale)
         running = structs.replace(running, workload_processes=members)
-    return (
-        state.with_evictions(
-            evicted_uids=tuple(uid for uid in state.evictions.evicted_uids if uid in stale)
-        ),
-        structs.replace(update, observation=running),
-    )
+
+    tracked = tuple(uid for uid in state.evictions.evicted_uids if uid in stale)
+    return state.with_evictions(evicted_uids=tracked), structs.replace(update, observation=running)

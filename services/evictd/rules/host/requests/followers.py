@@ -36,12 +36,10 @@ def queue_followers(state: EvictorState, request: TrackedRequest) -> EvictorStat
     The request stays retained until the next member is requested, so that a restarted evictor can
     recover the queue from it.
     """
-    if (
-        not request.following
-        or request.withdrawn
-        or len(state.victims.follower_queues) >= GROUPS_MAX
-    ):
+    is_full = len(state.victims.follower_queues) >= GROUPS_MAX
+    if not request.following or request.withdrawn or is_full:
         return state
+
     followers = FollowerQueue(
         topic=request.topic,
         pods=request.following,
@@ -73,6 +71,7 @@ def evict_followers(rules: Rules, state: EvictorState, update: PressureUpdate, n
         return state, ()
     if rules.mode is Mode.OBSERVE:
         return state.with_victims(follower_queues=()), retract_requests(state)
+
     active = {pod.uid: pod for pod in pods if is_active(pod)}
     waiting: list[FollowerQueue] = []
     effects: list[BusEffect] = []
@@ -81,6 +80,7 @@ def evict_followers(rules: Rules, state: EvictorState, update: PressureUpdate, n
         if rest and _find_request(state, rest[0]) is not None:
             waiting.append(following)
             continue
+
         if rest:
             pod = active[rest[0].uid]
             reason = _follower_reason(rules, state, following, pod, now)
@@ -146,6 +146,7 @@ def _follower_reason(
         message += f"{describe_disk_victim(following.signal, pod, growth)} "
     if following.cause.growth_text:
         message += f"Cause: {following.cause.growth_text}. "
+
     note = f"it is evicted together with {qualified_name(following.after)}"
     annotations = following.cause | RequestAnnotations(note=note)
     annotations |= restore_annotations(rules, state, pod, following.signal, now)
@@ -160,7 +161,10 @@ def _follower_reason(
 def _can_evict(
     rules: Rules, state: EvictorState, pod: Pod, following: FollowerQueue, now: Now
 ) -> bool:
-    """A member that is no candidate was queued as the cause, or for sharing its namespace."""
+    """Return whether a queued member may still be evicted.
+
+    One that is no candidate was queued as the cause, or for sharing the cause's namespace.
+    """
     classification = classify(rules, pod)
     if classification.is_candidate:
         return state.hold(pod, hard=following.hard, now=now) is None

@@ -50,7 +50,10 @@ def choose_grace_seconds(
 
 
 def _limit_unknown_timeout(rules: Rules, seconds: float) -> int | None:
-    """A requested grace period replaces the runtime's, so it is set only if time is short."""
+    """Return the grace period for a workload whose own is unknown; None leaves it to the runtime.
+
+    A requested grace period replaces the runtime's, so it is set only if time is short.
+    """
     return int(seconds) if seconds <= rules.profile.hard_grace_seconds else None
 
 

@@ -27,11 +27,12 @@ def detect_loop(
     record = restores.record_of(key)
     evictions = record.evictions
     stops = record.stops
-    ends = record.list_evictions(now)
-    count = 0
-    first = now.boot_seconds
     if evictions and evictions.owner.startswith(PROCESS_OWNER_PREFIX):
         return _detect_process_loop(rules, restores, key, evictions, now)
+
+    # Find the instance that was added, and for a `Stopped` record, the count of such records.
+    count = 0
+    first = now.boot_seconds
     if evictions and evictions != earlier.evictions:
         pod = evictions.pod
     elif stops and earlier.stops and stops.published.count > earlier.stops.published.count:
@@ -43,11 +44,18 @@ def detect_loop(
             return restores, ()
     else:
         return restores, ()
-    if evictions and ends and (own := len(ends) + (evictions.pod.uid != pod.uid)) > count:
-        count = own
-        first = ends[0].boot_seconds
+
+    # The evictor's own count may not include this instance yet.
+    if evictions and (ends := record.list_evictions(now)):
+        own_count = len(ends) if evictions.pod.uid == pod.uid else len(ends) + 1
+        if own_count > count:
+            count = own_count
+            first = ends[0].boot_seconds
+
+    # Simulated nodes repeat on purpose.
     if count < LOOP_EVICTIONS or record.loop_uid == pod.uid or rules.simulated:
-        return restores, ()  # Simulated nodes repeat on purpose.
+        return restores, ()
+
     owner = evictions.owner if evictions else ""
     event = eviction_loop(rules, pod, count, now.boot_seconds - first, now, owner=owner)
     return restores.with_parts(key, loop_uid=pod.uid), (event,)
@@ -57,25 +65,27 @@ def _detect_process_loop(
     rules: Rules, restores: RestoreState, key: str, evictions: WorkloadEvictions, now: Now
 ) -> tuple[RestoreState, tuple[Emit, ...]]:
     """Report a service once, until an hour has passed without the eviction of a process."""
-    ends, pod = evictions.ends, evictions.pod
+    ends = evictions.ends
+    pod = evictions.pod
     if len(ends) == 1:
         return restores.with_parts(key, loop_uid=""), ()
     if len(ends) != LOOP_EVICTIONS or restores.record_of(key).loop_uid:
         return restores, ()
+
     service = f"{pod.namespace}/{evictions.owner.removeprefix(PROCESS_OWNER_PREFIX)}"
     seconds = now.boot_seconds - ends[0].boot_seconds
     event = process_loop(rules, pod, service, len(ends), seconds, now=now)
     return restores.with_parts(key, loop_uid=pod.uid), (event,)
 
 
-def describe_back_off(restores: RestoreState, pod: Pod, now: Now) -> str:
-    """Explain why no pod of this pod's controller may be evicted yet; empty if one may."""
+def describe_back_off(restores: RestoreState, pod: Pod, now: Now) -> str | None:
+    """Explain why no pod of this pod's controller may be evicted yet; None if one may."""
     name = record_key(pod, pod.owner)
     if not (ends := restores.record_of(name).list_evictions(now)):
-        return ""
+        return None
     seconds = ends[-1].boot_seconds + back_off_seconds(len(ends)) - now.boot_seconds
     if seconds <= 0:
-        return ""
+        return None
     return (
         f"{qualified_name(pod)} is next, but evictions of {name} are in back-off "
         f"for {seconds:.0f} s, after {len(ends)} in the last hour"

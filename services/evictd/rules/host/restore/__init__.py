@@ -1,4 +1,4 @@
-"""Start the workloads that evictd has stopped, once there is room for them.
+"""Start the workloads that evictd has stopped, once they fit again.
 
 1. When an eviction is requested, `plans` records how long the workload will wait, by the rule in
    `waits`.

@@ -116,10 +116,8 @@ def _find_blockers(context: RestoreContext, name: str, waiting: Sequence[str]) -
     stopped = workload.stopped
     is_automatic = not context.overrides.is_requested(name)
     is_hurried = bool(waiting) or stopped.restart_pending
-    # A dependency that waits for this workload's address cannot start before it.
-    is_needed_first = any(
-        depends_on(context.restores, name, other) for other in {*waiting} - {name}
-    )
+
+    # 1. The runtime, the operator or the stop itself rules out a start.
     if context.update.observation.pods is None:
         yield Blocker(BlockerKind.RUNTIME, "the list of running workloads is unavailable")
     yield from _find_commands(context, name)
@@ -130,21 +128,43 @@ def _find_blockers(context: RestoreContext, name: str, waiting: Sequence[str]) -
         yield Blocker(BlockerKind.STOPPING, "its eviction has not finished")
     if workload.refusal:
         yield Blocker(BlockerKind.RUNTIME, workload.refusal)
-    if is_automatic and (reason := _explain_manual_restore(context.rules, stopped)):
-        yield Blocker(BlockerKind.OPERATOR, reason)
-    if is_automatic and is_disk_stop(stopped):  # more helpful than the node's condition
-        yield from _find_headroom_blockers(context, name)
-    yield from find_node_blockers(context, name)
+
+    # 2. The node is not ready for it. A Restore command overrides most of these reasons.
     if is_automatic:
-        until, reason = max(_list_waits(context, name, is_hurried=is_hurried))
-        yield Blocker(BlockerKind.WAIT, reason, until)
-        yield from () if is_hurried else _find_recovery_blockers(context, name)
-    yield from () if is_needed_first else find_dependency_blockers(context, name)
+        yield from _find_automatic_blockers(context, name, is_hurried=is_hurried)
+    else:
+        yield from find_node_blockers(context, name)
+
+    # 3. Its dependencies start first, unless one of them waits for this workload's address.
+    if not any(depends_on(context.restores, name, other) for other in {*waiting} - {name}):
+        yield from find_dependency_blockers(context, name)
+
+    # 4. It does not fit.
     if is_automatic and not is_disk_stop(stopped):
         yield from _find_headroom_blockers(context, name)
     if is_automatic and relevant_resource(stopped) is not Resource.MEMORY:
         yield from _find_memory_blockers(context, name)
+
+    # 5. The previous restore has yet to settle.
     yield from _find_pacing_blockers(context, name, is_hurried=is_hurried)
+
+
+def _find_automatic_blockers(
+    context: RestoreContext, name: str, *, is_hurried: bool
+) -> Iterator[Blocker]:
+    """Yield the settings, node states and waits that block a restore which was not requested."""
+    stopped = context.restores.stopped[name].stopped
+    if reason := _explain_manual_restore(context.rules, stopped):
+        yield Blocker(BlockerKind.OPERATOR, reason)
+
+    if is_disk_stop(stopped):  # The missing space is more helpful than the node's condition.
+        yield from _find_headroom_blockers(context, name)
+    yield from find_node_blockers(context, name)
+
+    until, reason = max(_list_waits(context, name, is_hurried=is_hurried))
+    yield Blocker(BlockerKind.WAIT, reason, until)
+    if not is_hurried:
+        yield from _find_recovery_blockers(context, name)
 
 
 def _find_commands(context: RestoreContext, name: str) -> Iterator[Blocker]:
@@ -158,6 +178,7 @@ def find_node_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
     """Yield the node states that prevent a workload's restore from starting or continuing."""
     if context.rules.mode is not Mode.ACT:
         yield Blocker(BlockerKind.OPERATOR, f"mode is {context.rules.mode}")
+
     stopped = context.restores.stopped[name].stopped
     met = [item for item in _list_met(context) if _is_relevant(item.signal, stopped)]
     if context.overrides.is_requested(name):
@@ -165,6 +186,7 @@ def find_node_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
             reason = f"{item.signal} is below its hard threshold (override with --force)"
             yield Blocker(BlockerKind.PRESSURE, reason)
         return
+
     condition = _find_condition(context, name)
     if condition is None or condition.status == ConditionStatus.UNKNOWN:
         yield Blocker(BlockerKind.PRESSURE, f"{_condition_type(stopped)} status is unknown")
@@ -204,9 +226,9 @@ def _is_relevant(signal: str, stopped: Stopped) -> bool:
     Each file system is a separate resource.
     """
     resource = relevant_resource(stopped)
-    return (
-        signal == stopped.signal if resource in DISK_RESOURCES else resource_of(signal) is resource
-    )
+    if resource in DISK_RESOURCES:
+        return signal == stopped.signal
+    return resource_of(signal) is resource
 
 
 def _explain_manual_restore(rules: Rules, stopped: Stopped) -> str | None:
@@ -224,24 +246,33 @@ def _list_waits(
     context: RestoreContext, name: str, *, is_hurried: bool
 ) -> Iterator[tuple[float, str]]:
     """Yield when each wait of an automatic restore ends, and its reason."""
-    rules, restores = context.rules, context.restores
+    rules = context.rules
+    restores = context.restores
     workload = restores.stopped[name]
     plan = restores.plan_of(name)
     since = workload.since_boot_seconds
     fits = workload.fits_boot_seconds
+
     delay = back_off_seconds(max(workload.failures, workload.stopped.attempts))
     retry = max(workload.not_before_boot_seconds, (workload.failed_boot_seconds or since) + delay)
     yield retry, "backing off after a failed start"
     if is_hurried:
         return
+
+    # A follower needs no wait of its own once its leader runs again.
     leader = plan and context.pods.get(qualified_name(plan.leader))
-    if plan and leader and leader.uid != plan.leader.uid:  # It follows a leader that runs again.
+    if plan and leader and leader.uid != plan.leader.uid:
         return
+
     why = plan.why if plan and plan.why else "it was evicted again"
     yield since + back_off_of(rules, restores, name), f"backing off because {why}"
+
     if is_disk_stop(workload.stopped) and fits is not None and has_left_files(restores, name):
         seconds = plan.wait_seconds if plan else DISK_WRITER.first_seconds
         yield fits + seconds, f"free space must be steady for {format_period(seconds)}"
+
+    # The pressure must have ended for the transition period, or else the workload must have fitted
+    # for a while. A cause needs neither, and nor does a workload whose cause has ended.
     if not rules.restores_early(workload.stopped.signal):
         condition = _find_condition(context, name)
         if condition is not None and condition.status == ConditionStatus.TRUE:
@@ -258,21 +289,26 @@ def _list_waits(
 def _find_recovery_blockers(context: RestoreContext, name: str) -> Iterator[Blocker]:
     """Keep the cause of starvation stopped while that lasts, until `futility` gives up on it."""
     plan = context.restores.plan_of(name)
-    if plan and plan.starved and (pod := context.pods.get(starved := qualified_name(plan.starved))):
-        entry = context.restores.record_of(starved).beneficiary
-        is_starved = measure_starvation(pod) > starvation_limit(context.update.pressure.thresholds)
-        if is_starved and entry and entry.outcome == Fate.PENDING:
-            reason = f"the starved {starved} has not recovered yet"
-            yield Blocker(BlockerKind.RECOVERY, reason, boot_seconds_of(entry.until, context.now))
+    if plan is None or plan.starved is None:
+        return
+    starved = qualified_name(plan.starved)
+    if (pod := context.pods.get(starved)) is None:
+        return
+
+    entry = context.restores.record_of(starved).beneficiary
+    is_starved = measure_starvation(pod) > starvation_limit(context.update.pressure.thresholds)
+    if is_starved and entry and entry.outcome == Fate.PENDING:
+        reason = f"the starved {starved} has not recovered yet"
+        yield Blocker(BlockerKind.RECOVERY, reason, boot_seconds_of(entry.until, context.now))
 
 
 def _is_released(plan: RestorePlan | None) -> bool:
-    """Return whether the workload yielded to a cause that no longer needs the room."""
+    """Return whether the workload yielded to a cause that has since exited or shrunk."""
     return bool(plan and plan.yielded_to and plan.yielded_to.has_ended)
 
 
 def back_off_of(rules: Rules, restores: RestoreState, name: str) -> float:
-    """Return the seconds for which a workload stays stopped, however much room there is.
+    """Return the seconds for which a workload stays stopped, however much headroom there is.
 
     Where restores wait for the transition period, every repeated stop doubles it.
     """
@@ -299,13 +335,16 @@ def _find_pacing_blockers(
     pause = f"pausing for {PAUSE_SECONDS:g} s"
     if (pending := restores.returning) is not None:
         yield Blocker(BlockerKind.PACING, f"{pending.name} is being started")
+
     retry = restores.stopped[name].retry_boot_seconds
     error = restores.stopped[name].stopped.start_error
     attempt = f"a failed start: {error}" if error else "an unsuccessful attempt to restore it"
     yield Blocker(BlockerKind.PACING, f"{pause} after {attempt}", retry)
+
     is_urgent = context.overrides.is_requested(name) or is_cause(context.rules, restores, name)
     if last is None or is_urgent or is_hurried or _follows_directly(context, name):
         return
+
     if (pod := context.pods.get(last.name)) is not None and not pod.ready:
         reason = f"the previously restored {last.name} is not ready yet"
         yield Blocker(BlockerKind.PACING, reason, last.boot_seconds + READY_SECONDS)
@@ -315,7 +354,7 @@ def _find_pacing_blockers(
 
 
 def _follows_directly(context: RestoreContext, name: str) -> bool:
-    """Return whether a restore needs room for the previous ones, instead of a pause after them."""
+    """Return whether a restore needs headroom for the previous ones, instead of a pause."""
     restores = context.restores
     last = context.restores.last
     seconds = context.now.boot_seconds - restores.stopped[name].overtaken_boot_seconds
@@ -330,6 +369,7 @@ def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[Bloc
     if is_disk_stop(stopped):
         yield from find_space_blockers(context.restores, name, pressure)
         return
+
     signal = HEADROOM_SIGNALS[relevant_resource(stopped)][0]
     if any(item.signal == signal and item.available is None for item in pressure.thresholds):
         yield Blocker(BlockerKind.HEADROOM, f"{signal} is unknown")
@@ -345,22 +385,28 @@ def _find_memory_blockers(context: RestoreContext, name: str) -> Iterator[Blocke
         yield Blocker(BlockerKind.MEMORY, f"memory is short: {reason}")
 
 
-def explain_lack_of_room(context: RestoreContext, names: Sequence[str], resource: Resource) -> str:
-    """Say why these workloads and their groups do not fit together; empty if they do."""
+def explain_lack_of_room(
+    context: RestoreContext, names: Sequence[str], resource: Resource
+) -> str | None:
+    """Say why these workloads and their groups do not fit together; None if nothing shows that."""
     if (level := find_restore_level(context.update.pressure, resource)) is None:
-        return ""
+        return None
+
     restores = context.restores
     signal = HEADROOM_SIGNALS[resource][0]
-    headroom = level.headroom
     members = {*_restorable_group(context, name) for name in names}
     needed = sum(expected_usage(restores, member, resource, context.now) for member in members)
+
+    # Set aside what the workloads that have just been restored are still going to take.
+    headroom = level.headroom
     starting = list_starting(restores, context.now) if _follows_directly(context, names[0]) else {}
     for (name, kind), usage in starting.items():
         if kind is resource and name not in members:
             pod = context.pods.get(name)
             headroom -= max(0, usage - ((pod and usage_of(pod, signal)) or 0))
     if headroom > needed:
-        return ""
+        return None
+
     subject = "it" if len(members) == 1 else f"its group of {len(members)}"
     amount = format_rounded(signal, needed) + (" processes" if resource is Resource.PIDS else "")
     return (

@@ -48,6 +48,7 @@ def find_dependency_blockers(context: RestoreContext, name: str) -> Iterator[Blo
         is_ignored = plan is not None and plan.is_cause and other in optional
         if is_ignored or (is_requested(name) and not is_requested(other)):
             continue
+
         reason = f"its dependency {other} is {'not ready' if other in context.pods else 'stopped'}"
         if other in context.pods:
             if plan is None or other not in plan.unready_dependencies:
@@ -62,18 +63,20 @@ def find_dependency_blockers(context: RestoreContext, name: str) -> Iterator[Blo
 def _list_unmet(context: RestoreContext, stopped: Stopped) -> Iterator[str]:
     """Yield the dependencies that are not ready, unless another replica can take their place."""
     pods = context.pods
-    absent = context.restores.stopped
+    records = context.restores.stopped
+
     # A late list can still have an instance that has stopped.
     running = {
         name
         for name in pods.keys() & stopped.depends_on
-        if name not in absent or absent[name].stopped.uid != pods[name].uid
+        if name not in records or records[name].stopped.uid != pods[name].uid
     }
     ready = {name for name in running if is_ready(pods[name], context.update.observation.time)}
     served = {service_key(pods[name]) for name in ready}
+
     for name in stopped.depends_on:
-        if name not in ready and (name in pods or name in absent):
-            pod = pods.get(name) or identify_stopped(name, absent[name].stopped)
+        if name not in ready and (name in pods or name in records):
+            pod = pods.get(name) or identify_stopped(name, records[name].stopped)
             if name in stopped.attached_to or service_key(pod) not in served:
                 yield name
 

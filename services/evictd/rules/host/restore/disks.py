@@ -1,7 +1,7 @@
-"""Decide when a workload that was stopped for filling a disk has room again.
+"""Decide when a workload that was stopped for filling a disk has enough space again.
 
-If the stop itself has freed the space, as it does for a deleted file, the workload returns at once.
-Otherwise an operator has to free it, and may still be moving the workload's files.
+If the stop itself has freed the space, as it does for a deleted file, the workload is restored at
+once. Otherwise an operator has to free it, and may still be moving the workload's files.
 """
 
 from collections.abc import Iterator
@@ -16,8 +16,9 @@ from evictd.rules.host.state.restores import Blocker, BlockerKind, RestoreState
 from evictd_schemas import Number, Pressure
 
 RELEASE_SECONDS = 5.0
-"""Room in a sample taken this soon after a stop is due to the stop, and not to an operator."""
-RISE_FRACTION, DROP_FRACTION = 0.01, HEADROOM_MARGIN
+"""Space that is free this soon after a stop is due to the stop, and not to an operator."""
+RISE_FRACTION = 0.01
+DROP_FRACTION = HEADROOM_MARGIN
 """Free space is steady unless it sets a new high or low by these fractions of the threshold.
 
 The drop is larger because other workloads keep writing.
@@ -35,11 +36,13 @@ def find_space_blockers(restores: RestoreState, name: str, pressure: Pressure) -
     """Yield how much must be freed. A writer that left its files needs a margin to write into."""
     signal = restores.stopped[name].stopped.signal or ""
     available, level = _read_level(pressure, signal)
-    needed = level * (1 + HEADROOM_MARGIN * has_left_files(restores, name))
+    needed = level * (1 + HEADROOM_MARGIN) if has_left_files(restores, name) else level
+
     if available is None and any(item.signal == signal for item in pressure.thresholds):
         yield Blocker(BlockerKind.HEADROOM, f"{signal} is unknown")
     elif available is not None and available < needed:
-        least, left = (format_rounded(signal, amount) for amount in (needed, available))
+        least = format_rounded(signal, needed)
+        left = format_rounded(signal, available)
         what = "free inodes" if resource_of(signal) is Resource.INODES else "of free disk space"
         yield Blocker(BlockerKind.HEADROOM, f"it needs {least} {what}, but the disk has {left}")
 
@@ -50,11 +53,13 @@ def track_space(restores: RestoreState, name: str, pressure: Pressure, now: Now)
     available, level = _read_level(pressure, workload.stopped.signal or "")
     if available is None:
         return restores
+
     is_short = available < level
     sampled = pressure.observed.time if pressure.observed else now.utc
     is_releasing = (sampled - workload.stopped.time).total_seconds() <= RELEASE_SECONDS
     if (plan := restores.plan_of(name)) is not None and (is_short or is_releasing):
         restores = restores.with_parts(name, plan=structs.replace(plan, left_files=is_short))
+
     if workload.fits_boot_seconds is None:
         return restores.changed(name, free_range=None)
     low, high = workload.free_range or (available, available)

@@ -21,7 +21,7 @@ from evictd.core.signals.names import (
 from evictd.core.workloads import pods
 from evictd.rules.eviction_manager.inputs import PressureUpdate
 from evictd.rules.host.state.restores import Baseline, Baselines
-from evictd_schemas import Number, Pod, Pressure, Stopped, ThresholdStatus
+from evictd_schemas import Number, Pod, Pressure, Stopped, ThresholdStatus, ThresholdTerm
 from evictd_schemas.decision import RestorePlan
 
 HEADROOM_MARGIN = 0.1
@@ -95,9 +95,11 @@ def _add_margin(threshold: Number, available: Number) -> RestoreLevel:
 
 
 def _are_other_terms_met(threshold: ThresholdStatus) -> bool:
-    return all(term.met and not term.subsided for term in threshold.all_of or ()) and (
-        not threshold.any_of or any(term.met and not term.subsided for term in threshold.any_of)
-    )
+    def is_met(term: ThresholdTerm) -> bool:
+        return term.met and not term.subsided
+
+    has_alternative = not threshold.any_of or any(map(is_met, threshold.any_of))
+    return has_alternative and all(map(is_met, threshold.all_of or ()))
 
 
 def update_baselines(baselines: Baselines, update: PressureUpdate) -> Baselines:
@@ -118,6 +120,7 @@ def _update_resource(
     headroom = measure_headroom(update.pressure, resource)
     if headroom is None or observation.pods is None:
         return baselines
+
     running = {}
     for pod in observation.pods:
         baseline = baselines.get(pod.uid)
@@ -126,6 +129,7 @@ def _update_resource(
             baseline = _sample_baseline(pod, resource, proven) or baseline
         if baseline is not None:
             running[pod.uid] = baseline
+
     exited = {uid: baseline for uid, baseline in baselines.items() if uid not in running}
     return keep_newest(exited, EXITED_BASELINES_MAX) | running
 
@@ -153,14 +157,15 @@ def derive_normal_usage(baselines: Baselines, stopped: Stopped) -> Number | None
     baseline = baselines.get(relevant_resource(stopped), {}).get(stopped.uid)
     if baseline is None:
         return None
+
     peak = max(_last_usage(stopped), baseline.usage)
     if baseline.headroom <= 0:  # seen only while starting or under pressure
         return min(peak, baseline.request) or None
+
     growth = peak - baseline.usage
     barely_fitted = baseline.headroom < baseline.usage * TIGHT_FIT_SHARE
-    if growth < baseline.headroom * CAUSAL_GROWTH_SHARE and not (growth and barely_fitted):
-        return baseline.usage
-    if 2 * baseline.usage <= peak:
+    is_cause = growth >= baseline.headroom * CAUSAL_GROWTH_SHARE or (growth > 0 and barely_fitted)
+    if not is_cause or 2 * baseline.usage <= peak:
         return baseline.usage
     return min(baseline.usage, baseline.request) or None
 
@@ -173,24 +178,36 @@ def estimate_usage(
     A guess is halved for every `HALVING_SECONDS` since the stop. The usage at eviction is one, and
     so is a cause's earlier level that may include part of a leak.
     """
-    halvings = int(max(0, stopped_seconds) // HALVING_SECONDS)
     last = int(_last_usage(stopped))
+
+    # A cause needs what it used before its growth.
     if plan is not None and (before := plan.usage_before):
-        return before if 2 * before <= last else before >> halvings
+        return before if 2 * before <= last else _reduce_guess(before, stopped_seconds)
+
+    # A bystander needs its median. But with less headroom than it has freed, a victim of lasting
+    # pressure would be evicted again. So would one that was still starting.
     if plan is not None and plan.wait_seconds and not plan.is_cause:
-        # With less room than it has freed, a victim of lasting pressure would be evicted again.
-        # So would one that was still starting, because its next start needs as much.
         median = min(plan.median_usage or 0, last)
         is_lasting = plan.yielded_to is not None or plan.was_starting
-        return median if median and not is_lasting else max(median, last >> halvings)
-    return last >> (1 + halvings) if normal is None else normal
+        if median and not is_lasting:
+            return median
+        return max(median, _reduce_guess(last, stopped_seconds))
+
+    return _reduce_guess(last // 2, stopped_seconds) if normal is None else normal
 
 
 def estimate_memory(stopped: Stopped, plan: RestorePlan | None, stopped_seconds: float) -> Number:
     """Return the memory needed to restore a workload that was stopped for another resource."""
-    halvings = int(max(0, stopped_seconds) // HALVING_SECONDS)
     last = int(stopped.last_usage or 0)
-    return min(last, (plan and plan.median_memory) or last >> halvings)
+    if plan is not None and plan.median_memory:
+        return min(last, plan.median_memory)
+    return min(last, _reduce_guess(last, stopped_seconds))
+
+
+def _reduce_guess(amount: int, stopped_seconds: float) -> int:
+    """Halve an amount for every `HALVING_SECONDS` that a workload has been stopped."""
+    halvings = int(max(0, stopped_seconds) // HALVING_SECONDS)
+    return amount >> halvings
 
 
 def _last_usage(stopped: Stopped) -> Number:

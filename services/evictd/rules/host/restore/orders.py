@@ -82,23 +82,23 @@ def forget_workloads(rules: Rules, restores: RestoreState, names: Collection[str
     """
     for name in restores.stopped.keys() & names:
         restores = restores.with_history(name, forgotten=True)
+
     remaining = [
         name
         for name, workload in restores.stopped.items()
         if restores.is_forgotten(name) and not workload.record_cleared
     ]
     remaining += (name for name in restores.reported if name in names)
-    if restores.forgetting is not None and restores.forgetting in remaining:
+
+    # Keep the open order until it has taken effect, and then replace or withdraw it.
+    if restores.forgetting in remaining:
         return restores, ()
-    effects: tuple[BusEffect, ...] = retract_forget_order(rules, restores)
-    chosen = next(iter(remaining), None)
-    if chosen is not None:
-        effects = (
-            Publish(
-                topic=_forget_topic(rules), message=_build_forget_order(rules, restores, chosen)
-            ),
-        )
-    return structs.replace(restores, forgetting=chosen), effects
+    if not remaining:
+        return structs.replace(restores, forgetting=None), retract_forget_order(rules, restores)
+
+    name = remaining[0]
+    order = Publish(topic=_forget_topic(rules), message=_build_forget_order(rules, restores, name))
+    return structs.replace(restores, forgetting=name), (order,)
 
 
 def retract_forget_order(rules: Rules, restores: RestoreState) -> tuple[Retract, ...]:
@@ -119,9 +119,8 @@ def retract_stale_forget_order(
 
 
 def _build_forget_order(rules: Rules, restores: RestoreState, name: str) -> Order:
-    uid = (
-        restores.stopped[name].stopped.uid if name in restores.stopped else restores.reported[name]
-    )
+    workload = restores.stopped.get(name)
+    uid = restores.reported[name] if workload is None else workload.stopped.uid
     return Order(
         uid=str(uuid5(NAMESPACE_URL, f"{rules.node}|{FORGET_ORDER_NAME}|{name}|{uid}")),
         kind=OrderKind.FORGET,
@@ -140,29 +139,37 @@ def handle_stopped_record(
     name = "/".join(pod)
     existing = restores.stopped.get(name)
     if stopped is None:
-        return (restores if existing is None else restores.changed(name, record_cleared=True)), ()
+        if existing is not None:
+            restores = restores.changed(name, record_cleared=True)
+        return restores, ()
+
+    # The responder publishes the record of an instance again whenever it changes.
     earliest = next_try_boot_seconds(stopped, now)
     if existing is not None and existing.stopped.uid == stopped.uid:
-        return restores.changed(
+        restores = restores.changed(
             name, stopped=stopped, record_cleared=False, not_before_boot_seconds=earliest
-        ), ()
-    before = restores
+        )
+        return restores, ()
+
+    # This is a new stop. Its record has whole seconds, which could cancel a very short wait.
     since = past_boot_seconds(stopped.time, now)
     plan = restores.record_of(name).plan
     if plan and 0 < plan.wait_seconds < USELESS_RUN.first_seconds and now.boot_seconds - since < 1:
-        since = now.boot_seconds  # The record has whole seconds, which could cancel this wait.
+        since = now.boot_seconds
     workload = StoppedWorkload(
         stopped=stopped, since_boot_seconds=since, not_before_boot_seconds=earliest
     )
+
     instance = instance_reference(name, stopped.uid)
     record = restores.record_of(name).with_stop(
         instance, stopped.time, now, is_requested=stopped.signal is None
     )
-    restores = restores.with_stopped(name, workload).with_record(name, record)
-    if restores.history_of(name).normal_usage is None:
-        usage = derive_normal_usage(restores.baselines, stopped)
-        restores = restores.with_history(name, normal_usage=usage)
-    return loops.detect_loop(rules, before, restores, name, now)
+    after = restores.with_stopped(name, workload).with_record(name, record)
+    if after.history_of(name).normal_usage is None:
+        usage = derive_normal_usage(after.baselines, stopped)
+        after = after.with_history(name, normal_usage=usage)
+
+    return loops.detect_loop(rules, restores, after, name, now)
 
 
 def handle_order_status(
@@ -181,6 +188,7 @@ def handle_order_status(
         return restores, ()
     if not is_order_done(status):
         return structs.replace(restores, returning=structs.replace(pending, has_begun=True)), ()
+
     if status.deferred:  # The record has the reason, and blocks the next order.
         return _finish_order(rules, restores)
     if status.unstartable and pending.name in restores.stopped:
@@ -189,6 +197,7 @@ def handle_order_status(
         return _finish_order(rules, _delay_retry(restores, pending.name, now))
     if status.state != OrderState.FINISHED:
         return _finish_order(rules, _record_failed_start(restores, pending.name, now))
+
     restores, effects = _mark_restored(rules, restores, pending.name, status.address_changes, now)
     restores, cleared = _finish_order(rules, restores)
     return restores, (*effects, *cleared)
@@ -196,33 +205,35 @@ def handle_order_status(
 
 def reconcile_restores(rules: Rules, context: RestoreContext) -> RestoreStep:
     """On new node statistics, check the restore in progress or start the next stopped workload."""
-    update, now = context.update, context.now
+    now = context.now
     restores = structs.replace(
         context.restores,
-        baselines=update_baselines(context.restores.baselines, update),
-        latest=update if rules.mode is Mode.ACT else None,
+        baselines=update_baselines(context.restores.baselines, context.update),
+        latest=context.update if rules.mode is Mode.ACT else None,
         latest_boot_seconds=now.boot_seconds,
     )
+
+    # 1. Drop what is outdated: an order of an earlier process, and workloads no longer stopped.
     restores, swept = _clear_stale_order(rules, restores)
     restores, seen = _detect_started_or_removed(rules, structs.replace(context, restores=restores))
+
+    # 2. Find what blocks each of the others, and report those that have waited for long.
     context = _track_room(structs.replace(context, restores=restores))
     blockers = check_restores(context)
-    absent = {
+    stopped = {
         name: _note_blockers(workload, blockers[name], now)
         for name, workload in context.restores.stopped.items()
     }
-    restores = structs.replace(context.restores, stopped=absent)
+    restores = structs.replace(context.restores, stopped=stopped)
     restores, reports = _report_still_stopped(rules, restores, now)
-    effects = (*swept, *seen, *reports)
-    if (pending := restores.returning) is not None:
-        # Once a start has begun, new pressure may be the workload's own, and is left to evictions.
-        is_waiting = pending.name in restores.stopped and not pending.has_begun
-        blocked = is_waiting and any(find_node_blockers(context, pending.name))
-        allowed = not blocked and not _is_overridden(restores, pending, context.overrides, now)
-        restores, more = _check_pending_order(rules, restores, pending, now, allowed=allowed)
-        return restores, (*effects, *more)
-    restores, published = _start_next(structs.replace(context, restores=restores), blockers)
-    return restores, (*effects, *published)
+
+    # 3. Start the next workload, unless an order is open.
+    context = structs.replace(context, restores=restores)
+    if restores.returning is None:
+        restores, orders = _start_next(context, blockers)
+    else:
+        restores, orders = _check_pending_order(rules, context, restores.returning)
+    return restores, (*swept, *seen, *reports, *orders)
 
 
 def start_requested(context: RestoreContext) -> RestoreStep:
@@ -230,7 +241,8 @@ def start_requested(context: RestoreContext) -> RestoreStep:
 
     Does nothing if the restore is blocked or the latest statistics are too old.
     """
-    restores, now = context.restores, context.now
+    restores = context.restores
+    now = context.now
     if now.boot_seconds - restores.latest_boot_seconds > SAMPLE_AGE_SECONDS_MAX:
         return restores, ()
     requested = {
@@ -269,29 +281,37 @@ def _clear_stale_order(rules: Rules, restores: RestoreState) -> RestoreStep:
 
 def _note_blockers(workload: StoppedWorkload, blockers: list[Blocker], now: Now) -> StoppedWorkload:
     """Keep the main blocker for the Decision, and the times that later passes need."""
+    # The wait ends with its blocker. Without one, it has ended already, at the latest just now.
     since = workload.since_boot_seconds
     fits = workload.fits_boot_seconds
     ends = (item.until_boot_seconds for item in blockers if item.kind is BlockerKind.WAIT)
     ended = min(max(workload.due_boot_seconds or since, fits or since), now.boot_seconds)
+
+    # The limit for a dependency's readiness runs once nothing else of substance is in the way.
     awaiting = workload.awaiting_boot_seconds
     kinds = {item.kind for item in blockers}
-    if kinds - {BlockerKind.PACING} == {BlockerKind.READINESS}:
+    if BlockerKind.DEPENDENCY in kinds:
+        awaiting = math.inf
+    elif kinds - {BlockerKind.PACING} == {BlockerKind.READINESS}:
         awaiting = min(awaiting, now.boot_seconds)
+
     return structs.replace(
         workload,
         blocker=blockers[0] if blockers else None,
         why=blockers[0].describe(now) if blockers else "",
         shortage=next((item.reason for item in blockers if item.kind in SHORTAGES), ""),
         due_boot_seconds=next(ends, ended),
-        awaiting_boot_seconds=math.inf if BlockerKind.DEPENDENCY in kinds else awaiting,
+        awaiting_boot_seconds=awaiting,
     )
 
 
 def _track_room(context: RestoreContext) -> RestoreContext:
-    """Record since when the node has had room for each stopped workload."""
+    """Record since when each stopped workload has fitted on the node."""
     restores = context.restores
     for name, workload in restores.stopped.items():
-        if (fits := has_room(context, name)) != (workload.fits_boot_seconds is not None):
+        fits = has_room(context, name)
+        has_fitted = workload.fits_boot_seconds is not None
+        if fits != has_fitted:
             since = context.now.boot_seconds if fits else None
             restores = restores.changed(name, fits_boot_seconds=since)
         if is_disk_stop(workload.stopped):
@@ -306,12 +326,14 @@ def _report_still_stopped(rules: Rules, restores: RestoreState, now: Now) -> Res
     """
     effects = []
     for name, workload in restores.stopped.items():
-        history = restores.history_of(name)
-        resumed = workload.stopped.wait_end_time
-        since = past_boot_seconds(resumed, now) if resumed else workload.since_boot_seconds
-        is_late = now.boot_seconds - since >= STILL_STOPPED_SECONDS
         if workload.stopped.signal is None:
             is_late = workload.stopped.attempts > 0
+        else:
+            resumed = workload.stopped.wait_end_time
+            since = past_boot_seconds(resumed, now) if resumed else workload.since_boot_seconds
+            is_late = now.boot_seconds - since >= STILL_STOPPED_SECONDS
+
+        history = restores.history_of(name)
         is_known = history.reported or history.forgotten or is_left_by_operator(workload.stopped)
         if is_late and workload.blocker and not is_known and restores.returning is None:
             restores = restores.with_history(name, reported=True)
@@ -320,15 +342,20 @@ def _report_still_stopped(rules: Rules, restores: RestoreState, now: Now) -> Res
 
 
 def _check_pending_order(
-    rules: Rules, restores: RestoreState, pending: RestoreInFlight, now: Now, *, allowed: bool
+    rules: Rules, context: RestoreContext, pending: RestoreInFlight
 ) -> RestoreStep:
     """Withdraw the request to start a stopped workload if it timed out or is no longer allowed."""
-    late = now.boot_seconds >= pending.deadline_boot_seconds
-    if allowed and not late:
-        return restores, ()
-    return _finish_order(
-        rules, _record_failed_start(restores, pending.name, now) if late else restores
-    )
+    restores = context.restores
+    now = context.now
+    if now.boot_seconds >= pending.deadline_boot_seconds:
+        return _finish_order(rules, _record_failed_start(restores, pending.name, now))
+
+    # Once a start has begun, new pressure may be the workload's own, and is left to evictions.
+    is_waiting = pending.name in restores.stopped and not pending.has_begun
+    is_blocked = is_waiting and any(find_node_blockers(context, pending.name))
+    if is_blocked or _is_overridden(restores, pending, context.overrides, now):
+        return _finish_order(rules, restores)
+    return restores, ()
 
 
 def _is_overridden(
@@ -343,15 +370,20 @@ def _detect_started_or_removed(rules: Rules, context: RestoreContext) -> Restore
 
     A cleared `Stopped` record is kept until this observation, which shows which case applies.
     """
-    restores, now = context.restores, context.now
+    restores = context.restores
+    now = context.now
     if context.update.observation.pods is None:
         return restores, ()
+
     effects: list[BusEffect] = []
     awaited = None if restores.returning is None else restores.returning.name
     running = index_by_name(context.pods.values() if restores.stopped else ())
+
     for name, workload in restores.stopped.items():
         started = (p for p in running.get(name, ()) if is_started_again(name, workload.stopped, p))
-        if (pod := next(started, None)) is not None:
+        pod = next(started, None)
+
+        if pod is not None:
             records = {key: item.stopped for key, item in context.restores.stopped.items()}
             changes = compare_with_records(name, pod, records, context.pods.values())
             restores, emitted = _mark_restored(rules, restores, name, changes, now)
@@ -372,9 +404,12 @@ def _mark_restored(
     workload = restores.stopped.get(name)
     if workload is None:
         return restores, ()
+
     ordered = restores.returning is not None and restores.returning.name == name
     if ordered:
         restores = restores.with_history(name, is_restored=True)
+
+    # The next restore waits for this one to show its usage. A cause delays no other workload.
     if ordered and not is_cause(rules, restores, name):
         own = {(name, kind): expected_usage(restores, name, kind, now) for kind in HEADROOM_SIGNALS}
         incident = restores.incident_of(name)
@@ -382,6 +417,7 @@ def _mark_restored(
         last = LastRestore(name=name, boot_seconds=now.boot_seconds, incident=incident, usage=usage)
         resume = now.boot_seconds + PAUSE_SECONDS
         restores = structs.replace(restores, last=last, next_boot_seconds=resume)
+
     seconds = now.boot_seconds - workload.since_boot_seconds
     event = events.restored(
         rules, name, workload.stopped, seconds, changes, ordered=ordered, now=now
@@ -391,19 +427,25 @@ def _mark_restored(
 
 def _start_next(context: RestoreContext, blockers: dict[str, list[Blocker]]) -> RestoreStep:
     """Ask the responder to start a stopped workload. The same inputs give the same request UID."""
-    rules, restores, now = context.rules, context.restores, context.now
+    rules = context.rules
+    restores = context.restores
+    now = context.now
     if not (starts := choose_starts(context, blockers)):
         return restores, ()
+
+    # The workloads that have let this one go first follow it without a pause.
     name, *overtaken = starts
     for other, conflicts in context.address_conflicts.items():
         if any(item.owner == name for item in conflicts):
             overtaken.append(other)
     for other in overtaken:
         restores = restores.changed(other, overtaken_boot_seconds=now.boot_seconds)
+
     restores = restores.changed(name, blocker=None, why="")
     stopped = restores.stopped[name].stopped
     pressure = context.update.pressure
     identity = f"{rules.node}|{name}|{stopped.uid}|{pressure.epoch}|{pressure.sequence}"
+
     order = Order(
         uid=str(uuid5(NAMESPACE_URL, identity)),
         kind=OrderKind.RESTORE,
@@ -412,6 +454,7 @@ def _start_next(context: RestoreContext, blockers: dict[str, list[Blocker]]) -> 
         deadline_seconds=RESTORE_SECONDS,
         automatic=not context.overrides.is_requested(name),
     )
+
     deadline = now.boot_seconds + RESTORE_SECONDS + STATUS_TIMEOUT_SECONDS
     pending = RestoreInFlight(name=name, order=order, deadline_boot_seconds=deadline)
     restores = structs.replace(restores, returning=pending, latest=None)

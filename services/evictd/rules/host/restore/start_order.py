@@ -23,8 +23,10 @@ def choose_starts(context: RestoreContext, blockers: Mapping[str, Sequence[Block
     """
     if (first := next((name for name in blockers if not blockers[name]), None)) is None:
         return []
+
+    # Of workloads that are being stopped together, one with a lower address may lack its record.
     restores = context.restores
-    incident = context.restores.incident_of(first)
+    incident = restores.incident_of(first)
     until = restores.stopped[first].due_boot_seconds + ORDER_SECONDS
     may_wait = context.now.boot_seconds < until and not context.overrides.is_requested(first)
     has_addresses = bool(restores.stopped[first].stopped.addresses)
@@ -32,7 +34,8 @@ def choose_starts(context: RestoreContext, blockers: Mapping[str, Sequence[Block
         return []
 
     def is_ending(name: str, blocker: Blocker) -> bool:
-        """A cause can take several samples to release the room for all that yielded to it."""
+        """Return whether a blocker is about to end, so that its workload is worth waiting for."""
+        # A cause can take several samples to release enough for all that yielded to it.
         if blocker.kind in (BlockerKind.HEADROOM, BlockerKind.STOPPING):
             return incident is not None and restores.incident_of(name) == incident
         return blocker.until_boot_seconds < until
@@ -40,9 +43,13 @@ def choose_starts(context: RestoreContext, blockers: Mapping[str, Sequence[Block
     due = [
         name for name in blockers if all(may_wait and is_ending(name, b) for b in blockers[name])
     ]
+
+    # Put each workload with a lower address in front.
     starts = [first]
     while lower := _list_lower(context, starts[0], (name for name in due if name not in starts)):
         starts = [*lower, *starts]
+
+    # Use that order if its first workload can start, and all of them fit together.
     is_unchecked = len(starts) == 1 or all(map(context.overrides.is_requested, starts))
     lacks = (explain_lack_of_room(context, starts, resource) for resource in HEADROOM_SIGNALS)
     if not blockers[starts[0]] and (is_unchecked or not any(lacks)):
@@ -52,12 +59,12 @@ def choose_starts(context: RestoreContext, blockers: Mapping[str, Sequence[Block
 
 def _list_lower(context: RestoreContext, name: str, others: Iterable[str]) -> list[str]:
     """Return those with a lower address than a workload on one of its networks, lowest first."""
-    absent = context.restores.stopped
+    stopped = context.restores.stopped
     lower = {
         other: key
         for other in others
-        for network, address in absent[other].stopped.addresses.items()
-        if (own := absent[name].stopped.addresses.get(network))
+        for network, address in stopped[other].stopped.addresses.items()
+        if (own := stopped[name].stopped.addresses.get(network))
         and (key := address_sort_key(address)) < address_sort_key(own)
     }
     return sorted(lower, key=lower.__getitem__)

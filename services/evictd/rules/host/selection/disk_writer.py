@@ -19,76 +19,86 @@ from evictd.rules.host.selection.policy_helpers import Subject, build_ranking, w
 
 
 def select(subject: Subject) -> VictimChoice:
+    """Select the candidates that are filling the threshold's disk, with their followers."""
     # No other workload can be stopped in a writer's place, so a restarted one is not skipped, and
     # a failed stop is retried.
     failures = subject.state.evictions.failures
     lasting = {name: item for name, item in failures.items() if not item.told.all_instances}
-    subject = structs.replace(subject, state=subject.state.with_evictions(failures=lasting))
-    context, state, threshold = subject.context, subject.state, subject.threshold
-    signal = threshold.rank_by or threshold.signal
+    state = subject.state.with_evictions(failures=lasting)
+    subject = structs.replace(subject, state=state)
+
     # Every victim is a cause, so no inferred dependency shields it.
+    context = subject.context
+    signal = subject.threshold.rank_by or subject.threshold.signal
     ranking = build_ranking(subject, context.active_pods, detach=detach_inferred, retry_failed=True)
     loss = writers.find_loss(context.layout, state, signal)
     rows = descriptions.annotate_write_rates(loss, signal, ranking.rows)
+
     candidates = eligible_uids(rows)
     unit = writers.select_disk_victims(context, state, signal, candidates, ranking.relations.unit)
     if not unit:
         return VictimChoice(ranking=rows)
-    growth = writers.victim_growth(context.rules, context.layout, state, threshold.signal, unit[0])
-    annotations = RequestAnnotations()
-    if growth:
-        writes = descriptions.format_writes(threshold.signal, growth)
-        name = qualified_name(unit[0])
-        figures = CauseGrowth(
-            workload=name, amount=max(0, int(growth.grown)), seconds=round(growth.seconds)
-        )
-        annotations = RequestAnnotations(growth_text=f"{name} {writes}", growth=figures)
-    return VictimChoice(
-        ranking=mark_victim(rows, unit[0].uid),
-        unit=unit,
-        message=f"{descriptions.describe_disk_victim(threshold.signal, unit[0], growth)} "
-        if growth
-        else "",
-        annotations=annotations,
-        is_writer=True,
+
+    choice = VictimChoice(ranking=mark_victim(rows, unit[0].uid), unit=unit, is_writer=True)
+    return _describe_writes(subject, choice)
+
+
+def _describe_writes(subject: Subject, choice: VictimChoice) -> VictimChoice:
+    """Add the first victim's disk writes to its request, if it has written anything itself."""
+    context = subject.context
+    signal = subject.threshold.signal
+    victim = choice.unit[0]
+    growth = writers.victim_growth(context.rules, context.layout, subject.state, signal, victim)
+    if growth is None:
+        return choice
+
+    name = qualified_name(victim)
+    amount = max(0, int(growth.grown))
+    annotations = RequestAnnotations(
+        growth_text=f"{name} {descriptions.format_writes(signal, growth)}",
+        growth=CauseGrowth(workload=name, amount=amount, seconds=round(growth.seconds)),
     )
+    message = f"{descriptions.describe_disk_victim(signal, victim, growth)} "
+    return structs.replace(choice, message=message, annotations=annotations)
 
 
 def explain(subject: Subject, selection: VictimChoice) -> NoVictim:
+    """Explain why no workload is stopped, and whether that needs an operator."""
     context = subject.context
     state = subject.state
-    signal = subject.threshold.signal
-    if eligible_uids(selection.ranking) and writers.is_scan_pending(
-        context, state, subject.threshold
-    ):
+    threshold = subject.threshold
+
+    # 1. Wait for the information that a selection needs.
+    if eligible_uids(selection.ranking) and writers.is_scan_pending(context, state, threshold):
         return NoVictim(why="waiting for a disk usage scan", is_waiting=True)
     if (waiting := wait_for_list(subject)) is not None:
         return waiting
-    diagnosis = descriptions.diagnose(context, state, subject.threshold, selection.ranking)
-    is_filling = writers.is_disk_filling(context, state, signal)
+
+    # 2. Wait while the pressure may end by itself, or has been dealt with.
+    diagnosis = descriptions.diagnose(context, state, threshold, selection.ranking)
+    is_filling = writers.is_disk_filling(context, state, threshold.signal)
     if _is_known_dip(subject):
+        if diagnosis.writer and not is_filling:
+            return NoVictim(why=diagnosis.text, is_waiting=True)
         why = "this much was written and deleted again before, and its peak fits"
-        return NoVictim(
-            why=diagnosis.text if diagnosis.writer and not is_filling else why, is_waiting=True
-        )
-    if not is_filling and (why := _explain_wait(subject, diagnosis)):
         return NoVictim(why=why, is_waiting=True)
-    writer = diagnosis.writer
+    if not is_filling and (reason := _explain_wait(subject, diagnosis)):
+        return NoVictim(why=reason, is_waiting=True)
+
+    # 3. Report that nothing can be stopped.
     result = explain_as_kubelet(subject, selection, diagnosis.text)
-    details = descriptions.add_disk_usage(result.details, context, state, signal)
-    if is_filling and writer:
-        details = structs.replace(details, writer=qualified_name(writer.pod))
-    return NoVictim(
-        why=result.why + ("" if is_filling else _describe_outlook(subject)),
-        details=details,
-        is_cause_known=is_filling,
-    )
+    details = descriptions.add_disk_usage(result.details, context, state, threshold.signal)
+    if not is_filling:
+        return NoVictim(why=result.why + _describe_outlook(subject), details=details)
+    if diagnosis.writer:
+        details = structs.replace(details, writer=qualified_name(diagnosis.writer.pod))
+    return NoVictim(why=result.why, details=details, is_cause_known=True)
 
 
 def _is_known_dip(subject: Subject) -> bool:
     """Return whether the disk is below its threshold only for a cycle that fits."""
     threshold = subject.threshold
-    available = subject.threshold.available or 0
+    available = threshold.available or 0
     key = signals_on_same_disk(subject.context.layout, threshold.signal)[0]
     if (history := subject.state.usage.histories.get(key)) is None or not history.series:
         return False
@@ -96,22 +106,23 @@ def _is_known_dip(subject: Subject) -> bool:
     return find_remaining(list_cycles(history, available), amount=deficit) is not None
 
 
-def _explain_wait(subject: Subject, diagnosis: descriptions.Diagnosis) -> str:
-    """Explain why finding no victim is not a failure; empty if it is one."""
-    disk = subject.state.disk
-    signal = subject.threshold.signal
+def _explain_wait(subject: Subject, diagnosis: descriptions.Diagnosis) -> str | None:
+    """Explain why finding no victim is not a failure; None if it is one."""
     is_truncated = diagnosis.writer is not None and diagnosis.writer.truncated
     if is_truncated or diagnosis.outlook is DiskForecast.UNCONFIRMED:
         return diagnosis.text
-    stopped = disk.stopped_writers.get(signal)
-    running = subject.context.active_pods
+
+    # Otherwise, a stop or a reclaim must have acted on this pressure already.
+    signal = subject.threshold.signal
+    stopped = subject.state.disk.stopped_writers.get(signal)
     if stopped is None and signal not in subject.state.reclaims.removal_boot_seconds:
-        return ""
+        return None
+
     if diagnosis.writer:
         return diagnosis.text
     if stopped is None:
         return "reclaim has freed what it can so far"
-    if qualified_name(stopped) in map(qualified_name, running):
+    if qualified_name(stopped) in map(qualified_name, subject.context.active_pods):
         return f"{qualified_name(stopped)} is running again, and is stopped if it fills the disk"
     return f"{qualified_name(stopped)} was stopped, but its files remain"
 

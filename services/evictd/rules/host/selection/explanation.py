@@ -126,13 +126,16 @@ class Change(Struct, frozen=True, kw_only=True):
 def explain_ranking(snapshot: NodeSnapshot, signal: str | None = None) -> Explanation:
     """Explain the ranking for a signal: by default the most urgent one breached, else memory."""
     threshold = _find_threshold(snapshot.update, signal)
-    rules, context = snapshot.rules, snapshot.context
+    rules = snapshot.rules
+    context = snapshot.context
     subject = threshold.rank_by or threshold.signal
     entries = rank(rules.profile, subject, context.layout, context.active_pods)
     choice = select_victim(context, snapshot.state, threshold, described_max=None)
-    related = [entry.pod for entry in entries if rules.profile.goes_together]
+    chosen = find_chosen(choice)
+    related = [entry.pod for entry in entries] if rules.profile.goes_together else []
+
     return Explanation(
-        chosen_uid=None if (chosen := find_chosen(choice)) is None else chosen.uid,
+        chosen_uid=None if chosen is None else chosen.uid,
         relations=find_relations(detach_inferred(related)),
         signal=threshold.signal,
         threshold=threshold,
@@ -209,6 +212,7 @@ class _RankingTrial:
         rules = self._snapshot.rules
         pod = self._entry.pod
         pods = [entry.pod for entry in self._explanation.entries]
+
         ties = [
             tie
             for tie in find_ties(rules, pods)
@@ -219,6 +223,8 @@ class _RankingTrial:
             yield Change(setting=tie.remedy, outcome=outcome)
         if ties:
             return
+
+        # Without an explicit tie, it is an inferred dependency that shields the candidate.
         unit = Relations(pods).unit(pod)
         evictable = {qualified_name(other) for other in unit if is_evictable(rules, other)}
         for other in unit:
@@ -236,31 +242,33 @@ class _RankingTrial:
         if not pod.protected and needs_protection(pod):
             yield Change(setting="`evictd init --update`", outcome="it is listed as protected")
             return
+
         setting = "protect: false" if pod.protected else "a label, or an entry under `workloads:`"
         if is_build(pod) and not pod.protected:
             setting = BUILD_ENTRY
+
         opted_in = structs.replace(pod, labelled=True, protected=False)
         first = self._describe_if_chosen(opted_in) or "at its current rank"
         yield Change(setting=setting, outcome=f"it is a candidate, {first}")
 
     def _suggest_sparing(self) -> Iterator[Change]:
         """Suggest the lowest priority, and a request, that get another pod evicted first."""
-        current = self._entry.priority
-        for value in sorted(self._priorities(above=current)):
-            if (
-                other := self._other_victim(structs.replace(self._entry.pod, priority=value))
-            ) is not None:
+        entry = self._entry
+        for value in sorted(self._priorities(above=entry.priority)):
+            other = self._other_victim(structs.replace(entry.pod, priority=value))
+            if other is not None:
                 yield Change(setting=f"priority: {value}", outcome=f"{other} is evicted before it")
                 break
+
         resource = _request_key(self._explanation.signal)
-        if resource is not None and self._entry.exceeds and self._entry.usage is not None:
-            requests = {**self._entry.pod.requests, resource: self._entry.usage}
-            if (
-                other := self._other_victim(structs.replace(self._entry.pod, requests=requests))
-            ) is not None:
-                amount = format_rounded(self._explanation.signal, self._entry.usage)
-                setting = f"request: {{{resource}: {amount}}}"
-                yield Change(setting=setting, outcome=f"{other} is evicted before it")
+        if resource is None or not entry.exceeds or entry.usage is None:
+            return
+        requests = {**entry.pod.requests, resource: entry.usage}
+        other = self._other_victim(structs.replace(entry.pod, requests=requests))
+        if other is not None:
+            amount = format_rounded(self._explanation.signal, entry.usage)
+            setting = f"request: {{{resource}: {amount}}}"
+            yield Change(setting=setting, outcome=f"{other} is evicted before it")
 
     def _suggest_evicting_first(self) -> Iterator[Change]:
         """Suggest the highest priority at which the pod is evicted first."""

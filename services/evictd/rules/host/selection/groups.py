@@ -43,6 +43,7 @@ def apply_relations(
     shields = shields or relations
     if not shields.members:
         return tuple(order)
+
     rows = {row.pod.uid: row for row in order}
     allowed = {*ELIGIBLE_VERDICTS, *non_blocking}
     blocking = shields.collect(pod for pod in shields.pods if rows[pod.uid].verdict not in allowed)
@@ -54,6 +55,7 @@ def apply_relations(
         pod = pods[row.pod.uid]
         if pod.uid not in shields.members or row.verdict not in ELIGIBLE_VERDICTS:
             return row
+
         if (shield := find_blocker(shields, pod)) is None:
             why = "; ".join((row.why, *_describe_members(relations, pod)))
             return structs.replace(row, why=why)
@@ -94,6 +96,7 @@ def rank_units(
     units: dict[str, EvictionUnit] = {}
     compared = 0  # the bit set of all members of the large units so far
     compared_count = 0
+
     for uid in sorted(eligible, key=sort_key):
         members = relations.members.get(uid, 0)
         if members.bit_count() > SMALL_UNIT_MAX:
@@ -110,10 +113,12 @@ def _describe_members(relations: Relations, pod: Pod) -> Iterable[str]:
     if (size := relations.count_members(pod.uid)) > SMALL_UNIT_MAX:
         yield f"together with {size - 1} other workloads"
         return
+
     others = [other for other in relations.unit(pod) if other.uid != pod.uid]
     dependents = {other.uid for other in others if qualified_name(pod) in other.depends_on}
     before = [qualified_name(other) for other in others if other.uid in dependents]
     peers = [qualified_name(other) for other in others if other.uid not in dependents]
+
     if before:
         yield f"after its dependents {', '.join(before)}"
     if peers:

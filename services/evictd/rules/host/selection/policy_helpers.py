@@ -1,6 +1,7 @@
 """What the host's selectors share: their subject, and the ranking that they start from."""
 
 from collections.abc import Callable, Collection, Sequence
+from itertools import chain
 from typing import Protocol
 
 from msgspec import Struct
@@ -52,9 +53,9 @@ class Subject(BaseSubject, frozen=True, kw_only=True):
 
 def find_chosen(choice: VictimChoice) -> Pod | None:
     """Return the member of a choice's unit for whose sake it is evicted; None without a victim."""
-    cause = choice.shortfall and choice.shortfall.cause
+    cause = choice.shortfall.cause if choice.shortfall else None
     grown = (pod for pod in choice.unit if cause and cause.pod and cause.pod.uid == pod.uid)
-    return next(iter((*grown, *list_leaders(choice.unit), *choice.unit)), None)
+    return next(chain(grown, list_leaders(choice.unit), choice.unit), None)
 
 
 class Selector(Protocol):
@@ -92,7 +93,8 @@ def build_ranking(
 
     `detach` removes dependencies that must not shield. The `admitted` UIDs count as candidates.
     """
-    context, threshold = subject.context, subject.threshold
+    context = subject.context
+    threshold = subject.threshold
     rules = context.rules
     signal = threshold.rank_by or threshold.signal
     entries = rank(rules.profile, signal, context.layout, running)
@@ -107,6 +109,8 @@ def build_ranking(
         admitted=admitted,
         described_max=subject.described_max,
     )
+
+    # Only explicit relations form a unit, but inferred ones can shield a workload too.
     ranked = [entry.pod for entry in entries]
     pods = {pod.uid: pod for pod in detach_inferred(ranked)}
     relations = shields = Relations()
@@ -114,6 +118,7 @@ def build_ranking(
         relations = shields = find_relations(tuple(pods.values()))
         if any(pod.inferred_dependencies for pod in ranked):
             shields = find_relations(detach(ranked))
+
     non_blocking = frozenset({Verdict.FAILED} if retry_failed else ())
     rows = groups.apply_relations(relations, pods, rows, shields=shields, non_blocking=non_blocking)
     return Ranking(entries=entries, rows=rows, pods=pods, relations=relations)
@@ -130,13 +135,14 @@ def wait_for_list(subject: Subject) -> NoVictim | None:
 def explain_shortfall(
     subject: Subject, selection: VictimChoice, reason: str, advice: str
 ) -> NoVictim:
-    """Add a Shortfall's figures to the `reason` why candidates were skipped, and the `advice`."""
+    """Add a Shortfall's amounts to the `reason` why candidates were skipped, and the `advice`."""
     result = explain(subject, selection)
     shortfall = selection.shortfall
     if shortfall is None:
         return result
-    figures = describe_shortfall(subject.threshold.signal, shortfall)
-    why = f"{reason} ({figures})" if reason else result.why
+
+    amounts = describe_shortfall(subject.threshold.signal, shortfall)
+    why = f"{reason} ({amounts})" if reason else result.why
     processes = subject.context.update.observation.processes
     return NoVictim(
         why=f"{why}; {advice}" if advice else why,

@@ -104,6 +104,8 @@ def sort_dependents_first(members: Iterable[Pod]) -> EvictionUnit:
     ranks = {name: rank for rank, name in enumerate(remaining)}
     needs = Counter(need for name, pod in remaining.items() for need in {*pod.depends_on} - {name})
     heap = sorted((needs[name] > 0, rank, name) for name, rank in ranks.items())
+
+    # The heap yields the best-ranked pod that nothing else needs, or failing that, any other.
     order: list[Pod] = []
     while remaining:
         *_, name = heappop(heap)
@@ -127,10 +129,12 @@ def _find_members(pods: Sequence[Pod]) -> dict[str, int]:
     ]
     by_name = {qualified_name(pod): pod for pod in pods}
     indexes = {qualified_name(pod): index for index, pod in enumerate(pods)}
+
     members = [0] * len(pods)
     dependents: list[list[int]] = [[] for _ in pods]
     # By the bit set of several replicas, the vertices that stop once all of them do.
     joint: dict[int, list[int]] = {}
+
     for index, (pod, vertex) in enumerate(zip(pods, vertices, strict=True)):
         members[vertex] |= 1 << index
         for names in list_alternatives(pod, by_name):
@@ -138,6 +142,7 @@ def _find_members(pods: Sequence[Pod]) -> dict[str, int]:
                 dependents[needed.pop()].append(vertex)
             else:
                 joint.setdefault(sum(1 << other for other in needed), []).append(vertex)
+
     _add_dependents(members, dependents, joint)
     return {
         pod.uid: members[vertex]

@@ -33,12 +33,17 @@ def find_ties(rules: Rules, pods: Sequence[Pod]) -> Iterator[Tie]:
     """Yield each group, explicit dependency and shared namespace that exempts a candidate."""
     if not rules.profile.goes_together:
         return
+
     active = detach_inferred([pod for pod in pods if is_active(pod)])
     candidates = [pod for pod in active if is_evictable(rules, pod)]
     relations = Relations(candidates)
+
+    # Both of these are bit sets of candidates, as in `Relations.members`.
     units = [relations.members.get(pod.uid, 1 << index) for index, pod in enumerate(candidates)]
     bits = {qualified_name(pod): 1 << index for index, pod in enumerate(candidates)}
+
     by_name = {qualified_name(pod): pod for pod in active}
+
     for holder in (pod for pod in active if not is_evictable(rules, pod)):
         needed = {names[0] for names in list_alternatives(holder, by_name) if len(names) == 1}
         for names, relation, remedy in _list_relations(rules, holder, needed, candidates):

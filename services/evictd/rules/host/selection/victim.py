@@ -18,10 +18,10 @@ from evictd_schemas import ThresholdStatus
 
 def selector_for(rules: Rules, threshold: ThresholdStatus) -> Selector:
     """Return the module that selects the victim of a threshold."""
-    if resource_of(threshold.rank_by or threshold.signal) in DISK_RESOURCES:
-        if rules.profile.stop_one_growing_writer:
-            return disk_writer
-    elif rules.profile.attributes_growth:
+    is_disk = resource_of(threshold.rank_by or threshold.signal) in DISK_RESOURCES
+    if is_disk and rules.profile.stop_one_growing_writer:
+        return disk_writer
+    if not is_disk and rules.profile.attributes_growth:
         return cause
     return covering if rules.skips_unhelpful else kubelet
 
@@ -42,6 +42,8 @@ def select_victim(
         context=context, state=state, threshold=threshold, described_max=described_max
     )
     selection = selector.select(subject)
+
+    # If the victim lies beyond the described rows, describe all of them.
     has_row = selection.unit and not selection.process
     if has_row and described_max and next_victim(selection.ranking[:described_max]) is None:
         return selector.select(structs.replace(subject, described_max=None))

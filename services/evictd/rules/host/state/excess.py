@@ -138,8 +138,10 @@ def _measure_sustained_rate(samples: Samples, period_seconds: float) -> float:
     for sample in reversed(samples):
         if len(bounds) <= TREND_PERIODS and sample[0] <= bounds[0][0] - period_seconds:
             bounds.insert(0, sample)
+
     if len(bounds) <= TREND_PERIODS:
         return 0.0
+
     rates = [(after - before) / (end - start) for (start, before), (end, after) in pairwise(bounds)]
     (start, before), (end, after) = bounds[0], bounds[-1]
     return min(*rates, (after - before) / max(end - start, 1.0))

@@ -110,9 +110,10 @@ class ReplicaRecord(Struct, frozen=True, kw_only=True):
     ) -> ReplicaRecord:
         """Count a stop, unless a restarted responder has only republished its record."""
         earlier = self.stops
-        first = now.boot_seconds
         if earlier and earlier.published.pod.uid == pod.uid:
             return self
+
+        first = now.boot_seconds
         entry = StopHistory(
             pod=pod, count=1, first_time=time, time=time, requested=int(is_requested)
         )
@@ -121,10 +122,11 @@ class ReplicaRecord(Struct, frozen=True, kw_only=True):
             first = earlier.first_boot_seconds
             entry = structs.replace(
                 entry,
-                count=before.count + 1,
-                requested=before.requested + is_requested,
+                count=before.count + entry.count,
+                requested=before.requested + entry.requested,
                 first_time=before.first_time,
             )
+
         stops = RecentStops(
             published=entry, first_boot_seconds=first, boot_seconds=now.boot_seconds
         )
@@ -162,8 +164,10 @@ def export_records(
     """Add the newest `limit` entries of each part of the records to a Decision."""
     stops = [item.stops for item in records.values() if item.stops]
     stops.sort(key=lambda item: item.boot_seconds)
+
     recent = (item.evictions for item in records.values() if item.list_evictions(now))
     evictions = sorted(filter(None, recent), key=lambda item: item.ends[-1].boot_seconds)
+
     helped = {key: item.beneficiary for key, item in records.items() if item.beneficiary}
     return structs.replace(
         decision,
@@ -187,12 +191,14 @@ def import_records(decision: Decision, now: Now) -> Iterator[tuple[str, ReplicaR
         yield qualified_name(plan.pod), ReplicaRecord(plan=plan)
     for key, beneficiary in decision.beneficiaries.items():
         yield key, ReplicaRecord(beneficiary=beneficiary)
+
     stopped = {entry.pod for entry in decision.pending_restores}
     for entry in decision.stop_histories:
         first, last = (past_boot_seconds(time, now) for time in (entry.first_time, entry.time))
         if now.boot_seconds - last <= EXPIRY_SECONDS or entry.pod in stopped:
             stops = RecentStops(published=entry, first_boot_seconds=first, boot_seconds=last)
             yield qualified_name(entry.pod), ReplicaRecord(stops=stops)
+
     for past in decision.evictions:
         ends = tuple(
             EvictionTime(boot_seconds=past_boot_seconds(time, now), time=min(time, now.utc))

@@ -80,13 +80,13 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     - `not_before_boot_seconds`: the earliest retry time set by the responder.
     - `retry_boot_seconds`: after a failed or refused order, when even a Restore command may retry.
     - `due_boot_seconds`: when its wait ends, as of the last pass.
-    - `fits_boot_seconds`: since when the node has had room for it; None if it has none.
+    - `fits_boot_seconds`: since when the node has had headroom for it; None if it has none.
     - `free_range`: the least and most free disk space since then, if it was stopped for a disk.
     - `awaiting_boot_seconds`: when it first waited for nothing but its dependencies' readiness.
     - `overtaken_boot_seconds`: when another workload was last started first to keep its address.
     - `record_cleared`: its `Stopped` record is gone; the next observation shows whether it runs.
     - `blocker`: what blocked its restore in the last pass, if anything; `why` puts it into words.
-    - `shortage`: why there was no room for it in the last pass; empty if there was.
+    - `shortage`: the lack of a resource that blocked it in the last pass; empty if there was none.
     - `refusal`: why its runtime cannot start it, if known. A new Restore command tries again.
     """
 
@@ -238,8 +238,8 @@ class RestoreState(Struct, frozen=True, kw_only=True):
 
     def with_stopped(self, name: str, workload: StoppedWorkload) -> RestoreState:
         """Return a copy with a newly stopped workload, dropping the oldest beyond the limit."""
-        absent = keep_newest({**self.without(name).stopped, name: workload}, NAMES_MAX)
-        return structs.replace(self, stopped=absent)
+        stopped = keep_newest({**self.without(name).stopped, name: workload}, NAMES_MAX)
+        return structs.replace(self, stopped=stopped)
 
     def changed(self, name: str, **changes: Unpack[StoppedChanges]) -> RestoreState:
         """Return a copy with the given fields of one stopped workload replaced."""
@@ -248,8 +248,8 @@ class RestoreState(Struct, frozen=True, kw_only=True):
 
     def without(self, name: str) -> RestoreState:
         """Return a copy in which the workload is no longer listed as stopped."""
-        absent = {key: item for key, item in self.stopped.items() if key != name}
-        return structs.replace(self, stopped=absent)
+        stopped = {key: item for key, item in self.stopped.items() if key != name}
+        return structs.replace(self, stopped=stopped)
 
     def history_of(self, name: str) -> StopHistory:
         """Return the stop history of a stopped workload."""

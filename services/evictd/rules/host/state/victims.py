@@ -66,13 +66,14 @@ def detect_external_restarts(
 
     Returns the victims still to be watched, and a failure for each restarted one that applies to
     all its instances. A restore by evictd or `action: restart` is not a failure, and neither is a
-    new Swarm task or build, unless the last one only made room for something else.
+    new Swarm task or build, unless the last one only yielded to something else.
     """
     recent = {
         name: victim
         for name, victim in victims.items()
         if now.boot_seconds - victim.boot_seconds <= EXTERNAL_RESTART_SECONDS
     }
+
     failed: dict[str, Failure] = {}
     for pod in pods:
         name = qualified_name(pod)
@@ -80,9 +81,10 @@ def detect_external_restarts(
         if victim is None or victim.pod.uid == pod.uid or not is_active(pod):
             continue
         del recent[name]
-        on_purpose = pod.action == EvictionAction.RESTART and not victim.for_good
-        on_purpose |= is_replaced(pod) and victim.was_cause
-        if not on_purpose and not _was_restored(restores, name, victim):
+
+        is_own_restart = pod.action == EvictionAction.RESTART and not victim.for_good
+        is_replacement = is_replaced(pod) and victim.was_cause
+        if not (is_own_restart or is_replacement or _was_restored(restores, name, victim)):
             failed[name] = _build_restart_failure(victim, now)
     return recent, failed
 

@@ -40,10 +40,10 @@ def attribute(
     workloads = list_consumers(rules, measurement, pods)
     if gauge == ALLOCATABLE_MEMORY_AVAILABLE:  # nothing else counts toward the workloads' own limit
         return find_causes(workloads, (), None, reserve)
-    is_memory = gauge == MEMORY_AVAILABLE
-    tracked = (
-        list_consumers(rules, state.usage.growth[HOST_PROCESSES], processes) if is_memory else []
-    )
+
+    tracked = []
+    if gauge == MEMORY_AVAILABLE:
+        tracked = list_consumers(rules, state.usage.growth[HOST_PROCESSES], processes)
     outside = measurement.growth_of(OUTSIDE)
     return find_causes(workloads, tracked, outside, reserve, _measure_unreleased(state, gauge))
 
@@ -67,10 +67,9 @@ def find_measurement(state: EvictorState, gauge: str, pod: Pod) -> Measurement |
 
 def find_regained_level(state: EvictorState, gauge: str, pod: Pod) -> float | None:
     """Return the level that a restarted workload had held, if it has only returned to that."""
-    measurement = None if is_build(pod) else find_measurement(state, gauge, pod)
-    return (
-        measurement.timeline_of(qualified_name(pod)).find_regained_level() if measurement else None
-    )
+    if is_build(pod) or (measurement := find_measurement(state, gauge, pod)) is None:
+        return None
+    return measurement.timeline_of(qualified_name(pod)).find_regained_level()
 
 
 def find_cause_measurement(state: EvictorState, signal: str, cause: Cause) -> Measurement | None:
@@ -121,7 +120,7 @@ def _find_exemption(rules: Rules, pod: Pod) -> Exemption:
 
 
 def _measure_unreleased(state: EvictorState, gauge: str) -> int:
-    """Return what the victims of the present shortage have not freed."""
+    """Return what the victims of the present pressure have not freed."""
     now = state.usage.samples[gauge].moment
     seconds = state.usage.growth[gauge].shortage_seconds or 0
     return sum(

@@ -1,4 +1,4 @@
-"""Describe a workload's use of memory or PIDs with the figures that advice must respect."""
+"""Describe a workload's use of memory or PIDs with the amounts that advice must respect."""
 
 from math import inf
 
@@ -18,22 +18,26 @@ from evictd_schemas import Pod
 def measure_offender(
     context: PassContext, state: EvictorState, pod: Pod, signal: str, peak: int, *, at_limit: bool
 ) -> Offender:
-    """Add the steady usage, and the most that the host has room for.
+    """Describe a workload with its steady usage, and the most that the host can spare for it.
 
     With `at_limit`, `peak` is the workload's own limit. Being held there is not a steady usage.
     """
     gauge = PID_AVAILABLE if signal == PID_AVAILABLE else MEMORY_AVAILABLE
-    steady = ceiling = None
+
+    steady = None
     if (measurement := find_measurement(state, gauge, pod)) is not None:
         below = peak * SIMILAR_FRACTION if at_limit else inf
         steady = measurement.timeline_of(qualified_name(pod)).find_steady(below)
         steady = max(steady or 0, find_regained_level(state, gauge, pod) or 0)
         steady = steady if steady and steady < below else None
+
+    ceiling = None
     if (reading := context.update.observation.signals.get(gauge)) is not None:
         available = effective_amount(context.rules, reading)
         spare = measure_spare(context.update.pressure.thresholds, gauge, available)
         replicas = sum(service_key(other) == service_key(pod) for other in context.active_pods)
         ceiling = compute_ceiling(min(peak, usage_of(pod, gauge) or peak), spare, replicas)
+
     return build_offender(
         pod,
         Excess.PIDS if gauge == PID_AVAILABLE else Excess.MEMORY,

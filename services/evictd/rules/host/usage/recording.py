@@ -23,44 +23,59 @@ HISTORY_KEYS = {ALLOCATABLE_MEMORY_AVAILABLE: MEMORY_AVAILABLE}
 def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> EvictorState:
     """Record an observation. All later steps of the pass share the resulting measurements."""
     moment = state.last_pass.observed
-    pressure = update.pressure
     if not rules.profile.attributes_growth or moment is None:
         return (
             state.with_usage(samples={}, histories={}, growth={})
             .with_victims(reliefs=())
             .with_leaks(suspected=())
         )
-    usage = {}
-    growth = {}
+
     thresholds = {
-        gauge: [item for item in pressure.thresholds if gauge_of(item.signal) == gauge]
+        gauge: [item for item in update.pressure.thresholds if gauge_of(item.signal) == gauge]
         for gauge in GAUGES
     }
+
+    # 1. Take the samples. On an exhausted host, any workload that ends has probably been killed.
+    samples = {}
     for gauge in GAUGES:
         if (sample := take_sample(rules, update.observation, gauge, moment)) is not None:
             is_breached = is_exhausted(thresholds[gauge], gauge)
             endangered = sample.usage if is_breached else _list_endangered(state, gauge, sample)
-            usage[gauge] = structs.replace(sample, endangered=frozenset(endangered))
-    histories = {**record_samples(state.usage.histories, usage, update.observation)}
+            samples[gauge] = structs.replace(sample, endangered=frozenset(endangered))
+
+    # 2. Add them to the histories. Growth that was cut short must not raise a baseline.
+    histories = {**record_samples(state.usage.histories, samples, update.observation)}
     for gauge in state.usage.histories.keys() & TRACKED_SIGNALS:
-        if uids := set(_list_cut_short(state, gauge)):
-            before = state.usage.growth.get(gauge) or Measurement(
-                history=state.usage.histories[gauge]
-            )
-            relieved = _list_relieved(state) if gauge == MEMORY_AVAILABLE else ()
-            capacity = usage[gauge].capacity if gauge in usage else 0
-            histories[gauge] = forget_growth(histories[gauge], before, uids, capacity, relieved)
-    for gauge in usage:
+        capacity = samples[gauge].capacity if gauge in samples else 0
+        histories[gauge] = _forget_cut_short(state, gauge, histories[gauge], capacity)
+
+    # 3. Prepare the measurements of growth, which are computed only on demand.
+    growth = {}
+    for gauge in samples:
         if (history := histories.get(HISTORY_KEYS.get(gauge, gauge))) is not None:
-            seconds = measure_shortage(thresholds[gauge], moment, _continue(state, gauge, moment))
+            continued_seconds = _continue_pressure(state, gauge, moment)
+            seconds = measure_shortage(thresholds[gauge], moment, continued_seconds)
             growth[gauge] = Measurement(history=history, shortage_seconds=seconds)
     if MEMORY_AVAILABLE in growth:
         processes = histories.get(HOST_PROCESSES, UsageHistory())
         growth[HOST_PROCESSES] = structs.replace(growth[MEMORY_AVAILABLE], history=processes)
+
     starvation = _track_starvation(state, update, moment)
     return state.with_usage(
-        samples=usage, histories=histories, growth=growth, starvation=starvation
+        samples=samples, histories=histories, growth=growth, starvation=starvation
     )
+
+
+def _forget_cut_short(
+    state: EvictorState, gauge: str, history: UsageHistory, capacity: int
+) -> UsageHistory:
+    """Drop from the new `history` the growth that an eviction or a kill has just ended."""
+    if not (uids := set(_list_cut_short(state, gauge))):
+        return history
+
+    before = state.usage.growth.get(gauge) or Measurement(history=state.usage.histories[gauge])
+    relieved = _list_relieved(state) if gauge == MEMORY_AVAILABLE else ()
+    return forget_growth(history, before, uids, capacity, relieved)
 
 
 def is_exhausted(thresholds: Iterable[ThresholdStatus], signal: str) -> bool:
@@ -85,16 +100,19 @@ def _track_starvation(
     return starved
 
 
-def _continue(state: EvictorState, gauge: str, now: Moment) -> float:
-    """Return how long the previous sample's shortage has lasted by now; 0 if there was none."""
+def _continue_pressure(state: EvictorState, gauge: str, now: Moment) -> float:
+    """Return how long the previous sample's pressure has lasted by now; 0 if there was none."""
     seconds = state.usage.growth.get(gauge, Measurement()).shortage_seconds
-    return (
-        0 if seconds is None else seconds + elapsed_seconds(state.usage.samples[gauge].moment, now)
-    )
+    if seconds is None:
+        return 0
+    return seconds + elapsed_seconds(state.usage.samples[gauge].moment, now)
 
 
 def _list_endangered(state: EvictorState, gauge: str, sample: UsageSample) -> Iterator[str]:
-    """Keep those that have not grown since, because an exit can span several samples."""
+    """Yield the workloads that are close to their limit, or were and have not grown since.
+
+    The latter count because an exit can span several samples.
+    """
     yield from sample.endangered
     if (previous := state.usage.samples.get(gauge)) is not None:
         for uid in previous.endangered & sample.usage.keys():

@@ -47,11 +47,13 @@ def update_reliefs(before: EvictorState, state: EvictorState) -> EvictorState:
     usage = state.usage.samples
     if moment is None or not state.victims.reliefs:
         return state
+
     requested = {request.pod.uid for request in state.evictions.requests}
     reliefs = []
     for relief in state.victims.reliefs:
         if _has_expired(state, relief, moment):
             continue
+
         gauge = gauge_of(relief.signal)
         sample = usage.get(gauge)
         if sample is None or relief.state not in (ReliefState.STOPPING, ReliefState.RELEASING):
@@ -123,11 +125,9 @@ def _refresh_baseline(state: EvictorState, relief: Relief) -> Relief:
     """
     latest = _take_baseline(state, relief.pod, relief.signal, relief.rule)
     has_shrunk = (latest.expected or 0) < (relief.expected or 0) * RELEASED_FRACTION
-    return (
-        relief
-        if relief.oom_killed or has_shrunk or latest.free_before > relief.free_before
-        else latest
-    )
+    if relief.oom_killed or has_shrunk or latest.free_before > relief.free_before:
+        return relief
+    return latest
 
 
 def _note_outside_growth(relief: Relief, measurement: Measurement | None) -> Relief:
@@ -138,11 +138,11 @@ def _note_outside_growth(relief: Relief, measurement: Measurement | None) -> Rel
     """
     if relief.state != ReliefState.STOPPING or measurement is None:
         return relief
-    growth = measurement.growth_of(OUTSIDE)
-    if (
-        growth is None
-        or min(growth.unsettled, growth.amount - growth.largest_step) < growth.amount / 2
-    ):
+    if (growth := measurement.growth_of(OUTSIDE)) is None:
+        return relief
+
+    ongoing = min(growth.unsettled, growth.amount - growth.largest_step)
+    if ongoing < growth.amount / 2:
         return relief
     return structs.replace(relief, outside_growth_per_second=growth.per_second)
 
@@ -155,9 +155,11 @@ def _measure(relief: Relief, previous: UsageSample, sample: UsageSample) -> Reli
     if relief.state == ReliefState.STOPPING:
         baseline = _project_baseline(relief, previous)
         relief = structs.replace(relief, observed=previous.moment, outside_before=baseline)
+
     expected = relief.expected or 0
     seconds = elapsed_seconds(relief.observed, sample.moment)
     actual = max(0, expected - (sample.outside - _project_baseline(relief, sample)))
+
     is_progressing = relief.actual is not None and actual > relief.actual
     limit_seconds = RELEASE_SECONDS_MAX if is_progressing else RELEASE_SECONDS
     if actual < expected * RELEASED_FRACTION and seconds < limit_seconds:
@@ -192,6 +194,7 @@ def release_wait_reason(state: EvictorState, threshold: ThresholdStatus) -> str 
     sample = state.usage.samples.get(gauge_of(threshold.signal))
     if sample is None:
         return None
+
     for relief in completed_stops(state, threshold.signal):
         if sample.free < relief.free_before / 2:
             continue

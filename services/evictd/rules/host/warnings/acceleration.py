@@ -30,6 +30,8 @@ def check_acceleration(context: PassContext, state: EvictorState) -> Step:
             by_cause.setdefault(data.pod, []).append(data)
     if not by_cause:
         return state, ()
+
+    # Dropping the earlier rate keeps a cause from being reported again.
     restores = state.restores
     for name, plan in restores.plans.items():
         if plan.cause_rate and plan.cause_rate.cause.pod in by_cause:
@@ -46,18 +48,21 @@ def _find_acceleration(
     workload = state.restores.stopped[name]
     if not (plan and (before := plan.cause_rate) and (pod := before.cause.pod)):
         return None
+
     signal = workload.stopped.signal or ""
     seconds = context.now.boot_seconds - workload.since_boot_seconds
     spacing = seconds / (INTERVALS + 1)  # The effect of the stop may take one interval to show.
     is_due = spacing >= SPACINGS_SECONDS[0] and seconds <= STILL_STOPPED_SECONDS
     if not is_due or not (measurement := find_cause_measurement(state, signal, before.cause)):
         return None
+
     history = measurement.history
     cause = qualified_name(pod)
     rate = measure_rate(history, cause, spacing, INTERVALS)
     is_noise = rate * seconds < before.cause.usage * DRIFT_FRACTION
     if is_noise or rate < RATE_FACTOR_MIN * before.per_second:
         return None
+
     return GrowthAccelerated(
         signal=signal,
         pod=pod,

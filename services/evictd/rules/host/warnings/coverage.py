@@ -31,10 +31,13 @@ def list_coverage_gaps(context: PassContext, state: EvictorState) -> Iterator[Co
         return
     rules = context.rules
     now = context.now.utc
+
     services = [pod for pod in context.active_pods if _could_have_entry(rules, pod)]
     unlisted = [pod for pod in services if not _is_covered(rules, pod)]
     if services and not state.restores.stopped and _lacks_candidates(context, unlisted):
         yield Concern(kind=ConcernKind.NO_CANDIDATES, since=now)
+
+    # A data store without an entry may have been meant by a protection that matches nothing.
     stores = [
         name_entry(pod)
         for pod in unlisted
@@ -44,6 +47,7 @@ def list_coverage_gaps(context: PassContext, state: EvictorState) -> Iterator[Co
         detail = f"it has no entry, and the protection of {entries} matches nothing"
         for name in stores:
             yield Concern(kind=ConcernKind.EXPOSED_STORE, subject=name, since=now, detail=detail)
+
     for name in sorted(map(name_entry, unlisted)):
         yield Concern(kind=ConcernKind.UNLISTED, subject=name, since=now)
 
@@ -53,14 +57,20 @@ def _is_covered(rules: Rules, pod: Pod) -> bool:
 
 
 def _could_have_entry(rules: Rules, pod: Pod) -> bool:
-    """What runs on a Kubernetes node is up to chance, so its pods need no entry either."""
+    """Return whether a workload is one that the settings should list.
+
+    What runs on a Kubernetes node is up to chance, so its pods need no entry.
+    """
     is_exempt = has_built_in_protection(pod) or is_critical(pod)
     is_one_off = classify(rules, pod).lifetime is Lifetime.ONE_OFF_JOB
     return not (is_exempt or is_one_off or pod.runtime == KUBERNETES_RUNTIME)
 
 
 def _lacks_candidates(context: PassContext, unlisted: Sequence[Pod]) -> bool:
-    """A host may protect every service on purpose, and only end processes or reclaim space."""
+    """Return whether nothing can be stopped, unless that is on purpose.
+
+    A host may protect every service, and only end processes or reclaim space.
+    """
     rules = context.rules
     pods = context.active_pods
     if any(_can_stop(rules, pod) for pod in pods):

@@ -44,6 +44,10 @@ LEAKS_MAX = 100
 SUGGESTED_PERCENT = 80
 
 
+type Leaks = dict[tuple[str, str], SuspectedLeak]
+"""Suspected leaks by UID and signal."""
+
+
 class _Headroom(Struct, frozen=True):
     """How much more a consumer can use before a hard threshold or, if set, its own `limit`."""
 
@@ -62,17 +66,47 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
     The history is searched once a minute, and not under pressure, where it could delay an eviction.
     """
     state = _drop_exited(state, update)
-    if not state.usage.growth or now.boot_seconds < state.leaks.next_check_boot_seconds:
+    if not _is_check_due(state, update, now):
         return state, ()
-    if any(item.due and item.signal in state.usage.samples for item in update.pressure.thresholds):
-        return state, ()
-    if any(
-        item.state in (ReliefState.STOPPING, ReliefState.RELEASING)
-        for item in state.victims.reliefs
-    ):
-        return state, ()  # The headroom is about to return.
+
     known = {(leak.pod.uid, leak.signal): leak for leak in state.leaks.suspected}
-    leaks = dict(known)
+    leaks = dict(list(_find_leaks(rules, state, update, known, now).items())[:LEAKS_MAX])
+
+    reports = {
+        key: seconds
+        for key, seconds in state.leaks.reported_boot_seconds.items()
+        if now.boot_seconds - seconds < DAY_SECONDS
+    }
+    new = {key: leak for key, leak in leaks.items() if key not in known and key not in reports}
+    reports |= dict.fromkeys(new, now.boot_seconds)
+
+    state = state.with_leaks(
+        suspected=tuple(leaks.values()),
+        reported_boot_seconds=keep_newest(reports, LEAKS_MAX),
+        next_check_boot_seconds=now.boot_seconds + CHECK_SECONDS,
+    )
+    effects = (
+        events.leak_suspected(rules, leak, now, advice=_advise(leak, update))
+        for leak in new.values()
+    )
+    return state, tuple(effects)
+
+
+def _is_check_due(state: EvictorState, update: PressureUpdate, now: Now) -> bool:
+    if not state.usage.growth or now.boot_seconds < state.leaks.next_check_boot_seconds:
+        return False
+    if any(item.due and item.signal in state.usage.samples for item in update.pressure.thresholds):
+        return False
+
+    # While a victim is releasing its memory, the headroom is about to grow.
+    unfinished = (ReliefState.STOPPING, ReliefState.RELEASING)
+    return not any(item.state in unfinished for item in state.victims.reliefs)
+
+
+def _find_leaks(
+    rules: Rules, state: EvictorState, update: PressureUpdate, known: Leaks, now: Now
+) -> Leaks:
+    """Return the `known` leaks that have not ended, brought up to date, and then the new ones."""
     processes = process_pods(update.observation)
 
     @cache
@@ -89,41 +123,27 @@ def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, n
             if warned.isdisjoint({item.uid for item in cause.replicas} - {cause.uid})
         }
 
+    leaks = dict(known)
     for headroom in _list_headroom(state, update, processes):
-        key = (headroom.pod.uid, headroom.signal)
+        uid = headroom.pod.uid
         signal = headroom.signal
-        if (
-            key not in known
-            and (state.usage.samples[signal].usage_by(key[0]) or 0) < headroom.amount / 2
-        ):
+        key = (uid, signal)
+
+        # A consumer this small cannot have grown enough, so its history need not be read.
+        usage = state.usage.samples[signal].usage_by(uid) or 0
+        if key not in known and usage < headroom.amount / 2:
             continue
+
         growth = headroom.measurement.growth_of(qualified_name(headroom.pod))
         if growth is not None and (whole := _find_suspect_growth(headroom, growth)):
             # The host's headroom may be going to another consumer, which is then the one to name.
             # Only the end of a long rise is above its baseline, so less of it is notable.
             reserve = round(headroom.reserve * growth.amount / whole.amount)
-            if key in known or headroom.limit or key[0] in find_cause_uids(signal, reserve):
+            if key in known or headroom.limit or uid in find_cause_uids(signal, reserve):
                 leaks[key] = _describe(headroom, growth, whole, now)
         elif key in known and _has_ended(growth, known[key]):
             del leaks[key]
-    kept = list(leaks.items())[:LEAKS_MAX]
-    reports = {
-        k: at
-        for k, at in state.leaks.reported_boot_seconds.items()
-        if now.boot_seconds - at < DAY_SECONDS
-    }
-    new = {key: leak for key, leak in kept if key not in known and key not in reports}
-    state = state.with_leaks(
-        suspected=tuple(leak for _, leak in kept),
-        reported_boot_seconds=keep_newest(
-            reports | dict.fromkeys(new, now.boot_seconds), LEAKS_MAX
-        ),
-        next_check_boot_seconds=now.boot_seconds + CHECK_SECONDS,
-    )
-    return state, tuple(
-        events.leak_suspected(rules, leak, now, advice=_advise(leak, update))
-        for leak in new.values()
-    )
+    return leaks
 
 
 def _advise(leak: SuspectedLeak, update: PressureUpdate) -> str:
@@ -133,12 +153,18 @@ def _advise(leak: SuspectedLeak, update: PressureUpdate) -> str:
         return ""
     if has_restart_level(pod):
         return f"its restartAbove is {pod.restart_above}"
+
     is_ample = leak.limit is not None and leak.usage < leak.limit * SUGGESTED_PERCENT / 100
     value = f"{SUGGESTED_PERCENT}%" if is_ample else _round_down(leak.usage)
     if not has_restart_level(structs.replace(pod, restart_above=value)):
         return ""
-    verb = "stop" if pod.restore == RestorePolicy.NEVER else "restart"
-    verb = "have Swarm replace" if pod.kind == Kind.SWARM_TASK else verb
+
+    if pod.kind == Kind.SWARM_TASK:
+        verb = "have Swarm replace"
+    elif pod.restore == RestorePolicy.NEVER:
+        verb = "stop"
+    else:
+        verb = "restart"
     return f"to {verb} it in time, set restartAbove: {value}"
 
 
@@ -146,7 +172,8 @@ def _round_down(size: int) -> str:
     """Return a size with two significant digits, as an operator would write it."""
     mebibytes = max(1, size // MIB)
     amount, unit = (mebibytes // 1024, "Gi") if mebibytes >= 10 * 1024 else (mebibytes, "Mi")
-    return f"{amount - amount % 10 ** max(0, len(str(amount)) - 2)}{unit}"
+    precision = 10 ** max(0, len(str(amount)) - 2)
+    return f"{amount - amount % precision}{unit}"
 
 
 def _drop_exited(state: EvictorState, update: PressureUpdate) -> EvictorState:
@@ -170,11 +197,13 @@ def _list_headroom(
         free = sample.free - reserved
         reserve = reserve_of(reserved, sample.capacity)
         shares = _divide_among_replicas(state, signal, update.observation.pods or ())
+
         for pod in (*(update.observation.pods or ()), *processes):
             usage = sample.usage_by(pod.uid)
             measurement = find_measurement(state, signal, pod)
             if usage is None or measurement is None:
                 continue
+
             limit = int(pod.limits.get(MEMORY, 0)) if signal == MEMORY_AVAILABLE else 0
             share = int(free * shares.get(pod.uid, 1))
             below_limit = limit - usage - huge_pages_bytes(pod)
@@ -210,6 +239,7 @@ def _find_suspect_growth(headroom: _Headroom, growth: Growth) -> Growth | None:
     seconds = growth.seconds * headroom.amount / growth.amount
     if evidence < headroom.amount * (1 - SETTLED_FRACTION) or not 0 < seconds <= NOTICE_SECONDS_MAX:
         return None
+
     least = growth.levels[-1] * (1 - SIMILAR_FRACTION)
     if evidence >= least:
         return growth

@@ -46,18 +46,23 @@ def check_own_limits(context: PassContext, state: EvictorState) -> Step:
     found = {(pod.uid, item.signal): item for pod in pods for item in _list_reached(pod)}
     if not found and not state.own_limits:
         return state, ()
+
     running = {pod.uid for pod in pods}
     now = context.now.boot_seconds
     records = {}
     effects = []
     for key in sorted(found.keys() | state.own_limits):
+        uid, _ = key
         known = state.own_limits.get(key) or LimitRecord(seconds=0, boot_seconds=now)
+
+        # The count rises while the instance is at its limit, and drops while it is not.
         elapsed = max(0, now - known.boot_seconds)
-        reported = known.reported
         seconds = min(STUCK_SECONDS, known.seconds + (elapsed if key in found else -elapsed))
-        has_exited = key[0] not in running and context.update.observation.pods_complete
+        has_exited = uid not in running and context.update.observation.pods_complete
         if key not in found and (seconds <= 0 or has_exited):
             continue
+
+        reported = known.reported
         if key in found and reported is None and seconds >= STUCK_SECONDS:
             reported, event = _report(context, state, found[key])
             effects.append(event)
@@ -79,12 +84,14 @@ def recover_own_limits(
 def _list_reached(pod: Pod) -> Iterator[_Reached]:
     if pod.stats is None:
         return
+
     memory = pod.stats.memory
     processes = pod.stats.process_stats
     percent = max(memory.starved_percent or 0, memory.stall_percent or 0) if memory else 0
     if percent >= STALL_PERCENT_MIN and is_at_own_limit(pod):
         effect = f"waits {percent:.0f}% of the time for pages that do not fit"
         yield _Reached(pod, MEMORY_AVAILABLE, int(pod.limits[MEMORY]), effect)
+
     if processes and processes.reached_limit:
         effect = "cannot start processes or threads; look for zombie processes in it"
         yield _Reached(pod, PID_AVAILABLE, processes.reached_limit, effect)
@@ -93,12 +100,15 @@ def _list_reached(pod: Pod) -> Iterator[_Reached]:
 def _report(
     context: PassContext, state: EvictorState, reached: _Reached
 ) -> tuple[StuckWorkload, Emit]:
-    pod, signal, limit = reached.pod, reached.signal, reached.limit
+    pod = reached.pod
+    signal = reached.signal
+    limit = reached.limit
     offender = measure_offender(context, state, pod, signal, limit, at_limit=True)
     message = (
         f"{qualified_name(pod)} is stuck at its own limit of {format_amount(signal, limit)}, and "
         f"{reached.effect}. If it needs more, {suggest_setting(offender)}"
     )
+
     stuck = StuckWorkload(pod=pod_reference(pod), signal=signal, limit=limit, message=message)
     data = StuckAtLimit(
         message=message, pod=stuck.pod, signal=signal, limit=limit, offender=offender

@@ -30,10 +30,12 @@ def list_cycles(history: UsageHistory, available: float) -> list[Cycle]:
     """Return the deleted rises that the present one has not outgrown, and that would fit again."""
     usage = history.series[OUTSIDE].usage
     times = history.times[-len(usage) :]
+
     cycles = []
     for size, duration in _list_deleted_rises(times, usage):
         seconds = DURATION_RATIO * duration
-        written = usage[-1] - min(usage[max(0, bisect_right(times, times[-1] - seconds) - 1) :])
+        first = max(0, bisect_right(times, times[-1] - seconds) - 1)
+        written = usage[-1] - min(usage[first:])
         if -OVERSHOOT_SHARE * size <= size - written <= FITTING_SHARE * available:
             cycles.append(Cycle(seconds=seconds, written=written, remaining=max(0, size - written)))
     return cycles
@@ -56,7 +58,8 @@ def _list_deleted_rises(
     peak = 0
     for end in range(len(usage)):
         if end + 1 < len(usage) and usage[end + 1] < usage[end]:
-            continue
+            continue  # The decline from `peak` goes on.
+
         if (size := usage[peak] - usage[end]) > 0:
             level = usage[end] + OVERSHOOT_SHARE * size
             start = next((i for i in reversed(range(peak)) if usage[i] <= level), None)

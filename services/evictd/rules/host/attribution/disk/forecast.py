@@ -63,22 +63,27 @@ def forecast(
     """
     if not writers:
         return DiskForecast.ENDED
+
     fastest = writers[0]
     rate = sum(growth.latest_per_second for growth in writers)
     decline = fastest.latest_lost_per_second - stopped_per_second
     if min(rate, decline) <= 0:
         return DiskForecast.ENDED
+
     if all(growth.until_peak is not None for growth in writers):
         return DiskForecast.BOUNDED
     if round(rate / decline, 2) < DECLINE_SHARE_MIN:
         return DiskForecast.MINOR
+
     seconds_left = fastest.left / decline
     if seconds_left > HORIZON_SECONDS:
         return DiskForecast.SLOW
+
     reaction_seconds = max(REACTION_SECONDS, REACTION_SCANS * fastest.latest_seconds)
     # Writers are stopped one after another, and each stop waits for a new sample.
     if seconds_left <= reaction_seconds + (len(writers) - 1) * fastest.latest_seconds:
         return DiskForecast.FILLING
+
     sustained = sum(growth.sustained for growth in writers)
     is_confirmed = (
         fastest.sustained > 0
@@ -97,6 +102,7 @@ def significant_writers(decline: DiskDecline) -> list[DiskGrowth]:
     bounded = [growth for growth in decline.growing if growth.until_peak is not None]
     bounded_rate = sum(growth.latest_per_second for growth in bounded)
     needed = sum(growth.until_peak or 0 for growth in bounded)
+
     writers = [
         structs.replace(
             growth,
@@ -123,6 +129,7 @@ def find_writers(
     is_inodes = resource_of(decline.signal) is Resource.INODES
     reserved_min = RESERVED_INODES_MIN if is_inodes else RESERVED_BYTES_MIN
     sufficient = reserved_min if is_reserved else inf
+
     remaining = [growth for growth in significant_writers(decline) if growth.pod.uid in candidates]
     selected: list[str] = []
     stopped_per_second = 0.0

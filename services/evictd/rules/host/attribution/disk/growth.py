@@ -40,6 +40,7 @@ from evictd_schemas import (
     Moment,
     Number,
     Observation,
+    Pod,
     PodReference,
     StepOutcome,
 )
@@ -169,53 +170,71 @@ def record_observation(
     before = tracker or GrowthTracker()
     if observation.pods is None:
         return before
-    signals = read_file_systems(observation, layout)
-    available = {signal: reading.available for signal, reading in signals.items()}
+
+    # 1. Forget the file systems that have disappeared.
     watched = list_distinct_signals(layout)
     histories = {signal: item for signal, item in before.histories.items() if signal in watched}
     before = structs.replace(before, histories=histories)
+
+    # 2. Note the free space, which a scan that arrives later will need.
+    signals = read_file_systems(observation, layout)
+    available = {signal: reading.available for signal, reading in signals.items()}
     earlier = before.readings[1 - READINGS_MAX :]
     if earlier and has_rebooted(earlier[-1].moment, moment):
         earlier = ()
     readings = (*earlier, Reading(moment=moment, available=available, freed=before.freed))
+
+    # 3. Add each new scan to its pod's window.
     tracks: dict[str, GrowthWindow] = {}
-    scans = (
-        (pod, scan, time)
-        for pod in observation.pods
-        for scan, time in list_scans(pod, observation.time).items()
-    )
-    for pod, scan, scan_time in scans:
-        track = before.tracks.get(pod.uid + scan)
-        if track is not None and has_rebooted(track.last.moment, moment):
-            track = None
-        if track is None or track.last.counted != scan_time:
-            reading = _find_reading(readings, (observation.time - scan_time).total_seconds())
-            sample = DiskSample(
-                moment=reading.moment,
-                counted=scan_time,
-                held={
-                    signal: measure_locations(pod, layout, signal, scan)
-                    for signal in available
-                    if may_use_disk(pod, layout, signal)
-                },
-                written_bytes=None if pod.stats is None else pod.stats.written_bytes,
-                available=available | reading.available,
-                freed=reading.freed,
-                left=available,
-            )
-            track = _add_sample(track, pod_reference(pod), sample)
-        elif (
-            track.checkpoint is None
-            and elapsed_seconds(track.last.moment, moment) >= CHECKPOINT_SECONDS
-        ):
-            sample = structs.replace(
-                track.last, moment=moment, available=available, freed=before.freed
-            )
-            track = structs.replace(track, checkpoint=sample)
-        tracks[pod.uid + scan] = track
+    for pod in observation.pods:
+        for scan, scan_time in list_scans(pod, observation.time).items():
+            track = before.tracks.get(pod.uid + scan)
+            if track is not None and has_rebooted(track.last.moment, moment):
+                track = None
+
+            if track is not None and track.last.counted == scan_time:
+                track = _add_checkpoint(track, readings[-1])
+            else:
+                start = _find_reading(readings, (observation.time - scan_time).total_seconds())
+                sample = _take_sample(pod, layout, scan, scan_time, start=start, left=available)
+                track = _add_sample(track, pod_reference(pod), sample)
+            tracks[pod.uid + scan] = track
+
     ended = _recently_exited(before, {pod.uid for pod in observation.pods}, moment)
     after = structs.replace(before, tracks=tracks, ended=ended, readings=readings)
     return _update_trends(before, after, moment)
+
+
+def _take_sample(
+    pod: Pod, layout: Layout, scan: str, time: datetime, *, start: Reading, left: dict[str, Number]
+) -> DiskSample:
+    """Pair a scan's result with the free space at its `start`, and with what is `left` now."""
+    held = {
+        signal: measure_locations(pod, layout, signal, scan)
+        for signal in left
+        if may_use_disk(pod, layout, signal)
+    }
+    return DiskSample(
+        moment=start.moment,
+        counted=time,
+        held=held,
+        written_bytes=None if pod.stats is None else pod.stats.written_bytes,
+        available=left | start.available,
+        freed=start.freed,
+        left=left,
+    )
+
+
+def _add_checkpoint(track: GrowthWindow, reading: Reading) -> GrowthWindow:
+    """Note the free space once, `CHECKPOINT_SECONDS` after the window's last scan."""
+    is_due = elapsed_seconds(track.last.moment, reading.moment) >= CHECKPOINT_SECONDS
+    if track.checkpoint is not None or not is_due:
+        return track
+
+    checkpoint = structs.replace(
+        track.last, moment=reading.moment, available=reading.available, freed=reading.freed
+    )
+    return structs.replace(track, checkpoint=checkpoint)
 
 
 def _find_reading(readings: Sequence[Reading], age_seconds: float) -> Reading:
@@ -227,6 +246,7 @@ def _find_reading(readings: Sequence[Reading], age_seconds: float) -> Reading:
     now = readings[-1].moment
     if not 0 < age_seconds <= SCAN_AGE_SECONDS_MAX:
         return readings[-1]
+
     nearest = min(
         reversed(readings), key=lambda item: abs(elapsed_seconds(item.moment, now) - age_seconds)
     )
@@ -248,18 +268,16 @@ def _update_trends(before: GrowthTracker, after: GrowthTracker, moment: Moment) 
     }
     if not scanned:
         return after
-    histories = {
-        signal: record_usage(
-            before.histories.get(signal),
-            moment,
-            {
-                uid: track.private.get(signal, 0) + track.shared.get(signal, 0)
-                for uid, track in after.tracks.items()
-                if signal in track.last.held or signal in track.private
-            },
-        )
-        for signal in {*before.histories}.union(*(track.last.held for track in scanned.values()))
-    }
+
+    histories = {}
+    for signal in {*before.histories}.union(*(track.last.held for track in scanned.values())):
+        net_growth = {
+            uid: track.private.get(signal, 0) + track.shared.get(signal, 0)
+            for uid, track in after.tracks.items()
+            if signal in track.last.held or signal in track.private
+        }
+        histories[signal] = record_usage(before.histories.get(signal), moment, net_growth)
+
     for uid, track in scanned.items():
         trends = {
             signal: measure_trend(
@@ -274,6 +292,7 @@ def _update_trends(before: GrowthTracker, after: GrowthTracker, moment: Moment) 
             and (rate := _growth_rate(track.samples[0], track.last, signal)) > 0
         }
         scanned[uid] = structs.replace(track, trends=trends)
+
     return structs.replace(
         after, tracks=after.tracks | scanned, histories=histories, scanned=moment
     )
@@ -341,23 +360,29 @@ def _add_sample(track: GrowthWindow | None, pod: PodReference, sample: DiskSampl
     """Add a disk sample, drop those no longer needed, and update the net growth."""
     if track is None:
         return GrowthWindow(pod=pod, samples=(sample,))
+
     kept = track.samples
     if len(kept) > 1 and _seconds_between(kept[-2], kept[-1]) < INTERVAL_SECONDS_MIN:
         kept = kept[:-1]
     start = _find_sample_before(kept, sample, WINDOW_SECONDS)
-    private, shared, foreign = dict(track.private), dict(track.shared), dict(track.foreign)
+
+    private = dict(track.private)
+    shared = dict(track.shared)
+    foreign = dict(track.foreign)
     for signal in sample.held:
         changes = _changes(track.last, sample, signal)
         own = sum(change for location, change in changes.items() if not location.shared)
         deleted = max(0, own - sum(changes.values()))
         written = _total_growth(track.last, sample, signal) - own
         remaining = shared.get(signal, 0) + written - deleted
+
         # Deleting more than was seen to grow removes data from before the first scan. Ignoring
         # that would understate the way back to the peak, which could then seem to fit.
         older = max(0, -remaining - foreign.get(signal, 0))
         private[signal] = private.get(signal, 0) + own - older
         shared[signal] = max(0, remaining)
         foreign[signal] = foreign.get(signal, 0) + max(0, sum(changes.values()) - own - written)
+
     samples = (*kept[kept.index(start) :], sample)
     return GrowthWindow(pod=pod, samples=samples, private=private, shared=shared, foreign=foreign)
 
@@ -388,11 +413,12 @@ def _changes(start: DiskSample, end: DiskSample, signal: str) -> dict[Location, 
 
     A scan that lists no deleted files has found none.
     """
-    before, after = start.held.get(signal, {}), end.held.get(signal, {})
+    before = start.held.get(signal, {})
+    after = end.held.get(signal, {})
     return {
-        place: after.get(place, 0) - before.get(place, 0)
-        for place in before | after
-        if place.deleted or (place in before and place in after)
+        location: after.get(location, 0) - before.get(location, 0)
+        for location in before | after
+        if location.deleted or (location in before and location in after)
     }
 
 
@@ -409,6 +435,7 @@ def _growth_by_part(start: DiskSample, end: DiskSample, signal: str) -> dict[Dis
             shared += change
         else:
             grown[location.part] += change
+
     if start.written_bytes is not None and end.written_bytes is not None:
         unit = BYTES_PER_INODE if resource_of(signal) is Resource.INODES else 1
         written = (end.written_bytes - start.written_bytes) // unit
@@ -449,14 +476,15 @@ def _compute_loss(tracker: GrowthTracker, signal: str) -> Iterator[DiskDecline]:
     If the fastest writer is the main cause, its window is used. With a longer window, what a new
     pod wrote before its first scan would appear unattributed.
     """
-    present, ended = (
-        _list_growth(tracker, tracks, signal) for tracks in (tracker.tracks, tracker.ended)
-    )
+    present = _list_growth(tracker, tracker.tracks, signal)
+    ended = _list_growth(tracker, tracker.ended, signal)
     if not present and not ended:
         return
+
     longest = max(present or ended, key=lambda growth: growth.seconds)
     fastest = max(present, key=lambda growth: growth.per_second, default=longest)
     basis = fastest if fastest.lost > 0 and is_main_cause(fastest) else longest
+
     growing = list(_fit_peaks(growth for growth in (*present, *ended) if growth.grown > 0))
     known = sum(min(one.grown, round(one.per_second * basis.seconds)) for one in growing)
     yield DiskDecline(
@@ -477,6 +505,7 @@ def _list_growth(
         growth = _compute_growth(track, signal)
         if growth is not None and key != track.pod.uid:
             growth = _update_sparse_growth(growth, track, tracker.readings, signal)
+
         known = found.get(track.pod.uid)
         if growth is not None and (known is None or growth.per_second > known.per_second):
             found[track.pod.uid] = growth
@@ -495,6 +524,7 @@ def _update_sparse_growth(
     is_outdated = elapsed_seconds(track.last.moment, last.moment) > SCAN_AGE_SECONDS_MAX
     if is_outdated or seconds <= 0 or signal not in first.available.keys() & last.available:
         return None
+
     decline = _amount_lost(first, last, signal) / seconds
     return structs.replace(
         growth,
@@ -520,6 +550,7 @@ def _compute_growth(track: GrowthWindow, signal: str) -> DiskGrowth | None:
     last = track.last
     if not last.held.get(signal):
         return None
+
     samples = [sample for sample in track.samples if sample.held.get(signal)]
     since = _find_sample_before(samples, last, WINDOW_SECONDS)
     previous = _find_sample_before(samples, last, INTERVAL_SECONDS_MIN)
@@ -527,6 +558,7 @@ def _compute_growth(track: GrowthWindow, signal: str) -> DiskGrowth | None:
     latest_seconds = _seconds_between(previous, last)
     if min(seconds, latest_seconds) <= 0:
         return None
+
     parts = _growth_by_part(since, last, signal)
     changes = _changes(since, last, signal)
     grown = sum(parts.values())
@@ -534,6 +566,7 @@ def _compute_growth(track: GrowthWindow, signal: str) -> DiskGrowth | None:
     is_still_writing = latest_rate * STEADY_RATIO >= grown / seconds
     trend = track.trends.get(signal, PeakComparison())
     deleted = sum(change for location, change in changes.items() if location.deleted)
+
     return DiskGrowth(
         pod=track.pod,
         grown=grown,

@@ -27,6 +27,7 @@ from evictd_schemas import (
 )
 
 REGULAR = ""
+"""The name of the scan that covers all but a workload's largest volumes."""
 
 
 class Location(Struct, frozen=True):
@@ -79,6 +80,7 @@ def measure_locations(
     file_systems, parts = _describe_disk(layout, signal)
     is_inodes = resource_of(signal) is Resource.INODES
     held: dict[Location, int] = {}
+
     for source, location, usage in _list_statistics(pod):
         is_on_disk = (
             (usage.file_system or NODEFS) in file_systems
@@ -101,7 +103,9 @@ def may_use_disk(pod: Pod, layout: Layout, signal: str) -> bool:
 
 def measure_usage(pod: Pod, layout: Layout, signal: str) -> int | None:
     """Return all that the pod stores on the signal's file system, or None if it is unmeasured."""
-    held = may_use_disk(pod, layout, signal) and measure_locations(pod, layout, signal)
+    if not may_use_disk(pod, layout, signal):
+        return None
+    held = measure_locations(pod, layout, signal)
     return sum(held.values()) if held else None
 
 
@@ -125,12 +129,15 @@ def _describe_disk(layout: Layout, signal: str) -> tuple[Collection[str], Collec
 def _list_statistics(
     pod: Pod,
 ) -> Iterator[tuple[str, Location, FileSystemStatistics | VolumeStatistics]]:
+    """Yield each of the pod's measurements, with the name of its scan and its location."""
     if pod.stats is None:
         return
+
     for container in pod.stats.containers:
         for part, usage in ((DiskPart.ROOT, container.rootfs), (DiskPart.LOGS, container.logs)):
             if usage is not None:
                 yield REGULAR, Location(part, container.name), usage
+
     for volume in pod.stats.volume:
         if volume.file_system is not None or volume.name in local_volumes(pod):
             location = Location(DiskPart.LOCAL_VOLUMES, volume.name, volume.shared, volume.deleted)

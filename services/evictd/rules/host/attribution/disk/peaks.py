@@ -60,14 +60,19 @@ def measure_trend(
     """
     usage = _since_oversized_peak(history.series[uid].usage, left)
     levels = list(accumulate(usage, max))
-    is_at_peak = usage[-1] == levels[-1]
     times = history.times[-len(levels) :]
+
+    # Only a workload that is at its highest usage can be growing steadily.
+    is_at_peak = usage[-1] == levels[-1]
     is_sparse = not any(REPEAT_SECONDS < times[-1] - time < SUSTAINED_SECONDS / 2 for time in times)
     parts = 2 if is_sparse and not has_paused else 3
     sustained = _measure_sustained(times, levels, per_second, parts) if is_at_peak else 0
+
+    # The earlier peak is the one that the usage was last below.
     below = next((i for i in reversed(range(len(usage))) if usage[i] < levels[i]), None)
     if below is None:
         return PeakComparison(sustained=sustained)
+
     peak = levels[below]
     overshoot = OVERSHOOT_SHARE * (peak - min(usage[levels.index(peak) :]))
     is_bounded = max(usage[-1] - peak, sustained) <= overshoot
@@ -80,6 +85,7 @@ def _since_oversized_peak(usage: Sequence[float], left: float) -> Sequence[float
     limit = usage[-1] + FITTING_SHARE * max(0, left)
     if max(usage) <= limit:
         return usage
+
     first = next(i for i in reversed(range(len(usage))) if usage[i] > limit)
     while first + 1 < len(usage) and usage[first + 1] <= usage[first]:
         first += 1
@@ -96,14 +102,21 @@ def _measure_sustained(
     """
     now = times[-1]
     top = levels[-1]
+
+    # Thin out the samples, so that older ones are further apart.
     kept = [len(times) - 1]
     for index in reversed(range(len(times) - 1)):
         if index == 0 or times[kept[-1]] - times[index] >= RESOLUTION * (now - times[index]):
             kept.append(index)
+
+    # Drop the oldest, until the average rate is comparable to the present one.
     while (top - levels[kept[-1]]) * STEADY_RATIO < per_second * (now - times[kept[-1]]):
         kept.pop()
     kept.reverse()
-    times, levels = [times[index] for index in kept], [levels[index] for index in kept]
+
+    times = [times[index] for index in kept]
+    levels = [levels[index] for index in kept]
     start = find_steady_start(times, levels, parts)
-    is_sustained = start is not None and now - times[start] >= SUSTAINED_SECONDS
-    return round(top - levels[start or 0]) if is_sustained else 0
+    if start is None or now - times[start] < SUSTAINED_SECONDS:
+        return 0
+    return round(top - levels[start])

@@ -18,11 +18,13 @@ PAUSE_RATIO = 2
 def find_steady_start(times: Sequence[float], levels: Sequence[float], parts: int) -> int | None:
     """Return the index at which the largest steady rise that is still under way began, if any."""
     seconds_max = inf
+
     # Largest first, and shortest among equals, so that few need the costlier checks.
     for start in sorted(_list_starts(levels, parts), key=levels.__getitem__):
         rise = times[start:], levels[start:]
         if times[-1] - times[start] > seconds_max or not _rises_in_each_part(*rise, parts):
             continue
+
         *earlier, latest = _measure_slices(*rise, PAUSE_SLICES)
         if latest <= PAUSE_RATIO * max(earlier):
             return start
@@ -47,14 +49,17 @@ def _list_starts(levels: Sequence[float], parts: int) -> Iterator[int]:
     jump = 0.0
     for index in reversed(range(len(levels) - 1)):
         if (step := levels[index + 1] - levels[index]) > 0:
-            rises = rises + 1
+            rises += 1
             jump = max(jump, step)
         if rises >= parts and _is_more_than_a_jump(levels[-1] - levels[index], jump, parts):
             yield index
 
 
 def _is_more_than_a_jump(amount: float, jump: float, parts: int) -> bool:
-    """A rise between two samples may have been a jump, so the rest must supply the other shares."""
+    """Return whether a rise of `amount` is steady although its largest step is `jump`.
+
+    That step may have happened at once, so the rest must supply the shares of the other parts.
+    """
     return 0 < amount * STEADY_SHARE * (parts - 1) <= amount - jump
 
 
@@ -77,7 +82,8 @@ def _measure_slices(times: Sequence[float], levels: Sequence[float], slices: int
     for number in range(slices // PAUSE_SLICES, slices):
         level = levels[0] + amount * number / slices
         index = bisect_left(levels, level) or 1
-        low, began = levels[index - 1], times[index - 1]
+        low = levels[index - 1]
+        began = times[index - 1]
         fraction = (level - low) / (levels[index] - low or 1)
         reached.append(began + (times[index] - began) * fraction)
     return [end - start for start, end in pairwise((*reached, times[-1]))]

@@ -31,9 +31,9 @@ class Steps(Struct, frozen=True, kw_only=True):
     age_seconds: float
     grown: float
 
-    def find_seconds(self, room: float) -> float:
-        """Return the time until the step that exceeds `room`. It is negative once that began."""
-        periods = max(0, math.floor((room + self.grown - self.size) / self.per_period) + 1)
+    def find_seconds(self, headroom: float) -> float:
+        """Return the time until the step that exceeds `headroom`; negative once that has begun."""
+        periods = max(0, math.floor((headroom + self.grown - self.size) / self.per_period) + 1)
         return periods * self.period_seconds - self.age_seconds
 
     @property
@@ -50,21 +50,27 @@ def measure_steps(
     """Return the regular steps, at least `pause_seconds` apart, that make up most of a rise."""
     amount = levels[-1] - levels[0]
     fast = STEP_RATE_RATIO * amount / (times[-1] - times[0])
+
+    # Add up the fast intervals of each step, by the index at which it starts.
     sizes: dict[int, float] = {}
     start = 0
     for index in range(len(times) - 1):
-        if (gain := levels[index + 1] - levels[index]) >= fast * (times[index + 1] - times[index]):
+        gain = levels[index + 1] - levels[index]
+        if gain >= fast * (times[index + 1] - times[index]):
             if not sizes or times[index] - times[start] >= pause_seconds:
                 start = index
             sizes[start] = sizes.get(start, 0) + gain
+
+    # The large steps must make up half of the rise, and come at regular times.
     sizes = {index: size for index, size in sizes.items() if size >= max(sizes.values()) / 2}
     if len(sizes) < STEPS_MIN or sum(sizes.values()) < amount / 2:
         return None
     pauses = [times[later] - times[earlier] for earlier, later in pairwise(sizes)]
     period = median(pauses)
-    last = max(sizes)
     if any(abs(pause - period) > JITTER_SHARE * period for pause in pauses):
         return None
+
+    last = max(sizes)
     return Steps(
         size=median(sizes.values()),
         per_period=median(levels[later] - levels[earlier] for earlier, later in pairwise(sizes)),

@@ -42,25 +42,29 @@ class DiskTrend(Struct, frozen=True, kw_only=True):
     steps: Steps | None = None
     until_peak: float | None = None
 
-    def find_seconds(self, room: float) -> float:
-        """Return the time until it has used up `room`."""
-        return max(1, self.steps.find_seconds(room)) if self.steps else room / self.per_second
+    def find_seconds(self, headroom: float) -> float:
+        """Return the time until it has used up `headroom`."""
+        if self.steps is None:
+            return headroom / self.per_second
+        return max(1, self.steps.find_seconds(headroom))
 
     def has_ended(self, seconds: float, grown: float) -> bool:
         """Return whether the growth since the trend was measured is far behind it."""
         return self.per_second * seconds - grown > self.amount / PAUSE_SLICES
 
 
-def list_trends(history: UsageHistory, room: float, available: float) -> list[DiskTrend]:
-    """Return the steady growth at each spacing. `room` is the part of `available` that may be used.
+def list_trends(history: UsageHistory, headroom: float, available: float) -> list[DiskTrend]:
+    """Return the steady growth at each spacing, up to the first that comes in steps.
 
-    A cycle that fits into it is left out. So is the speed of a regular step that fits.
+    `headroom` is the part of `available` that may be used. A cycle that fits into it is left out.
+    So is the speed of a regular step that fits.
     """
     trends = []
     for trend in _measure_trends(history, available):
         if trend.steps is None:
-            trends += [trend] if trend.until_peak is None or trend.until_peak >= room else []
-        elif trend.steps.is_on_schedule and trend.steps.find_seconds(room) > 0:
+            if trend.until_peak is None or trend.until_peak >= headroom:
+                trends.append(trend)
+        elif trend.steps.is_on_schedule and trend.steps.find_seconds(headroom) > 0:
             return [trend]
         else:
             return [*trends, trend]
@@ -75,10 +79,12 @@ def _measure_trends(history: UsageHistory, available: float) -> Iterator[DiskTre
             return
         rise = (times[bounds[0] :], floors[bounds[0] :])
         seconds = times[-1] - times[bounds[0]]
+
         # The first interval may precede the growth, and the last may have a temporary file.
         rate = median(_list_rates(times, floors, bounds))
         if rate <= 0 or not is_steady(*rise, INTERVALS, SLICES):
             continue
+
         if (steps := measure_steps(*rise, LASTING_SECONDS)) or spacing <= DAY_SECONDS:
             cycles = list_cycles(history, available) if cycles is None else cycles
             yield DiskTrend(
@@ -99,7 +105,9 @@ def _list_floors(history: UsageHistory, name: str) -> tuple[Sequence[float], lis
     usage = list(history.series[name].usage)
     if name != TOTAL and 0 in usage:
         usage = list(accumulate(usage, lambda before, used: used or before))
-    return history.times[-len(usage) :], list(accumulate(reversed(usage), min))[::-1]
+
+    floors = list(accumulate(reversed(usage), min))[::-1]
+    return history.times[-len(usage) :], floors
 
 
 def _list_rates(times: Sequence[float], floors: Sequence[float], bounds: list[int]) -> list[float]:
@@ -126,6 +134,7 @@ def measure_writers(
         name: shares.get(series.uid or "", 1) * measure(name)
         for name, series in history.series.items()
     }
+
     total = rates.pop(TOTAL)
     rates[TOTAL] = total - sum(rates.values())
     scale = trend.per_second / total if total else 1

@@ -34,7 +34,10 @@ CARRIES_TRAFFIC = "`protect: unless-cause` lets it restart if it has grown most"
 
 
 def is_held(context: PassContext, state: EvictorState, pod: Pod) -> bool:
-    """Any hold covers an unlisted workload. A host process needs one that has hard evictions."""
+    """Return whether a hold keeps a workload that is no candidate from being admitted.
+
+    Any hold covers an unlisted workload. A host process needs one that includes hard evictions.
+    """
     return state.hold(pod, hard=is_host_process(pod), now=context.now) is not None
 
 
@@ -83,8 +86,8 @@ class Admission:
             for row in rows
         ]
 
-    def find_obstacle(self, cause: Pod) -> str:
-        """Say what keeps a stoppable cause and its unit from being admitted; empty if nothing."""
+    def find_obstacle(self, cause: Pod) -> str | None:
+        """Say what keeps a stoppable cause and its unit from being admitted; None if nothing."""
         unit = self._relations.unit(cause)
         for member in unit:
             if obstacle := self._check_member(cause, member):
@@ -97,7 +100,7 @@ class Admission:
                 return f"{relation}, and both must start again at once, but {obstacle}"
             if obstacle:
                 return obstacle
-        return ""
+        return None
 
     @cached_property
     def _relations(self) -> Relations:
@@ -126,14 +129,14 @@ class Admission:
         why = f"{ONLY_AS_CAUSE}: {row.why}"
         return structs.replace(row, code=VerdictCode.ONLY_AS_CAUSE, obstacle=reason, why=why)
 
-    def _check_member(self, cause: Pod, member: Pod) -> str:
-        """Say why a member of the cause's unit may not stop; empty if it may."""
+    def _check_member(self, cause: Pod, member: Pod) -> str | None:
+        """Say why a member of the cause's unit may not stop; None if it may."""
         classification = classify(self._rules, member)
         if classification.is_candidate:
-            return ""  # The ranking applies its holds and failures.
+            return None  # The ranking applies its holds and failures.
         is_held_back = is_held(self._context, self._state, member)
         if member.uid == cause.uid:
-            return "it is held" if is_held_back else ""
+            return "it is held" if is_held_back else None
 
         # A traffic carrier gets its network back only if the owner itself restarts at once.
         if member.restarts_as_cause:
@@ -141,15 +144,19 @@ class Admission:
         else:
             is_attached = bool(member.attached_to)
         if classification.is_only_cause and is_attached and not is_held_back:
-            return ""
-        verdict, _ = find_exemption(self._rules, member) or (Verdict.PROTECTED, "")
-        verdict = Verdict.HELD if classification.is_only_cause and is_held_back else verdict
+            return None
+
+        if classification.is_only_cause and is_held_back:
+            verdict = Verdict.HELD
+        else:
+            verdict, _ = find_exemption(self._rules, member) or (Verdict.PROTECTED, "")
         return f"{describe_relation(cause, member)} and cannot be evicted ({verdict})"
 
-    def _check_restart(self, pod: Pod, cause: Pod) -> str:
-        """Say why a member of the cause's unit would not run again at once; empty if it would."""
+    def _check_restart(self, pod: Pod, cause: Pod) -> str | None:
+        """Say why a member of the cause's unit would not run again at once; None if it would."""
         unit = self._relations.unit(cause)
         name = "it" if len(unit) == 1 else qualified_name(pod)
+
         if pod.restarts_as_cause and self._signal == PSI_STARVED:
             return f"{name} is not restarted for a starved workload"
         if pod.action != EvictionAction.RESTART or pod.restore != RestorePolicy.AUTO:
@@ -162,7 +169,7 @@ class Admission:
             return f"{name} may fail to start without {format_names(upstreams)}"
         if conflicts := self._find_address_conflicts(pod):
             return f"{name} would take the address of the stopped {conflicts[0].owner}"
-        return ""
+        return None
 
     def _find_address_conflicts(self, pod: Pod) -> list[AddressConflict]:
         records = {name: item.stopped for name, item in self._state.restores.stopped.items()}
@@ -193,14 +200,15 @@ class Admission:
         )
 
     def _list_stopped_upstreams(self, proxy: Pod, unit: EvictionUnit) -> list[str]:
-        """Name the workloads on the proxy's networks that are down, or are about to be."""
+        """Name the workloads on the proxy's networks that are stopped, or are about to be."""
         if not keeps_addresses(proxy):
             return []
         networks = list_resolving_networks(proxy, self._context.active_pods)
+
         # The owner of the proxy's network starts before the proxy does.
-        stopping = {pod.uid for pod in unit if qualified_name(pod) not in proxy.attached_to} | {
-            request.pod.uid for request in self._state.evictions.requests if not request.withdrawn
-        }
+        requests = self._state.evictions.requests
+        stopping = {pod.uid for pod in unit if qualified_name(pod) not in proxy.attached_to}
+        stopping |= {request.pod.uid for request in requests if not request.withdrawn}
         stopping.discard(proxy.uid)
 
         # The name of a service still resolves while one of its replicas runs.

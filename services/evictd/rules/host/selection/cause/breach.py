@@ -54,6 +54,7 @@ class Breach:
         self.threshold = threshold
         self.sample = sample
         self.signal = threshold.signal
+
         self.amount = threshold.quantity or 0
         self.deficit = max(0, int(self.amount - (threshold.available or 0)))
         if self.signal in STALL_SIGNALS:

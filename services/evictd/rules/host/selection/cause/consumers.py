@@ -35,10 +35,10 @@ def describe_workload(
     usage = format_amount(signal, latest.usage_by(pod.uid))
     classification = classify(rules, pod)
     if row and row.obstacle and (classification.is_candidate or row.code == VerdictCode.BLOCKED):
-        caution = "make sure that its upstreams run, then " if keeps_addresses(pod) else ""
+        first = "make sure that its upstreams run, then " if keeps_addresses(pod) else ""
         return (
             f"{qualified_name(pod)} uses {usage} and cannot be evicted, because "
-            f"{row.obstacle}: {caution}limit or restart it"
+            f"{row.obstacle}: {first}limit or restart it"
         )
     if classification.is_only_cause:
         return (
@@ -83,12 +83,14 @@ def describe_host(signal: str, outside: int, processes: Sequence[HostProcess]) -
     largest = sorted(processes, key=usage, reverse=True)[:PROCESS_NAMES_MAX]
     if not largest:
         return f"{text}: find the host process with `top`, then limit or restart it"
+
     names = ", ".join(
         f"{sanitize_text(process.name[:NAME_LENGTH_MAX])} (PID {process.pid}"
         f"{f' and {process.count - 1} more' if process.count > 1 else ''}, "
         f"{format_amount(signal, usage(process))})"
         for process in largest
     )
+
     remedy = "limit or restart the one at fault"
     if signal != PID_AVAILABLE and sum(map(usage, processes)) < outside / 2:
         remedy += ", and check tmpfs and kernel usage in /proc/meminfo"

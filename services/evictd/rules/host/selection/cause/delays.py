@@ -30,6 +30,8 @@ def may_cause_be_unlisted(situation: Situation) -> bool:
     observation = breach.context.update.observation
     listed = observation.listed_uptime_seconds
     began = breach.began.uptime_seconds
+
+    # Without comparable times, an incomplete list counts as late.
     is_late = not observation.pods_complete if listed is None or began is None else listed < began
     is_recent = elapsed_seconds(breach.began, breach.sample.moment) < DELAY_SECONDS_MAX
     return is_late and is_recent and _has_unexplained_growth(situation)

@@ -55,15 +55,15 @@ def select(subject: Subject) -> VictimChoice:
     because losing the host would take down every workload.
     """
     breach = find_breach(subject.context, subject.state, subject.highest)
-    breach = breach and _prefer_new_growth(subject, breach)
+    if breach is not None:
+        breach = _prefer_new_growth(subject, breach)
     selection = _select(subject, breach, retry_failed=False)
-    if (
-        not selection.unit
-        and subject.state.evictions.failures
-        and is_hard_threshold(subject.threshold)
-    ):
+
+    may_retry = bool(subject.state.evictions.failures) and is_hard_threshold(subject.threshold)
+    if may_retry and not selection.unit:
         retried = _select(_retry_restarted_causes(subject, breach), breach, retry_failed=True)
         selection = retried if retried.unit else selection
+
     if selection.process:
         return selection
     return _name_cause(subject, name_protected(subject, selection))
@@ -86,9 +86,11 @@ def select_workload(subject: Subject, uid: str, cause: Cause) -> VictimChoice:
 
 
 def explain(subject: Subject, selection: VictimChoice) -> NoVictim:
+    """Explain a selection that has no victim."""
     shortfall = selection.shortfall
     if shortfall is not None and shortfall.is_delayed:
         return NoVictim(why=shortfall.restriction, is_waiting=True)
+
     if shortfall is not None and shortfall.starved:
         why = "; ".join(filter(None, (shortfall.starved, shortfall.restriction)))
         advice = f"; {shortfall.consumer}" if shortfall.cause else ""
@@ -97,6 +99,7 @@ def explain(subject: Subject, selection: VictimChoice) -> NoVictim:
             is_waiting=shortfall.rule == Rule.SETTLED or _is_refilling(subject),
             is_cause_known=shortfall.cause is not None,
         )
+
     reason = next((row.unhelpful for row in selection.ranking if row.unhelpful), "")
     needs_operator = shortfall is not None and shortfall.rule not in (Rule.HELD, Rule.SETTLED)
     advice = shortfall.consumer if shortfall and needs_operator else ""
@@ -123,12 +126,11 @@ def _retry_restarted_causes(subject: Subject, breach: Breach | None) -> Subject:
     uids = breach.cause_uids if breach else ()
     causes = (pod for pod in context.active_pods if pod.uid in uids)
     names = {qualified_name(pod) for pod in causes if pod.restore == RestorePolicy.AUTO}
-    failures = {
-        name: delay_retry(item, context.now, 0)
-        if item.told.all_instances and name in names
-        else item
-        for name, item in subject.state.evictions.failures.items()
-    }
+
+    failures = dict(subject.state.evictions.failures)
+    for name in names & failures.keys():
+        if failures[name].told.all_instances:
+            failures[name] = delay_retry(failures[name], context.now, 0)
     return structs.replace(subject, state=subject.state.with_evictions(failures=failures))
 
 
@@ -163,6 +165,7 @@ def _rank(subject: Subject, cause_uids: Collection[str], *, retry_failed: bool) 
 
 
 def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> VictimChoice:
+    """Rank the workloads, and apply the rules to them. `breach` is None if no threshold is met."""
     cause_uids = breach.cause_uids if breach else frozenset()
     ranking = _rank(subject, cause_uids, retry_failed=retry_failed)
     units = ranking.list_units()
@@ -178,10 +181,10 @@ def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> V
     # What is stopped only with the cause must not yield, alone or with another workload.
     own_units = {uid: unit for uid, unit in units.items() if _may_lead(subject, unit, cause_uids)}
     choice = case.choose(breach, own_units)
-    skipped = dict.fromkeys(units.keys() - own_units.keys(), "it stops only with the cause") | {
-        key: describe_skip(breach, skip, shortfall.restriction)
-        for key, skip in choice.skipped.items()
-    }
+    skipped = dict.fromkeys(units.keys() - own_units.keys(), "it stops only with the cause")
+    for key, skip in choice.skipped.items():
+        skipped[key] = describe_skip(breach, skip, shortfall.restriction)
+
     uid = choice.victim
     unit = () if uid is None else units[uid]
     if _awaits_hard_threshold(subject, unit):
@@ -192,6 +195,7 @@ def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> V
         unit = ()
     unit = omit_sidecars(unit)
 
+    # On a full host, report the victim's usage above its median in place of a cause.
     if shortfall.cause is None and uid is not None and uid in shortfall.growing:
         shortfall = structs.replace(shortfall, cause=measure_excess(breach, ranking.pods[uid]))
     rows = _annotate(subject, ranking, units, unit, skipped)
@@ -224,6 +228,8 @@ def _annotate(
     """Mark the victim, and give each candidate what it would free and any reason to skip it."""
     # Without a victim, the reason for skipping any candidate may have to be reported.
     rows = {row.pod.uid: row for row in ranking.rows[: subject.described_max if unit else None]}
+
+    # Each member of the victim's unit shows what that whole unit frees.
     for uid, members in {**units, **{pod.uid: unit for pod in unit}}.items():
         if uid not in rows:
             continue
@@ -234,6 +240,7 @@ def _annotate(
             unhelpful=reason,
             why=f"skipped: {reason}; {rows[uid].why}" if reason else rows[uid].why,
         )
+
     return mark_victim((*rows.values(), *ranking.rows[len(rows) :]), unit[0].uid if unit else None)
 
 
@@ -241,6 +248,7 @@ def _name_cause(subject: Subject, selection: VictimChoice) -> VictimChoice:
     """Add the growth behind the pressure, if any, to the Decision's and the request's reason."""
     if (shortfall := selection.shortfall) is None or (cause := shortfall.cause) is None:
         return selection
+
     is_automatic = shortfall.rule == Rule.CAUSE and any(
         classify(subject.context.rules, pod).is_automatic
         for pod in subject.context.active_pods
@@ -250,10 +258,12 @@ def _name_cause(subject: Subject, selection: VictimChoice) -> VictimChoice:
     if is_automatic:
         growth += f" ({COVERED_AUTOMATICALLY})"
     growth = "; ".join(filter(None, (growth, shortfall.starved)))
+
     relation = _describe_relation(shortfall, cause, selection.unit)
     if shortfall.larger_cause is not None:
         larger = describe_cause(subject.threshold.signal, shortfall.larger_cause)
         relation = "; ".join(filter(None, (relation, f"{larger}, but cannot be evicted")))
+
     text = "; ".join(filter(None, (growth, relation)))
     annotations = RequestAnnotations(
         cause="" if cause.pod is None else qualified_name(cause.pod),
@@ -262,6 +272,7 @@ def _name_cause(subject: Subject, selection: VictimChoice) -> VictimChoice:
         growth_seconds=cause.seconds,
         note=relation,
     )
+
     # On a full host, the growth is only worth knowing. It is not why the victim was chosen.
     message = f"{'Note' if shortfall.rule == Rule.FULL else 'Cause'}: {text}. "
     return structs.replace(selection, cause=text, message=message, annotations=annotations)
@@ -274,6 +285,7 @@ def _describe_relation(shortfall: Shortfall, cause: Cause, unit: EvictionUnit) -
     source = next((pod for pod in unit[1:] if cause.pod and pod.uid == cause.pod.uid), None)
     if source is None:
         return ""
+
     is_peer = unit[0].group and unit[0].group == source.group
     relation = "is in its group" if is_peer else "depends on it"
     return f"{qualified_name(unit[0])} stops first because it {relation}"

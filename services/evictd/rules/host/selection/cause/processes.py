@@ -47,20 +47,26 @@ def select_process(
     """Select a process of the Shortfall's cause, or of a heavier one; None if there is none."""
     if resource_of(breach.signal) is not Resource.MEMORY or shortfall.cause is None:
         return None
-    if shortfall.process is not None:  # The evictor has published it; see `Breach.published`.
+
+    # A command only repeats the choice that the evictor has published; see `Breach.published`.
+    if shortfall.process is not None:
         uid = shortfall.process.workload_uid
-        pods = breach.context.active_pods
-        workload = next((pod for pod in pods if pod.uid == uid), None)
+        workload = next((pod for pod in breach.context.active_pods if pod.uid == uid), None)
         if workload is None:
             return None
         return _build_selection(
             breach, shortfall, rows, (workload, shortfall.process), shortfall.cause
         )
+
     if shortfall.rule not in (Rule.CAUSE, Rule.EXEMPT, Rule.STARVED):
         return None
     pairs = pair_with_workloads(breach.context.update.observation)
     listed = {pod.uid: (pod, process) for pod, process in pairs if process.pool_growth_bytes}
-    for cause in breach.named_causes if listed else ():
+    if not listed:
+        return None
+
+    # Try the causes from the heaviest down to the one that the rules have named.
+    for cause in breach.named_causes:
         pair = listed.get(cause.uid)
         if pair and _is_allowed(breach, pair[0], rows) and _holds_growth(breach, cause, pair[1]):
             return _build_selection(breach, shortfall, rows, pair, publish_cause(cause))
@@ -70,7 +76,9 @@ def select_process(
 
 
 def _is_allowed(breach: Breach, pod: Pod, rows: Sequence[RankedPod]) -> bool:
-    state, context = breach.state, breach.context
+    """Return whether a process of this workload may be ended now."""
+    state = breach.state
+    context = breach.context
     verdict = next((row.verdict for row in rows if row.pod.uid == pod.uid), None)
     is_held = state.hold(pod, hard=is_hard_threshold(breach.threshold), now=context.now)
     has_failed = any(
@@ -79,6 +87,7 @@ def _is_allowed(breach: Breach, pod: Pod, rows: Sequence[RankedPod]) -> bool:
     )
     if is_held or has_failed or verdict == Verdict.LEAVING:
         return False
+
     if (scope := find_scope(context.rules, pod)) is Scope.SERVERS:
         has_responder = any(handles_pod(item, pod) for item in state.responders.values())
         is_due = is_hard_threshold(breach.threshold) or classify(context.rules, pod).is_candidate
@@ -91,12 +100,14 @@ def _holds_growth(breach: Breach, cause: GrowingConsumer, process: WorkloadProce
     is_alone = process.growth_bytes >= process.pool_growth_bytes * SOLE_FRACTION
     if process.role == ProcessRole.BACKEND:
         return is_alone and process.growth_bytes >= cause.growth.amount / 2
+
     # After a restart, the collector has seen only the end of a slow leak. A pool's workers do the
     # same work, so the end shows where the rest went. One query says nothing about earlier ones.
     seen = cause.growth.levels[-1] - process.workload_before_bytes
     half = min(cause.growth.amount, max(seen, breach.reserve * NOTABLE_FRACTION)) / 2
     if is_alone and process.growth_bytes >= half:
         return True
+
     if process.role == ProcessRole.WORKER and is_growing_in_number(process):
         return False  # The worker is of ordinary size, and would be replaced at once.
     buys_time = process.growth_bytes >= process.workload_per_second * RELIEF_SECONDS
@@ -126,13 +137,15 @@ def _build_selection(
         build_target(workload, process),
         termination_grace_period_seconds=_choose_grace_seconds(breach, process),
     )
+
     name = qualified_name(workload)
     growth = "; ".join(filter(None, (describe_process_growth(name, process), shortfall.starved)))
     is_automatic = classify(breach.context.rules, workload).is_automatic
     if is_automatic:
         growth += f" ({COVERED_AUTOMATICALLY})"
     note = f"the eviction targets only that process, not all of {name}"
-    figures = structs.replace(
+
+    summary = structs.replace(
         summarize_cause(cause, shortfall),
         is_automatic=is_automatic,
         workload=name,
@@ -143,6 +156,7 @@ def _build_selection(
         replicas=0,
         service_growth=0,
     )
+
     return VictimChoice(
         ranking=tuple(rows),
         unit=(target,),
@@ -152,7 +166,7 @@ def _build_selection(
         annotations=RequestAnnotations(
             cause=name,
             growth_text=growth,
-            growth=figures,
+            growth=summary,
             growth_seconds=cause.seconds,
             note=note,
             process_workload=name,

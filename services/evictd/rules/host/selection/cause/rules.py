@@ -13,11 +13,10 @@ priority, lowest first, and among equals by usage above their request, largest f
 A *candidate* is a workload that may be stopped. Anything else is *exempt*, and a *held* candidate
 is exempt until its hold ends. A cause that `admission` has admitted counts as a candidate.
 
-The *cause* is whatever has grown most above its usual peak, however
-long that took, together with anything that has grown at least half as much (see `attribution`). A
-candidate *yields* if it is stopped in place of the cause, and its *relief* is what that frees. A
-breach's *deficit* is the distance to the threshold, and its *reserve* is the threshold's own
-amount, up to 5% of capacity.
+The *cause* is whatever has grown most above its usual peak, however long that took, together with
+anything that has grown at least half as much (see `attribution`). A candidate *yields* if it is
+stopped in place of the cause, and its *relief* is what that frees. A breach's *deficit* is the
+distance to the threshold, and its *reserve* is the threshold's own amount, up to 5% of capacity.
 
 A restarted workload that has only returned to a level which it had held for an hour is the cause
 only if no other candidate has grown (see `policy`).
@@ -100,8 +99,10 @@ def assess(situation: Situation) -> Case:
         return StopNothing(GrowthEnded(stop.pod))
     if may_cause_be_unlisted(situation):
         return StopNothing(ListIsLate())
+
     if situation.candidate_causes:
         return StopCause.of(situation)
+
     # The other two rules stop a bystander, so they wait while the cause may yet come within reach.
     if situation.held_causes and not is_hard_threshold(breach.threshold):
         return StopNothing(CauseIsHeld(publish_cause(situation.held_causes[0])))
@@ -134,6 +135,7 @@ class StopCause(Struct, frozen=True, kw_only=True):
             key=lambda cause: (not _carries_traffic(cause), find_priority(cause)),
         )
         first = causes[0]
+
         may_yield = not (_carries_traffic(first) or situation.breach.find_futility_end(first.pod))
         relief = int(situation.measure_gain(first) + first.per_second * HORIZON_SECONDS)
         uids = (*(cause.uid for cause in causes), *situation.list_growing_replicas())
@@ -149,6 +151,8 @@ class StopCause(Struct, frozen=True, kw_only=True):
             relief = self.relief_to_yield
             fallback = StopNothing(None) if relief is None else FullHost(minimum_relief=relief)
             return fallback.choose(breach, units)
+
+        # Any member of the cause's group stops the cause too.
         cause_unit = units[cause_uid]
         allowed = {cause_uid, *(pod.uid for pod in cause_unit if pod.group)}
         for uid, unit in units.items():
@@ -162,7 +166,7 @@ class StopCause(Struct, frozen=True, kw_only=True):
 
 
 class MakeRoom(Struct, frozen=True, kw_only=True):
-    """Rule 2: the cause cannot be stopped, so let a less important workload make room for it."""
+    """Rule 2: the cause cannot be stopped, so let a less important workload yield to it."""
 
     cause: Cause
     below_priority: int | None
@@ -176,6 +180,7 @@ class MakeRoom(Struct, frozen=True, kw_only=True):
         above_median = situation.list_above_median()
         heaviest = choose_exempt_cause(situation)
         cause = publish_cause(heaviest)
+
         if _carries_traffic(heaviest):
             return StopNothing(CauseCarriesTraffic(cause), above_median)
         if _is_protected_implicitly(heaviest):
@@ -186,8 +191,9 @@ class MakeRoom(Struct, frozen=True, kw_only=True):
         if stops_left <= 0:
             return StopNothing(EnoughHaveYielded(cause, YIELDING_MAX), above_median)
 
-        # The stop must end the pressure with room to spare.
+        # The stop must end the pressure, and leave the reserve free.
         relief = breach.deficit + breach.reserve
+
         # Two workloads may share that, but only if none suffices alone. If 500Mi are needed and the
         # largest frees 400Mi, a victim must free 100Mi, since the largest can supply the rest.
         limit = None if _is_protected(heaviest) else find_priority(heaviest)
@@ -195,9 +201,11 @@ class MakeRoom(Struct, frozen=True, kw_only=True):
         sizes = nlargest(stops_left, (breach.measure_relief((pod,)) or 0 for pod in lower))
         if sizes and sizes[0] < relief <= sum(sizes):
             relief -= sum(sizes[:-1])
+
         # A protected cause is worth any delay. For another, each stop must buy a minute.
         if not _is_protected(heaviest):
             relief = max(relief, int(sum_rates(situation.exempt_causes) * HORIZON_SECONDS))
+
         return cls(
             cause=cause, below_priority=limit, minimum_relief=relief, above_median=above_median
         )
@@ -233,9 +241,11 @@ class FullHost(Struct, frozen=True, kw_only=True):
         breach = situation.breach
         above_median = situation.list_above_median()
         can_end_pressure = situation.evictable >= breach.deficit
+
         stops = _list_ineffective_stops(breach)
         if len(stops) < INEFFECTIVE_MAX:
             return cls(above_median=above_median, can_end_pressure=can_end_pressure)
+
         relief = 2 * min(stop.expected or 0 for stop in stops[:INEFFECTIVE_MAX])
         if stops[0].state == ReliefState.EFFECTIVE:  # Memory was freed, but the stalls continue.
             relief = int(breach.sample.capacity * LARGE_FRACTION)
@@ -348,6 +358,7 @@ def _find_too_small(breach: Breach, units: Units) -> list[str]:
         if (size := breach.measure_relief(unit)) is None or size >= floor:
             break
         small[uid] = size
+
     members = {pod.uid: pod for uid in small for pod in units[uid]}
     together = breach.measure_relief(tuple(members.values())) or 0
     if len(small) == len(units) or together >= breach.needed:

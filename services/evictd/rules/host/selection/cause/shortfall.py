@@ -121,8 +121,9 @@ def _describe_exempt_consumer(situation: Situation) -> str:
         pod = choose_exempt_cause(situation).pod
     elif situation.outside_step is None:
         pod = consumers.find_largest(breach.sample, context.active_pods, situation.eligible)
-    processes = context.update.observation.processes
+
     if pod is None:
+        processes = context.update.observation.processes
         return consumers.describe_host(breach.signal, max(0, breach.sample.outside), processes)
     row = situation.rows.get(pod.uid)
     return consumers.describe_workload(context.rules, breach.signal, breach.sample, pod, row)

@@ -41,13 +41,15 @@ def find_sufferer(
     sample = state.usage.samples[MEMORY_AVAILABLE]
     if cause.pod is None or cause.unsettled < GROWTH_FRACTION_MIN * sample.capacity:
         return None
+
     relations = find_relations(detach_inferred(context.active_pods))
     unit = [*relations.unit(item.pod) for item in cause.list_stand_ins() if item.pod]
     for pod in starved:
         record = state.restores.record_of(qualified_name(pod))
         _, since = state.usage.starvation.get(pod.uid, (0, sample.moment))
-        is_caused = elapsed_seconds(since, sample.moment) <= cause.growth.main_seconds
-        is_caused |= _takes_freed_memory(state, cause.pod, pod)
+        began_with_growth = elapsed_seconds(since, sample.moment) <= cause.growth.main_seconds
+        is_caused = began_with_growth or _takes_freed_memory(state, cause.pod, pod)
+
         is_spared = service_key(pod) not in map(service_key, unit)
         is_worthwhile = max(map(_rank, unit)) <= _rank(pod) and is_spared
         if is_caused and is_worthwhile and not record.find_futility_end(context.now):
@@ -56,7 +58,7 @@ def find_sufferer(
 
 
 def _takes_freed_memory(state: EvictorState, cause: Pod, starved: Pod) -> bool:
-    """Return whether a stop has just made room for the starved workload, which is still refilling.
+    """Return whether a stop has just freed memory for the starved workload, which still refills.
 
     Growth then prolongs the starvation, whenever that began. The stop is on that workload's record
     until its victim is back, and on the victim's own record from then on.

@@ -54,8 +54,10 @@ def _cover(
     victim = outcome.uid if isinstance(outcome, Evict) else None
     restriction = describe_restriction(signal, coverage, outcome)
     skipped = describe_skipped(signal, coverage, victim, restriction)
+
     sizes = coverage.sizes
     rows = (_annotate(row, sizes.get(row.pod.uid), skipped.get(row.pod.uid)) for row in order)
+
     shortfall = Shortfall(
         rule=Rule.COVERING,
         deficit=coverage.deficit,

@@ -64,15 +64,19 @@ type Outcome = Evict | BackOff | NotEnough
 def measure_coverage(
     threshold: ThresholdStatus, entries: Sequence[RankingEntry], order: Sequence[RankedPod]
 ) -> Coverage:
+    """Measure what must be freed to end a breach, and what each candidate would contribute."""
     amount = threshold.quantity or 0
     deficit = max(0, int(amount - (threshold.available or 0))) if threshold.met else 0
     needed = max(deficit, int(amount * MARGIN_FRACTION), 1)
+
     eligible = {row.pod.uid for row in order if row.verdict in ELIGIBLE_VERDICTS}
     candidates = {entry.pod.uid: entry for entry in entries if entry.pod.uid in eligible}
     sizes = {uid: int(entry.freed) for uid, entry in candidates.items() if entry.freed is not None}
+
     too_small = {uid for uid, size in sizes.items() if size * EVICTIONS_MAX < needed}
     blocked = _find_blocked_excess(entries, order, needed)
     within_request = {uid for uid in sizes if blocked and candidates[uid].exceeds is False}
+
     return Coverage(
         deficit=deficit,
         needed=needed,
@@ -85,6 +89,7 @@ def measure_coverage(
 
 
 def choose_victim(subject: Subject, coverage: Coverage) -> Outcome:
+    """Choose a pod whose eviction is already requested, or else the largest that is needed."""
     signal = subject.highest.signal
     if (requested := _find_requested(subject.state, signal, coverage.candidates)) is not None:
         return Evict(requested)

@@ -1,6 +1,6 @@
 """Say why the covering rule skips a pod, or evicts none."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from itertools import takewhile
 
 from evictd.core.text.causes import format_amount
@@ -28,8 +28,12 @@ def _describe_lack(signal: str, coverage: Coverage) -> str:
     text = f"the pods that can be evicted would not free the {amount} needed"
     if sum(coverage.sizes.values()) < coverage.needed:
         return text
-    omitted = ["use less than a tenth of that"] if coverage.too_small else []
-    omitted += ["are within their requests"] if coverage.within_request else []
+
+    omitted = []
+    if coverage.too_small:
+        omitted.append("use less than a tenth of that")
+    if coverage.within_request:
+        omitted.append("are within their requests")
     return f"{text} without those that {' or '.join(omitted)}"
 
 
@@ -51,10 +55,10 @@ def describe_skipped(
 def describe_blocked(signal: str, order: Sequence[RankedPod]) -> str:
     """Name the largest pods that cannot be evicted, each with the reason."""
 
-    def describe() -> Iterator[str]:
-        blocked = [row for row in order if row.verdict not in ELIGIBLE_VERDICTS and row.usage]
-        for row in sorted(blocked, key=lambda row: -(row.usage or 0))[:NAMES_MAX]:
-            usage = format_amount(signal, row.usage)
-            yield f"{qualified_name(row.pod)} uses {usage} ({row.obstacle})"
-
-    return "; ".join(describe()) or "no measured pod is exempt or blocked"
+    blocked = [row for row in order if row.verdict not in ELIGIBLE_VERDICTS and row.usage]
+    largest = sorted(blocked, key=lambda row: -(row.usage or 0))[:NAMES_MAX]
+    clauses = (
+        f"{qualified_name(row.pod)} uses {format_amount(signal, row.usage)} ({row.obstacle})"
+        for row in largest
+    )
+    return "; ".join(clauses) or "no measured pod is exempt or blocked"

@@ -37,7 +37,7 @@ class DescribedForecast(Struct, frozen=True, kw_only=True, rename="camel"):
     """A forecast with its text. `seconds` is the time that is left.
 
     `summary` is one sentence with the workload, the time and what will happen, and `outlook` is
-    that without the workload. `detail` has the figures and the reasons, and `rate` the growth
+    that without the workload. `detail` has the amounts and the reasons, and `rate` the growth
     alone, such as `8Mi per second`.
     """
 
@@ -69,6 +69,7 @@ def describe_forecast(
 
     when = _format_time(seconds)
     notes = [_describe_figures(item)]
+
     if item.outcome == Outcome.KILL:
         limit = _format(item, item.level)
         action = f"the kernel will kill it at its limit of {limit} {when}"
@@ -83,10 +84,12 @@ def describe_forecast(
         action = _describe_plan(item, "will", when)
         if is_held(hard=False):
             notes.append("The hold does not cover this hard eviction.")
+
     notes += _explain(item)
     if item.full_time is not None and item.boundary == Boundary.THRESHOLD:
         full = _format_time(seconds + (item.full_time - item.expected_time).total_seconds())
         notes.append(f"At this rate, {_describe_full(item)} {full}.")
+
     return DescribedForecast(
         forecast=item,
         seconds=round(max(0, seconds), 1),
@@ -103,10 +106,10 @@ def describe_grower(item: GrowthForecast) -> str:
     resource = resource_of(item.signal)
     if item.exemption == Obstacle.UNATTRIBUTED:
         name = "Something other than a measured workload"
-    place = describe_place(item.signal)
+    location = describe_place(item.signal)
     if resource is Resource.INODES:
-        return f"{name} is using up the inodes{place}"
-    return f"{name} is {'filling the disk' if resource in DISK_RESOURCES else 'growing'}{place}"
+        return f"{name} is using up the inodes{location}"
+    return f"{name} is {'filling the disk' if resource in DISK_RESOURCES else 'growing'}{location}"
 
 
 def _describe_plan(item: GrowthForecast, verb: str, when: str) -> str:
@@ -134,6 +137,7 @@ def _describe_eviction(item: GrowthForecast) -> str:
     text = "it" if is_victim and not item.service else qualified_name(item.victims[0])
     if others := len(item.victims) - 1:
         text += f" and {others} other workload{'s' if others > 1 else ''}"
+
     verb = VERBS.get(Outcome.RESTART if item.returns_soon else item.outcome, "evict")
     reclaim = "reclaim disk space and, if that is not enough, " if item.reclaims_first else ""
     return f"{reclaim}{verb} {text}{'' if is_victim else ' instead'}"
@@ -157,6 +161,7 @@ def _describe_inaction(item: GrowthForecast) -> str:
     if item.exemption == Obstacle.UNATTRIBUTED:
         can_reclaim = item.reclaims_first and not item.dry_run
         return f"evictd {'can only reclaim unused data' if can_reclaim else 'will stop nothing'}"
+
     reason = OBSTACLES.get(item.exemption, "that would not help")
     verb = "restart" if item.boundary == Boundary.RESTART_ABOVE else "stop"
     reclaim = "reclaim disk space but " if item.reclaims_first and not item.dry_run else ""
@@ -164,11 +169,13 @@ def _describe_inaction(item: GrowthForecast) -> str:
 
 
 def _describe_figures(item: GrowthForecast) -> str:
-    usage, level = _format(item, item.usage), _format(item, item.level)
+    usage = _format(item, item.usage)
+    level = _format(item, item.level)
     total = " in all" if resource_of(item.signal) in DISK_RESOURCES else ""
     text = f"It uses {usage}{total} and adds {_format_rate(item)}"
     if item.exemption == Obstacle.UNATTRIBUTED:
         text = f"Disk usage grows by {_format_rate(item)}"
+
     if item.boundary == Boundary.THRESHOLD:
         owner = "disk" if describe_place(item.signal) else "host"
         return f"{text}, which will leave the {owner} with less than {level}."
@@ -177,7 +184,7 @@ def _describe_figures(item: GrowthForecast) -> str:
 
 
 def _explain(item: GrowthForecast) -> Iterator[str]:
-    """Yield the reasons that the summary has no room for."""
+    """Yield the reasons that would make the summary too long."""
     if item.process:
         yield "The workload itself keeps running."
         return

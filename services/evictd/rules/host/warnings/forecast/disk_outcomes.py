@@ -53,6 +53,8 @@ def forecast_disk(
         services.setdefault(service_key(writer.pod), []).append(writer)
     if not services:
         return None
+
+    # 1. Without a threshold, the disk fills up. With one, ask the rules whom they will stop.
     seconds = min(trend.find_seconds(disk.available), YEAR_SECONDS)
     full_time = add_seconds(context.now.utc, seconds)
     fastest = max(services.values(), key=_sum_rates)
@@ -64,6 +66,8 @@ def forecast_disk(
         item = forecast_threshold(context, projected, disk.signal, named, rate)
     if item is None or (trend.until_peak is not None and not item.victims):
         return None
+
+    # 2. Correct what those rules do not know about.
     if not disk.headroom:
         item = structs.replace(item, boundary=Boundary.FULL, level=0, expected_time=full_time)
     writer = next(writer for writer in writers if writer.pod.uid == item.pod.uid)
@@ -71,6 +75,8 @@ def forecast_disk(
         item = structs.replace(item, exemption=Obstacle.UNATTRIBUTED)
     elif writer.is_truncated and not item.victims:
         item = structs.replace(item, outcome=Outcome.TRUNCATE, exemption="")
+
+    # 3. Report the writer together with the replicas that also write.
     least = stop_rule.SIGNIFICANT_SHARE * writer.trend.per_second
     replicas = [one for one in services[service_key(writer.pod)] if one.trend.per_second >= least]
     return structs.replace(
@@ -100,24 +106,31 @@ def _list_writers(
     tracker = state.disk.growth_tracker
     if history is None or not history.series:
         return []
+
     tracks = tracker.tracks if tracker else {}
     shares = {uid: track.own_share(disk.key) for uid, track in tracks.items()}
     rates = measure_writers(history, trend, shares)
+
+    # Set aside the rates of workloads that have exited, and what a scan may yet explain.
     pods = {qualified_name(pod): pod for pod in context.active_pods} | {TOTAL: UNATTRIBUTED}
     ended = {name: rates.pop(name) for name in rates.keys() - pods}
-    for name in ended.keys() - state.restores.stopped if trend.steps else ():
-        rates[TOTAL] = rates.get(TOTAL, 0) + ended.pop(name)
+    if trend.steps:
+        for name in ended.keys() - state.restores.stopped:
+            rates[TOTAL] = rates.get(TOTAL, 0) + ended.pop(name)
     pending = rates.pop(TOTAL) if _awaits_scan(context, state, disk, trend, rates) else 0
     if pending + sum(ended.values()) >= sum(rates.values()):
         return []
+
     writers = []
     for name in sorted(rates, key=rates.__getitem__, reverse=True):
         usage = int(history.series[name].usage[-1])
         growth = rates[name] * trend.seconds
+
         track = find_log_track(state, disk.key, pods[name].uid)
         is_logging = track is not None and track.has_logged(disk.key, growth, trend.seconds)
         size = find_truncation_size(context.rules, state, track) if track and is_logging else None
         fits = size is not None and size <= FITTING_SHARE * disk.available + usage
+
         writer = _Writer(
             pod=pods[name],
             usage=usage,
@@ -180,6 +193,7 @@ def _project_loss(
 
     def project(writer: _Writer) -> DiskGrowth:
         cyclic = growth_of(known, writer.pod.uid)
+        until_peak = cyclic.until_peak if cyclic else None
         return DiskGrowth(
             pod=pod_reference(writer.pod),
             grown=round(writer.growth),
@@ -188,7 +202,7 @@ def _project_loss(
             lost=trend.amount,
             left=disk.available if cyclic else left,
             sustained=math.ceil(left),
-            until_peak=0 if writer.is_truncated else cyclic.until_peak if cyclic else None,
+            until_peak=0 if writer.is_truncated else until_peak,
             latest_seconds=WINDOW_SECONDS,
             latest_per_second=writer.trend.per_second,
             latest_lost_per_second=total,

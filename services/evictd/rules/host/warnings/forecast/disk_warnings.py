@@ -44,12 +44,12 @@ from evictd.rules.host.warnings.forecast.disks import (
     find_trend,
     list_disks,
 )
-from evictd_schemas import GrowthForecast
+from evictd_schemas import GrowthForecast, Pod
 from evictd_schemas.concerns import Concern
 from evictd_schemas.disk import DiskGrowth
 
 EVIDENCE_ABOVE_THRESHOLD = 3.0
-"""Recent growth is reported once it has used three quarters of the room above the threshold."""
+"""Recent growth is reported once it has used three quarters of the headroom."""
 EVIDENCE_BELOW_THRESHOLD = 1.0
 """Below the threshold, it is reported once it has used half of the free space."""
 FULL_BY_DESIGN = "it is full by design, list it in sources.fileSystems.exclude"
@@ -71,21 +71,28 @@ def warn_of_disks(context: PassContext, state: EvictorState) -> Step:
     """Emit `DiskFilling` or `DiskFull` for each disk whose outlook is worse than was reported."""
     if not context.rules.profile.stop_one_growing_writer:
         return state, ()
+
     warnings: dict[str, DiskWarning] = {}
     effects: list[Emit] = []
     for disk in list_disks(context):
         known = state.disk.warnings.get(disk.key)
         if known and context.now.boot_seconds > known.until_boot_seconds:
             known = None
+
         warning, event = _warn(context, state, disk, known)
-        warnings |= {disk.key: warning} if warning else {}
-        effects += [event] if event else []
+        if warning is not None:
+            warnings[disk.key] = warning
+        if event is not None:
+            effects.append(event)
     return state.with_disk(warnings=warnings), tuple(effects)
 
 
 def list_disk_emergencies(context: PassContext, state: EvictorState) -> Iterator[Concern]:
     """Yield the disks that are full, and those whose urgent warning still holds."""
-    for disk in list_disks(context) if state.disk.warnings else ():
+    if not state.disk.warnings:
+        return
+
+    for disk in list_disks(context):
         known = state.disk.warnings.get(disk.key)
         forecasts = (item for item in state.forecasts.published if item.signal == disk.signal)
         urgency = max((_find_urgency(item, context.now) for item in forecasts), default=0)
@@ -114,28 +121,35 @@ def _warn(
             return known, None
         warning = DiskWarning(urgency=Urgency.FULL, recovered=recovered)
         return warning, _report_full(context, state, disk)
+
+    # Without enough evidence of growth, an earlier warning lasts until space is freed.
     has_recovered = known is not None and disk.available > known.recovered
     evidence = EVIDENCE_ABOVE_THRESHOLD if disk.headroom else EVIDENCE_BELOW_THRESHOLD
     item = next((item for item in state.forecasts.published if item.signal == disk.signal), None)
     if item is None or (trend := find_trend(state, disk, evidence)) is None:
-        return None if has_recovered else known, None
-    if item.outcome == Outcome.TRUNCATE:
-        recovered = math.inf  # Every truncation frees space, and the growth goes on.
+        return (None if has_recovered else known), None
+
+    # A higher urgency is news, and so is another writer at the same urgency.
     urgency = _find_urgency(item, context.now)
     writers = frozenset(service_key(pod) for pod in context.active_pods if pod.uid == item.pod.uid)
-    until = context.now.boot_seconds + _remember_seconds(item, trend)
     is_news = (
         known is None
         or urgency > known.urgency
         or (urgency == known.urgency and not writers <= known.writers)
     )
+    until = context.now.boot_seconds + _remember_seconds(item, trend)
     if known and not (is_news or has_recovered):
         return structs.replace(known, until_boot_seconds=max(until, known.until_boot_seconds)), None
-    writers |= known.writers if known else frozenset()
+
+    if item.outcome == Outcome.TRUNCATE:
+        recovered = math.inf  # Every truncation frees space, and the growth goes on.
+    if known:
+        writers |= known.writers
     warning = DiskWarning(
         urgency=urgency, writers=writers, recovered=recovered, until_boot_seconds=until
     )
-    return warning, _report_filling(context, state, item, urgency) if is_news else None
+    event = _report_filling(context, state, item, urgency) if is_news else None
+    return warning, event
 
 
 def _remember_seconds(item: GrowthForecast, trend: DiskTrend) -> float:
@@ -148,12 +162,17 @@ def _remember_seconds(item: GrowthForecast, trend: DiskTrend) -> float:
 def _find_urgency(item: GrowthForecast, now: Now) -> Urgency:
     if item.outcome == Outcome.TRUNCATE and not item.dry_run:
         return Urgency.LATER
+
     seconds = ((item.full_time or item.expected_time) - now.utc).total_seconds()
+
+    # A writer is stopped below the threshold, and unless it writes in steps, only once the disk
+    # would be full within the stop rule's horizon.
     if item.victims and not item.dry_run:
         is_above = item.boundary == Boundary.THRESHOLD
         to_threshold = (item.expected_time - now.utc).total_seconds() if is_above else 0
         is_sudden = is_above and item.step_seconds
         seconds = to_threshold if is_sudden else max(to_threshold, seconds - HORIZON_SECONDS)
+
     if seconds <= URGENT_SECONDS:
         return Urgency.WITHIN_HOURS
     return Urgency.WITHIN_A_DAY if seconds <= DAY_SECONDS else Urgency.LATER
@@ -165,22 +184,9 @@ def _report_filling(
     seconds = (item.expected_time - context.now.utc).total_seconds()
     holds = state.commands.holds
     described = describe_forecast(item, seconds, holds, pods=context.active_pods)
-    remedies = []
     writer = next((pod for pod in context.active_pods if pod.uid == item.pod.uid), None)
-    if (
-        writer
-        and item.logging
-        and not writer.has_log_rotation
-        and writer.runtime != KUBERNETES_RUNTIME
-    ):
-        remedies.append(f"To rotate its log, {ROTATION_ADVICE}.")
-    if item.outcome == Outcome.TRUNCATE:
-        remedies.append(f"Truncation {TRUNCATION_EFFECTS}.")
-    if writer and item.exemption == Obstacle.NOT_OPTED_IN and not needs_protection(writer):
-        remedies.append(f"To let evictd stop it, {suggest_entry(writer)}.")
-    if writer and item.exemption == Obstacle.NO_THRESHOLD and is_evictable(context.rules, writer):
-        remedies.append("`evictd doctor` prints the threshold to add.")
-    remedy = " ".join((*remedies, f"{INSPECT_ADVICE}."))
+    remedy = " ".join(_list_remedies(context, item, writer))
+
     data = DiskFilling(
         message=f"{described.summary} {described.detail} {remedy}",
         urgent=urgency >= Urgency.WITHIN_HOURS,
@@ -190,13 +196,26 @@ def _report_filling(
         offender=build_disk_offender(item.signal, writer, is_log=bool(writer) and item.logging),
         **structs.asdict(item),
     )
-    subject = (
-        None
-        if item.exemption == Obstacle.UNATTRIBUTED
-        else item.service or qualified_name(item.pod)
-    )
+
+    is_attributed = item.exemption != Obstacle.UNATTRIBUTED
+    subject = (item.service or qualified_name(item.pod)) if is_attributed else None
     transition = f"{item.signal}|{context.now.utc.isoformat()}"
     return build_event(context.rules, context.now, data, transition=transition, subject=subject)
+
+
+def _list_remedies(context: PassContext, item: GrowthForecast, writer: Pod | None) -> Iterator[str]:
+    """Yield the sentences that advise on a filling disk. `writer` is None unless it is running."""
+    can_rotate = writer and not writer.has_log_rotation and writer.runtime != KUBERNETES_RUNTIME
+    if item.logging and can_rotate:
+        yield f"To rotate its log, {ROTATION_ADVICE}."
+    if item.outcome == Outcome.TRUNCATE:
+        yield f"Truncation {TRUNCATION_EFFECTS}."
+
+    if writer and item.exemption == Obstacle.NOT_OPTED_IN and not needs_protection(writer):
+        yield f"To let evictd stop it, {suggest_entry(writer)}."
+    if writer and item.exemption == Obstacle.NO_THRESHOLD and is_evictable(context.rules, writer):
+        yield "`evictd doctor` prints the threshold to add."
+    yield f"{INSPECT_ADVICE}."
 
 
 def _find_writer(context: PassContext, state: EvictorState, disk: Disk) -> DiskGrowth | None:
@@ -207,13 +226,14 @@ def _find_writer(context: PassContext, state: EvictorState, disk: Disk) -> DiskG
 
 
 def _report_full(context: PassContext, state: EvictorState, disk: Disk) -> Emit:
-    left, capacity = (format_rounded(disk.signal, part) for part in (disk.available, disk.capacity))
-    place = describe_place(disk.signal)
+    location = describe_place(disk.signal)
     is_inodes = resource_of(disk.signal) is Resource.INODES
-    opening = f"No inode is left{place}" if is_inodes else f"The disk{place} is full"
-    amount = f"{left} of {capacity}"
-    reading = f"it has {amount} free" if place else f"{disk.signal} is {amount}"
+    opening = f"No inode is left{location}" if is_inodes else f"The disk{location} is full"
+    left = format_rounded(disk.signal, disk.available)
+    amount = f"{left} of {format_rounded(disk.signal, disk.capacity)}"
+    reading = f"it has {amount} free" if location else f"{disk.signal} is {amount}"
     sentences = [f"{opening}, so writes fail: {reading}."]
+
     subject = None
     growth = None
     offender = build_disk_offender(disk.signal, None)
@@ -225,9 +245,11 @@ def _report_full(context: PassContext, state: EvictorState, disk: Disk) -> Emit:
         if pod := next((pod for pod in context.active_pods if pod.uid == writer.pod.uid), None):
             offender = describe_writer(disk.signal, pod, writer)
         sentences.append(f"{subject} {format_writes(disk.signal, writer)}.")
+
     remedy = f"{INSPECT_ADVICE}."
     if not disk.has_threshold:
         remedy += f" If {FULL_BY_DESIGN}."
+
     data = DiskFull(
         message=" ".join((*sentences, remedy)),
         signal=disk.signal,

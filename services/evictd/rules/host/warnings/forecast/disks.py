@@ -28,7 +28,8 @@ from evictd_schemas import Moment, Number
 RECOVERY_FRACTION = 0.01
 """Freeing this fraction of a disk is a cleanup, and not noise."""
 FULL_FRACTION = 0.001
-FULL_BYTES_MAX, FULL_INODES_MAX = 64 << 20, 1_000
+FULL_BYTES_MAX = 64 << 20
+FULL_INODES_MAX = 1_000
 """Writes fail shortly before nothing is left, because file systems allocate in batches."""
 
 
@@ -71,11 +72,13 @@ class Disk(Struct, frozen=True, kw_only=True):
 
 
 def list_disks(context: PassContext) -> Iterator[Disk]:
+    """Yield the disks that have a threshold, and the data disks, which have a warning level."""
     pressure = context.update.pressure
     for key, reading in read_file_systems(context.update.observation, context.layout).items():
         signals = signals_on_same_disk(context.layout, key)
         signal = min(signals, key=lambda name: measure_headroom(pressure, name))
         headroom = measure_headroom(pressure, signal)
+
         has_threshold = headroom < math.inf
         if not has_threshold and mount_point_of(key) and reading.capacity > 0:
             headroom = max(0, reading.available - find_low_level(key, reading.capacity))
@@ -96,12 +99,15 @@ def update_disk_trends(context: PassContext, state: EvictorState) -> EvictorStat
     tracker = state.disk.growth_tracker
     if moment is None or not context.rules.profile.stop_one_growing_writer:
         return state.with_disk(trends={}) if state.disk.trends else state
+
     pause = INTERVAL_SECONDS_MIN if tracker and tracker.scanned == moment else WINDOW_SECONDS
     histories = {**state.usage.histories}
     trends = {}
+
     for disk in list_disks(context):
         history = histories.get(disk.key, UsageHistory())
         found = state.disk.trends.get(disk.key, ())
+
         if _is_record_due(history, disk, moment, pause):
             sample = _take_sample(context, disk, moment)
             histories[disk.key] = record_disk(history, sample, context.update.observation)
@@ -110,6 +116,7 @@ def update_disk_trends(context: PassContext, state: EvictorState) -> EvictorStat
             seconds = elapsed_seconds(history.moment, moment)
             grown = disk.capacity - disk.available - history.series[TOTAL].usage[-1]
             found = tuple(trend for trend in found if not trend.has_ended(seconds, grown))
+
         if found:
             trends[disk.key] = found
     return state.with_usage(histories=_drop_former_disks(histories)).with_disk(trends=trends)

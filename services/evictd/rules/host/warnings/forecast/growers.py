@@ -23,7 +23,7 @@ from evictd_schemas import Pod, SuspectedLeak
 HORIZON_SECONDS = 3_600.0
 """Growth that takes longer is forecast only once it is a suspected leak."""
 EVIDENCE_FRACTION = 0.5
-"""Growth must have reached this fraction of what is left, which a warm-up with room does not."""
+"""Growth must have reached this fraction of what is left, which a warm-up that fits does not."""
 KEEP_FRACTION = 0.5
 """A forecast stays while this fraction of the growth and the rate that it needed remain."""
 LEAK_WINDOW_FRACTION = 0.25
@@ -66,29 +66,35 @@ def find_growers(context: PassContext, state: EvictorState, signal: str) -> Iter
     host_headroom = measure_host_scale(context, state, signal)
     leaks = {leak.pod.uid: leak for leak in state.leaks.suspected if leak.signal == signal}
     forecast_uids = {item.pod.uid for item in state.forecasts.published if item.signal == signal}
+
     for pod in (*context.active_pods, *(context.host_processes if is_memory else ())):
         name = qualified_name(pod)
         known = state.forecasts.trends.get((signal, pod.uid))
         if (measurement := find_measurement(state, signal, pod)) is None:
             continue
+
         history = measurement.history
         leak = leaks.get(pod.uid)
         if not (known or leak or trends.has_just_risen(history, name)):
             continue
         if is_own_process(pod) and not leak:  # On a slow host, a command's startup looks steady.
             continue
+
         usage = state.usage.samples[signal].usage_by(pod.uid) or 0
         own = min(measure_own_headroom(state, pod, usage)) if is_memory else math.inf
         least = max(1.0, min(host_headroom, own)) / HORIZON_SECONDS
+
         run = trends.select_run(history, name, pod.start_time)
         trend = known and trends.continue_trend(run, name, known, least * KEEP_FRACTION)
         trend = trend or trends.find_trend(run, name, least)
+
         if leak and (trend := trend or _follow_leak(history, leak)):
             growth = math.inf
         elif trend and (consumers := list_consumers(context.rules, measurement, (pod,))):
             growth = consumers[0].unsettled
         else:
             continue
+
         is_known = pod.uid in forecast_uids
         yield Grower(pod=pod, usage=usage, growth=growth, trend=trend, is_known=is_known)
 

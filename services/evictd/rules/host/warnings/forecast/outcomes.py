@@ -44,6 +44,7 @@ def forecast_own_boundary(
     to_level, to_limit = measure_own_headroom(state, pod, grower.usage)
     if not is_heading_for([grower], min(to_level, to_limit)):
         return None
+
     forecast = GrowthForecast(
         pod=pod_reference(pod),
         signal=MEMORY_AVAILABLE,
@@ -54,22 +55,28 @@ def forecast_own_boundary(
         expected_time=add_seconds(context.now.utc, min(to_limit / rate, SECONDS_MAX)),
         outcome=Outcome.KILL,
     )
+
+    # The limit comes first if the restart is blocked or is only a dry run.
     restart = preview_restart(context, state, pod, rate)
     is_dry_run = context.rules.mode is not Mode.ACT
     if restart is None or (to_limit < math.inf and (is_dry_run or restart.reason is None)):
         return forecast
-    is_held = state.hold(pod, hard=False, now=context.now) is not None
-    return structs.replace(
+
+    forecast = structs.replace(
         forecast,
         boundary=Boundary.RESTART_ABOVE,
         level=restart.level,
         expected_time=add_seconds(context.now.utc, min(restart.seconds, SECONDS_MAX)),
-        outcome=Outcome.NONE if restart.reason is None else _find_outcome(pod, restart.reason),
-        victims=() if restart.reason is None else (forecast.pod,),
-        exemption="" if restart.reason else Obstacle.HELD if is_held else Obstacle.FAILED,
         hard=restart.is_hard,
         dry_run=is_dry_run,
     )
+    if restart.reason is None:
+        is_held = state.hold(pod, hard=False, now=context.now) is not None
+        obstacle = Obstacle.HELD if is_held else Obstacle.FAILED
+        return structs.replace(forecast, outcome=Outcome.NONE, exemption=obstacle)
+
+    outcome = _find_outcome(pod, restart.reason)
+    return structs.replace(forecast, outcome=outcome, victims=(forecast.pod,))
 
 
 def forecast_threshold(
@@ -85,19 +92,23 @@ def forecast_threshold(
     times = [entry for entry in times if entry[0] <= SECONDS_MAX]
     if not times:
         return None
+
     last = next((entry for entry in times if is_hard_threshold(entry[1])), times[-1])
+    last_seconds, _ = last
     final = _Breach(context, state, last, rates)
+
+    # An earlier threshold counts if it has a victim. A forecast threshold evicts only as long
+    # before the last one as that victim needs to stop.
     anticipating = {item.name for item in context.rules.thresholds if item.is_forecast}
     for seconds, threshold in times[: times.index(last)]:
         start = seconds
         if threshold.name in anticipating:
             lead = timing.find_lead_seconds(context.rules, state, threshold, final.choice)
-            start = max(seconds, last[0] - lead) if lead else math.inf
-        if (
-            start < last[0]
-            and (earlier := _Breach(context, state, (start, threshold), rates)).choice.unit
-        ):
-            return earlier.describe(growers)
+            start = max(seconds, last_seconds - lead) if lead else math.inf
+        if start < last_seconds:
+            earlier = _Breach(context, state, (start, threshold), rates)
+            if earlier.choice.unit:
+                return earlier.describe(growers)
     return final.describe(growers)
 
 
@@ -122,12 +133,15 @@ class _Breach:
         context = self._context
         state = self._state
         threshold = self._threshold
-        unit, process = self.choice.unit, self.choice.process
+        unit = self.choice.unit
+        process = self.choice.process
+
         victims = {process.workload_uid if process else pod.uid: pod for pod in unit}
         grower = max(growers, key=lambda item: (item.pod.uid in victims, item.trend.per_second))
         pod = grower.pod
+        is_victim = pod.uid in victims
+
         outcome = Outcome.NONE
-        is_steered = False
         returns_soon = False
         if process:
             outcome = Outcome.END_PROCESS
@@ -141,14 +155,7 @@ class _Breach:
                 for item in unit
             )
             returns_soon = outcome is Outcome.STOP and all(item.returns_soon for item in outlooks)
-        is_dry_run = context.rules.mode is not Mode.ACT
-        if (
-            state.last_pass.is_configured_to_act
-            and threshold.signal == MEMORY_AVAILABLE
-            and pod.uid not in victims
-        ):
-            steered = steering.update_steering(context, state, None).steering.steered
-            is_steered = any(cause.uid == pod.uid for cause in steered)
+
         return GrowthForecast(
             pod=pod_reference(pod),
             signal=threshold.signal,
@@ -159,16 +166,22 @@ class _Breach:
             expected_time=context.now.utc,
             outcome=outcome,
             victims=tuple(map(pod_reference, unit)),
-            exemption=""
-            if pod.uid in victims
-            else _find_obstacle(context, state, self.choice, pod),
+            exemption="" if is_victim else _find_obstacle(context, state, self.choice, pod),
             hard=is_hard_threshold(threshold),
-            dry_run=is_dry_run,
-            steered=is_steered,
+            dry_run=context.rules.mode is not Mode.ACT,
+            steered=not is_victim and self._is_steered(pod),
             returns_soon=returns_soon,
-            process=process.name if process and pod.uid in victims else "",
+            process=process.name if process and is_victim else "",
             reclaims_first=bool(list_reclaim_steps(context, threshold.signal)),
         )
+
+    def _is_steered(self, pod: Pod) -> bool:
+        """Return whether `lastResort` will have raised a consumer's OOM score by then."""
+        is_memory = self._threshold.signal == MEMORY_AVAILABLE
+        if not is_memory or not self._state.last_pass.is_configured_to_act:
+            return False
+        steered = steering.update_steering(self._context, self._state, None).steering.steered
+        return any(cause.uid == pod.uid for cause in steered)
 
 
 def _find_outcome(pod: Pod, reason: Reason | None, *, is_hard: bool = False) -> Outcome:

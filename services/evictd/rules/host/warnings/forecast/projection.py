@@ -38,6 +38,7 @@ def project(
         time=add_seconds(moment.time, seconds),
         uptime_seconds=None if uptime is None else uptime + seconds,
     )
+
     due = structs.replace(
         threshold,
         available=min(threshold.available or 0, (threshold.quantity or 0) - 1),
@@ -45,12 +46,14 @@ def project(
         due=True,
         first_observed=threshold.first_observed or moment,
     )
+
     gains = {uid: int(rate * seconds) for uid, rate in rates.items()}
     update = structs.replace(
         update,
         pressure=structs.replace(update.pressure, thresholds=(due,), observed=moment),
         observation=_add_usage(update.observation, threshold.signal, gains),
     )
+
     now = Now(
         boot_seconds=context.now.boot_seconds + seconds, utc=add_seconds(context.now.utc, seconds)
     )
@@ -63,12 +66,20 @@ def project(
 def _add_usage(observation: Observation, signal: str, gains: Mapping[str, int]) -> Observation:
     if (reading := observation.signals.get(signal)) is None or not gains:
         return observation
+
     total = sum(gains.values())
     reading = structs.replace(
         reading,
         available=reading.available - total,
         views={name: amount - total for name, amount in reading.views.items()},
     )
+
+    tracked = observation.tracked_processes
+    if tracked is not None:
+        tracked = tuple(
+            structs.replace(item, memory_bytes=item.memory_bytes + gains.get(item.uid, 0))
+            for item in tracked
+        )
     return structs.replace(
         observation,
         signals={**observation.signals, signal: reading},
@@ -80,11 +91,7 @@ def _add_usage(observation: Observation, signal: str, gains: Mapping[str, int]) 
             _grow_process(pod, process, gains.get(pod.uid, 0))
             for pod, process in pair_with_workloads(observation)
         ),
-        tracked_processes=observation.tracked_processes
-        and tuple(
-            structs.replace(item, memory_bytes=item.memory_bytes + gains.get(item.uid, 0))
-            for item in observation.tracked_processes
-        ),
+        tracked_processes=tracked,
     )
 
 

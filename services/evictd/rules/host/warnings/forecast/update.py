@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from evictd.core import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.signals.names import MEMORY_AVAILABLE, resource_of
+from evictd.core.time import Now
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.host.attribution.tracking import TRACKED_SIGNALS
 from evictd.rules.host.state import EvictorState
@@ -29,7 +30,8 @@ from evictd_schemas import GrowthForecast
 FORECASTS_MAX = 10
 RENEWAL_FRACTION = 0.05
 """Forecasts are made again once this fraction of the time that they leave has passed."""
-RENEWAL_SECONDS_MIN, RENEWAL_SECONDS_MAX = 2.0, 60.0
+RENEWAL_SECONDS_MIN = 2.0
+RENEWAL_SECONDS_MAX = 60.0
 QUIET_SECONDS = 3.0
 """They are not renewed this close to the expected time, when a sample may call for an eviction."""
 
@@ -46,10 +48,14 @@ def update_forecasts(
     if has_requested or not context.rankable:
         kept = tuple(item for item in earlier.published if not _is_under_way(state, item))
         return structs.replace(state, forecasts=structs.replace(earlier, published=kept))
+
+    # 1. Find what is growing. On an idle host, that is all.
     growers = {signal: found for signal, found in _list_growers(context, state) if found}
     disks = list_filling_disks(context, state)
     if not growers and not disks:
         return structs.replace(state, forecasts=ForecastState()) if earlier.basis else state
+
+    # 2. Keep the forecasts until they are due for renewal, or what they were based on changes.
     trends = {
         (signal, item.pod.uid): item.trend for signal, found in growers.items() for item in found
     }
@@ -63,23 +69,31 @@ def update_forecasts(
     )
     if basis == earlier.basis and now.boot_seconds < earlier.renewal_boot_seconds:
         return structs.replace(state, forecasts=structs.replace(earlier, trends=trends))
+
+    # 3. Make them again.
     made = (
         *_forecast(context, state, growers),
         *(forecast_disk(context, state, disk, trend) for disk, trend in disks),
     )
     found = (item for item in made if item and not _is_under_way(state, item))
     published = tuple(sorted(found, key=lambda item: item.expected_time))[:FORECASTS_MAX]
-    left = (published[0].expected_time - now.utc).total_seconds() if published else 0
-    pause = min(max(left * RENEWAL_FRACTION, RENEWAL_SECONDS_MIN), RENEWAL_SECONDS_MAX)
-    if published and left - pause < QUIET_SECONDS:
-        pause = left + QUIET_SECONDS
     forecasts = ForecastState(
         published=published,
         trends=trends,
         basis=basis,
-        renewal_boot_seconds=now.boot_seconds + pause,
+        renewal_boot_seconds=now.boot_seconds + _choose_renewal_seconds(published, now),
     )
     return structs.replace(state, forecasts=forecasts)
+
+
+def _choose_renewal_seconds(published: Sequence[GrowthForecast], now: Now) -> float:
+    """Return how long the forecasts, soonest first, stay as they are."""
+    if not published:
+        return RENEWAL_SECONDS_MIN
+
+    left = (published[0].expected_time - now.utc).total_seconds()
+    pause = min(max(left * RENEWAL_FRACTION, RENEWAL_SECONDS_MIN), RENEWAL_SECONDS_MAX)
+    return left + QUIET_SECONDS if left - pause < QUIET_SECONDS else pause
 
 
 def _is_under_way(state: EvictorState, item: GrowthForecast) -> bool:
@@ -108,12 +122,14 @@ def _forecast(
             for item in (found if signal == MEMORY_AVAILABLE else ())
             if (result := forecast_own_boundary(context, state, item))
         }
+
         headroom = measure_headroom(context.update.pressure, signal)
         seconds = headroom / sum(item.trend.per_second for item in found)
         # Growth that ends at a workload's own boundary does not go on to the host's threshold.
         lasting = [
             item for item in found if not _ends_within(context, own.get(item.pod.uid), seconds)
         ]
+
         if lasting and is_heading_for(lasting, measure_host_scale(context, state, signal)):
             rate = sum(item.trend.per_second for item in lasting)
             if result := forecast_threshold(context, state, signal, lasting, rate):
