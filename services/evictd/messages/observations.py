@@ -83,11 +83,15 @@ def merge_observation(previous: Observation | None, observation: Observation) ->
     `pods_complete` is true only if this observation alone proves that unlisted pods are gone.
     """
     if observation.pods is None:
-        pods, complete = (None if previous is None else previous.pods), False
+        pods = None if previous is None else previous.pods
+        complete = False
     elif observation.pods_complete or previous is None or previous.pods is None:
-        pods, complete = observation.pods, observation.pods_complete
+        pods = observation.pods
+        complete = observation.pods_complete
     else:
-        pods, complete = _merge_pods(previous.pods, observation.pods), False
+        pods = _merge_pods(previous.pods, observation.pods)
+        complete = False
+
     layout = observation.layout
     if layout is None and previous is not None:
         layout = previous.layout
@@ -97,6 +101,7 @@ def merge_observation(previous: Observation | None, observation: Observation) ->
     members = observation.workload_processes
     if members is None and previous is not None:
         members = previous.workload_processes
+
     return structs.replace(
         observation,
         pods=pods,
@@ -215,7 +220,8 @@ def check_collector_conflict(
 def _validate_sequence(observation: Observation, previous: Observation | None) -> Iterator[Problem]:
     if previous is None:
         return
-    newest, sequence = sequence_of(previous), sequence_of(observation)
+    newest = sequence_of(previous)
+    sequence = sequence_of(observation)
     if sequence <= newest and not is_duplicate(previous, observation):
         reason = (
             f"{sequence} is not greater than the previous sequence {newest}; omit it when "
@@ -273,15 +279,18 @@ class _PodValidator:
     def _check(self, pods: tuple[Pod, ...]) -> Iterator[Problem]:
         if len(pods) > PODS_MAX:
             yield too_many("pods", len(pods), PODS_MAX)
+
         valid = {pod.uid: pod for pod in self._valid}
         index_by_name: dict[tuple[str, str], int] = {}
         index_by_uid: dict[str, int] = {}
         for index, pod in enumerate(pods):
+            # Validate only what has changed since the last valid list.
             if (known := valid.get(pod.uid)) is not pod and known != pod:
                 if known is not None and structs.replace(known, stats=pod.stats) == pod:
                     yield from _validate_value(f"pods[{index}].stats", pod.stats)
                 else:
                     yield from _validate_pod(f"pods[{index}]", pod)
+
             if (first := index_by_name.setdefault((pod.namespace, pod.name), index)) != index:
                 reason = f"{qualified_name(pod)} is listed twice, first as pods[{first}]"
                 yield Problem(field=f"pods[{index}].name", reason=reason)

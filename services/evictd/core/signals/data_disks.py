@@ -10,7 +10,8 @@ from functools import lru_cache
 from urllib.parse import quote, unquote
 
 PREFIX = "disk:"
-AVAILABLE, INODES_FREE = "available", "inodesFree"
+AVAILABLE = "available"
+INODES_FREE = "inodesFree"
 DISKS_MAX = 24
 """Keeps the signals within the limits of an observation, and of the dashboard's history."""
 NAME_LENGTH_MAX = 240

@@ -7,7 +7,9 @@ warnings.
 from evictd.core.signals.names import Resource, resource_of
 from evictd_schemas import Number, SignalReading
 
-SPACE_PERCENT, SPACE_GIBIBYTES_MAX, INODES_PERCENT = 10, 20, 5
+SPACE_PERCENT = 10
+SPACE_GIBIBYTES_MAX = 20
+INODES_PERCENT = 5
 LOW_SPACE = f"min({SPACE_PERCENT}%,{SPACE_GIBIBYTES_MAX}Gi)"
 LOW_INODES = f"{INODES_PERCENT}%"
 

@@ -193,12 +193,15 @@ def with_containerfs(thresholds: tuple[Threshold, ...], layout: Layout | None) -
     configured = any(threshold.signal in CONTAINERFS_SIGNALS for threshold in thresholds)
     if kind is LayoutKind.UNSPLIT:
         return DerivedThresholds(thresholds=thresholds, configured=configured)
+
     sources = IMAGEFS_SIGNALS if kind is LayoutKind.DEDICATED_IMAGE_FS else NODEFS_SIGNALS
     slots = {
         (target, hard): _copy_threshold(thresholds, source, target, hard=hard)
         for source, target in zip(sources, CONTAINERFS_SIGNALS, strict=True)
         for hard in (True, False)
     }
+
+    # A derived threshold takes the position of the configured one that it replaces.
     kept: list[Threshold] = []
     replaced = set()
     for threshold in thresholds:
@@ -208,6 +211,7 @@ def with_containerfs(thresholds: tuple[Threshold, ...], layout: Layout | None) -
         elif slot not in replaced and (derived := slots[slot]) is not None:
             kept.append(derived)
             replaced.add(slot)
+
     appended = [
         derived for slot, derived in slots.items() if derived is not None and slot not in replaced
     ]

@@ -146,15 +146,18 @@ def parse_quantity(text: str) -> Quantity:
     match = _QUANTITY_PATTERN.fullmatch(text)
     if match is None:
         raise QuantityError(text, QuantityFault.FORMAT)
+
     scale = _parse_suffix(text, match["suffix"])
     digits = match["whole"] + match["part"]
     if not digits and (scale.power >= 50 if scale.base == 2 else scale.power < -9):
         raise QuantityError(text, QuantityFault.NUMERIC)
+
     exact = _scale_digits(int(digits or "0"), len(match["part"]), scale)
     form = scale.format
     if form is Format.BINARY:
         exact = min(exact, Fraction(AMOUNT_MAX))
         form = Format.DECIMAL if 0 < exact < 1 else form
+
     signed = -exact if match["sign"] == "-" else exact
     keep_text = _is_canonical(digits, bool(match["point"]), len(match["part"]), scale)
     return Quantity(
@@ -365,11 +368,13 @@ def format_rounded(signal: str, amount: Number) -> str:
     """Format an amount of the signal's resource with at most one decimal, such as `1.5Gi`."""
     if not is_byte_signal(signal) and resource_of(signal) not in BYTE_RESOURCES:
         return f"{amount:,.0f}"
-    size, unit = float(abs(amount)), " bytes"
+    size = float(abs(amount))
+    unit = " bytes"
     for larger in ("Ki", "Mi", "Gi", "Ti", "Pi"):
         if size < 1024:
             break
-        size, unit = size / 1024, larger
+        size = size / 1024
+        unit = larger
     return f"{'-' if amount < 0 else ''}{f'{size:.1f}'.removesuffix('.0')}{unit}"
 
 

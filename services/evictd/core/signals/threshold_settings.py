@@ -24,8 +24,10 @@ _EXPRESSION = re.compile(r"(max|min)\(((?:[^()]|\([^()]+\))+)\)")
 _ARGUMENT_SEPARATOR = re.compile(r",(?![^()]*\))")
 
 
-HARD, SOFT = "evictionHard", "evictionSoft"
-GRACE, RECLAIM = "evictionSoftGracePeriod", "evictionMinimumReclaim"
+HARD = "evictionHard"
+SOFT = "evictionSoft"
+GRACE = "evictionSoftGracePeriod"
+RECLAIM = "evictionMinimumReclaim"
 
 
 class Fault(StrEnum):
@@ -78,9 +80,11 @@ def parse_thresholds(
     soft_values: dict[str, Value] = parser.values(SOFT, soft, parse_value)
     grace_periods = parser.values(GRACE, grace, partial(parse_grace_period, days=days))
     reclaims: dict[str, Value] = parser.values(RECLAIM, reclaim, parse_minimum_reclaim)
+
     for signal in soft_values:
         if signal not in grace_periods and signal not in grace:
             parser.reject(SOFT, signal, Fault.MISSING_GRACE_PERIOD)
+
     entries = [
         *((signal, value, 0.0) for signal, value in hard_values.items()),
         *((signal, value, grace_periods.get(signal, 0.0)) for signal, value in soft_values.items()),

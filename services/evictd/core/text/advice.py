@@ -154,7 +154,9 @@ def _suggest_limit(offender: Offender) -> str:
 
     Without a normal usage, any lower limit than the host requires might keep it from starting.
     """
-    unit, normal, peak = _get_unit(offender), offender.normal or 0, offender.peak or 0
+    unit = _get_unit(offender)
+    normal = offender.normal or 0
+    peak = offender.peak or 0
     if not peak or (not normal and offender.ceiling is None):
         return f"give it a {'memory' if unit > 1 else 'PID'} limit"
     most = _round_down(min(peak, peak if offender.ceiling is None else offender.ceiling) / unit)
@@ -168,7 +170,8 @@ def _suggest_limit(offender: Offender) -> str:
 
 def _suggest_raise(offender: Offender) -> str:
     """Suggest twice a reached limit, or as much of that as the host can spare."""
-    unit, reached = _get_unit(offender), offender.peak or 0
+    unit = _get_unit(offender)
+    reached = offender.peak or 0
     restart = _suggest_restart(offender, reached // unit)
     if offender.ceiling is None or not reached:
         text = f"raise its {'memory' if unit > 1 else 'PID'} limit as far as the host can spare"

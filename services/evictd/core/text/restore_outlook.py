@@ -66,7 +66,8 @@ def annotate_disk_plan(plan: RestorePlan, files: str, *, frees_space: bool) -> R
     """
     if plan.pod != plan.leader:
         return annotate_plan(plan)
-    name, period = shlex.quote(qualified_name(plan.pod)), format_period(plan.wait_seconds)
+    name = shlex.quote(qualified_name(plan.pod))
+    period = format_period(plan.wait_seconds)
     when = f"once there is room and free space has been steady for {period}"
     if frees_space:
         when = f"right away if the stop has freed enough, or else {when}"
@@ -94,6 +95,7 @@ def describe_outlook(
     if is_unstartable or own_exit or not is_stopped_by_evictd:
         text = "" if is_unstartable else own_exit
         return Outlook.EXTERNAL, text or "evictd does not start it again"
+
     remedy = suggest_restore(qualified_name(pod))
     if pod.restore == RestorePolicy.NEVER:  # as for a `--rm` container or a transient unit
         return Outlook.MANUAL, f"it stays stopped; {remedy}, unless the stop has removed it"
@@ -101,6 +103,7 @@ def describe_outlook(
         return Outlook.MANUAL, f"it stays stopped, because {FOREGROUND_RUN.message}; {remedy}"
     if pod.restore != RestorePolicy.AUTO or not allows_restore(reason):
         return Outlook.MANUAL, f"it stays stopped; {remedy}"
+
     annotations = read_annotations(reason)
     when = annotations.restore or "once the pressure has ended and it fits"
     if why := annotations.back_off:

@@ -97,7 +97,10 @@ def append(
     while len(times) > 2 and times[1] < seconds - RETENTION_SECONDS:
         del times[0]
     expired = len(history.times) + 1 - len(times)
+
+    # If there are too many intervals, merge two. The index counts from the end; 0 means none.
     merged = _find_least_useful(times) - len(times) if len(times) > INTERVALS_MAX else 0
+
     series = {}
     for name, earlier in history.series.items():
         values = earlier.usage[-(len(times) - 1) :] if expired else earlier.usage[:]
@@ -106,6 +109,7 @@ def append(
             values[merged + 1] = max(values[merged], values[merged + 1])
             del values[merged]
         series[name] = structs.replace(earlier, usage=values)
+
     if merged:
         del times[merged]
     return UsageHistory(moment=moment, times=tuple(times), series=series)

@@ -123,7 +123,9 @@ def convert_pod(source: PodObject) -> Pod:
 
     `runtime_id` is its UID in the Summary, which for a mirror pod is that of the static pod.
     """
-    metadata, spec, status = source.metadata, source.spec, source.status
+    metadata = source.metadata
+    spec = source.spec
+    status = source.status
     return Pod(
         namespace=metadata.namespace,
         name=metadata.name,

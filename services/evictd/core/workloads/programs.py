@@ -24,7 +24,9 @@ def find_program(command: Sequence[str]) -> str:
     for _ in range(NESTING_MAX):
         if not words:
             break
-        program, arguments = words[0].rpartition("/")[2], words[1:]
+
+        program = words[0].rpartition("/")[2]
+        arguments = words[1:]
         if program in SHELLS:
             words = _read_shell_arguments(arguments)
         elif program in USER_SWITCHES:

@@ -149,6 +149,7 @@ def describe_ignored_level(pod: Pod) -> str | None:
     if is_stop_forbidden(pod):
         reason = pod.protected_reason or pod.annotations.get(PROTECTED_ANNOTATION)
         return f"evictd never stops it: {reason or f'managed by {pod.managed_by}'}"
+
     limit = pod.limits.get(MEMORY)
     if setting.is_percent and not limit:
         return "it has no memory limit; set one, or use a size such as 500Mi"
@@ -189,12 +190,14 @@ def measure_memory_use(pod: Pod) -> MemoryUse | None:
     setting = _find_setting(pod)
     if setting is None or not is_active(pod) or describe_ignored_level(pod):
         return None
-    usage, limit = usage_of(pod, MEMORY_AVAILABLE), int(pod.limits.get(MEMORY, 0))
+    usage = usage_of(pod, MEMORY_AVAILABLE)
+    limit = int(pod.limits.get(MEMORY, 0))
     if usage is None or pod.stats is None or pod.stats.memory is None:
         return None
     usage += huge_pages_bytes(pod)
 
-    swapped, swap_limit = pod.stats.memory.swap_bytes or 0, pod.stats.swap_limit_bytes
+    swapped = pod.stats.memory.swap_bytes or 0
+    swap_limit = pod.stats.swap_limit_bytes
     swap_left = 0 if swap_limit is None else swap_limit - swapped
     # On cgroup v1, swap beyond its allowance counts toward the memory limit.
     charged = usage - swapped + max(0, -swap_left)

@@ -141,7 +141,8 @@ def guess_role(pod: Pod) -> Guess | None:
 
 def choose_program(command: Sequence[str], entry_point_arguments: Sequence[str]) -> str:
     """Return a container's program. An unknown entry point is assumed to run a server it gets."""
-    program, passed = find_program(command), find_program(entry_point_arguments)
+    program = find_program(command)
+    passed = find_program(entry_point_arguments)
     is_known = identify_program(program) is not None or JOB_PROGRAM.fullmatch(program) is not None
     return passed if identify_program(passed) is not None and not is_known else program
 

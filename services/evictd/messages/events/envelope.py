@@ -34,7 +34,8 @@ def emit(
     `about` is the object's UID, or a node's name. `transition` identifies this occurrence of the
     reason for that object: a UID, revision or timestamp that is the same on a repeat.
     """
-    source, reason = f"{topics.ROOT}/{node}/{worker}", data.reason
+    source = f"{topics.ROOT}/{node}/{worker}"
+    reason = data.reason
     event = Event(
         id=str(uuid5(NAMESPACE_URL, f"{source}|{about}|{reason}|{transition}")),
         source=source,

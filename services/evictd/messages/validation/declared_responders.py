@@ -30,6 +30,7 @@ def declared_responder_problems(
     if len(new) > DECLARED_RESPONDERS_MAX:
         yield too_many(field, len(new), DECLARED_RESPONDERS_MAX)
         return
+
     yield from duplicate_problems(field, [item.name for item in new])
     for index, item in enumerate(new):
         path = f"{field}[{index}]"

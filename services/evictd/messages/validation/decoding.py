@@ -110,6 +110,8 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
             return Decoded(message=message)
     except _ERRORS as error:
         strict_problems = (_describe_error(error, payload),)
+
+    # Walk through the document, to convert shorthand and to collect every problem.
     walker = _Walker(message_type, node, time)
     try:
         document = _JSON.decode(payload)
@@ -123,6 +125,7 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
         return Decoded(problems=tuple(walker.problems))
     except _ERRORS as error:
         return Decoded(problems=(*walker.problems, _describe_error(error, payload)))
+
     return Decoded(
         message=message,
         problems=tuple(walker.problems) or (() if walker.is_shorthand else strict_problems),
@@ -272,6 +275,7 @@ class _Walker:
             value.pop(CLASS_FIELD, None)
         elif issubclass(expected.cls, KubernetesModel):
             value = without_unused_fields(expected, pod_manifests.without_nulls(value))
+
         remaining = value | self._defaults(expected.cls, value, path)
         result = {}
         for field in expected.fields:
@@ -282,6 +286,7 @@ class _Walker:
                 self.invalid_paths.append(f"{path}.{name}")
                 self._report(path, self._describe_missing(name, path))
                 result[name] = _placeholder(field.type)
+
         for key in remaining:
             self._check_unknown(expected, value, key, path)
         return result
@@ -315,7 +320,8 @@ class _Walker:
         self, struct: inspect.StructType, fields: dict[str, Any], key: str, path: str
     ) -> None:
         """Report a near miss of a safety field, or note another unknown field once per type."""
-        field, value = f"{path}.{key[:80]}", fields[key]
+        field = f"{path}.{key[:80]}"
+        value = fields[key]
         if is_kubernetes_field(struct.cls, key, value):
             return
 
@@ -402,6 +408,7 @@ def _parse_quantity(text: str, *, is_cpu: bool) -> int | float:
         quantity = quantities.parse_quantity(text)
     except quantities.QuantityError as error:
         raise invalid from error
+
     if quantity.value is None:
         raise ValueError(f"{text[:80]!r} does not fit in 64 bits")
     if quantity.exact != quantity.value and (is_cpu or text[-1].isdigit()):

@@ -71,7 +71,8 @@ def check_other_target(key: str, value: object) -> Problem | None:
 
     Such a command covers every workload, which is not meant if the field names one.
     """
-    word, values = normalize_key(key), value if isinstance(value, list) else [value]
+    word = normalize_key(key)
+    values = value if isinstance(value, list) else [value]
     is_name = any(isinstance(item, str) and _WORKLOAD_NAME.fullmatch(item) for item in values)
     if is_name and word not in _DESCRIPTIVE:
         reason = "unknown field, so the command would cover every workload; use target"

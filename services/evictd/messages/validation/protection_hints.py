@@ -63,7 +63,9 @@ def apply_hints(pod: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
 def _apply_class(pod: Mapping[str, Any], changes: dict[str, Any]) -> Iterator[str]:
     spec = find_sections(pod).get("spec", {})
     name = pod.get(CLASS_FIELD) or spec.get(CLASS_FIELD)
-    priority, explicit = CLASS_PRIORITIES.get(str(name)), pod.get("priority")
+    priority = CLASS_PRIORITIES.get(str(name))
+    explicit = pod.get("priority")
+
     if priority is None:
         if name and explicit is None and spec.get("priority") is None:
             yield f"{CLASS_FIELD} {str(name)[:80]!r} is ignored; set priority to its value"
