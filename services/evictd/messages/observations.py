@@ -18,6 +18,7 @@ from evictd.core.signals.data_disks import DISKS_MAX, mount_point_of
 from evictd.core.signals.quantities import AMOUNT_MAX
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.pods import PRIORITY_MAX, PRIORITY_MIN
 from evictd.messages.validation import fields
 from evictd.messages.validation.declared_responders import declared_responder_problems
 from evictd.messages.validation.decoding import PODS_MAX, PROBLEMS_MAX
@@ -31,8 +32,6 @@ SIGNALS_MAX = 100
 """Maximum signals per observation. Unknown signals are passed through and displayed."""
 ENTRIES_MAX = 1_000
 """Maximum size of any other list or map, such as a pod's containers, volumes or labels."""
-PRIORITY_MAX = 2**31 - 1
-"""Priorities are 32-bit integers in Kubernetes."""
 GAP_SECONDS_MIN = 15.0
 """A shorter time between two observations never counts as a sampling gap."""
 NODE_EXPIRY_SECONDS = 86_400.0
@@ -311,7 +310,7 @@ def _validate_pod(path: str, pod: Pod) -> Iterator[Problem]:
         yield structs.replace(invalid, reason=reason)
     field = f"{path}.evictionResponders"
     yield from declared_responder_problems(pod.eviction_responders, None, field=field)
-    if not -PRIORITY_MAX - 1 <= (pod.priority or 0) <= PRIORITY_MAX:
+    if not PRIORITY_MIN <= (pod.priority or 0) <= PRIORITY_MAX:
         yield Problem(field=f"{path}.priority", reason="must fit in a signed 32-bit integer")
     yield from _validate_value(path, pod)
 

@@ -24,6 +24,9 @@ from evictd_schemas import (
 MEMORY = "memory"
 STORAGE = "ephemeral-storage"
 CPU = "cpu"
+PRIORITY_MIN = -(2**31)
+PRIORITY_MAX = 2**31 - 1
+"""Priorities are 32-bit integers in Kubernetes."""
 PRIORITY_SYSTEM_CRITICAL = 2_000_000_000
 """Pods with this priority or higher are critical."""
 DEFAULT_GRACE_SECONDS = 30

@@ -17,7 +17,7 @@ from evictd.config import seconds_of
 from evictd.config.validation.workloads import DEPENDENCY_NAME
 from evictd.core import structs
 from evictd.core.workloads.label_values import BOOLEANS, unquote
-from evictd.core.workloads.pods import PRIORITY_SYSTEM_CRITICAL
+from evictd.core.workloads.pods import PRIORITY_MAX, PRIORITY_MIN, PRIORITY_SYSTEM_CRITICAL
 from evictd.core.workloads.policy import (
     PRIORITIES,
     UNLESS_CAUSE,
@@ -32,7 +32,6 @@ from evictd.core.workloads.restart_level import (
     normalize_level,
     parse_restart_level,
 )
-from evictd.messages.observations import PRIORITY_MAX
 from evictd.runtimes.label_problems import find_misspelt_protection, suggest_name
 from evictd.runtimes.settings import parse_responders
 from evictd_schemas import DeclaredResponder
@@ -194,7 +193,7 @@ class _ValueParser:
         except ValueError:
             self._reject(PRIORITY, f"expected an integer or one of {', '.join(PRIORITIES)}")
             return None
-        clamped = max(-PRIORITY_MAX - 1, min(number, PRIORITY_MAX))
+        clamped = max(PRIORITY_MIN, min(number, PRIORITY_MAX))
         if clamped != number:
             self._reject(PRIORITY, f"does not fit 32 bits; using {clamped}")
         return clamped

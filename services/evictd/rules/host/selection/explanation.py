@@ -17,7 +17,7 @@ from evictd.core.signals.thresholds import LESS_THAN
 from evictd.core.time import Now
 from evictd.core.workloads.kinds import BUILD_ENTRY, is_build
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.pods import MEMORY, STORAGE, priority
+from evictd.core.workloads.pods import MEMORY, PRIORITY_MAX, PRIORITY_MIN, STORAGE, priority
 from evictd.core.workloads.roles import needs_protection
 from evictd.rules.eviction_manager.eligibility import Verdict, is_evictable
 from evictd.rules.eviction_manager.inputs import PassContext, PressureUpdate, sort_by_urgency
@@ -43,8 +43,6 @@ from evictd_schemas import (
     Shortfall,
     ThresholdStatus,
 )
-
-PRIORITY_MIN, PRIORITY_MAX = -(2**31), 2**31 - 1
 
 
 class NodeSnapshot(Struct, frozen=True, kw_only=True):

@@ -34,7 +34,7 @@ from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import STALL_SIGNALS
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.pods import priority
+from evictd.core.workloads.pods import PRIORITY_MAX, priority
 from evictd.rules.eviction_manager.inputs import is_hard_threshold
 from evictd.rules.host.attribution.causes import (
     NOTABLE_FRACTION,
@@ -169,8 +169,8 @@ class MakeRoom(Struct, frozen=True, kw_only=True):
     """Rule 2: the cause cannot be stopped, so let a less important workload yield to it."""
 
     cause: Cause
-    below_priority: int | None
-    """Only a lower priority than this yields. None for a protected cause, to which any may."""
+    below_priority: int
+    """Only a lower priority than this yields. A protected cause outranks every candidate."""
     minimum_relief: int
     above_median: tuple[str, ...]
 
@@ -196,8 +196,8 @@ class MakeRoom(Struct, frozen=True, kw_only=True):
 
         # Two workloads may share that, but only if none suffices alone. If 500Mi are needed and the
         # largest frees 400Mi, a victim must free 100Mi, since the largest can supply the rest.
-        limit = None if _is_protected(heaviest) else find_priority(heaviest)
-        lower = (pod for pod in situation.candidates if _is_below(priority(pod), limit))
+        limit = PRIORITY_MAX if _is_protected(heaviest) else find_priority(heaviest)
+        lower = (pod for pod in situation.candidates if priority(pod) < limit)
         sizes = nlargest(stops_left, (breach.measure_relief((pod,)) or 0 for pod in lower))
         if sizes and sizes[0] < relief <= sum(sizes):
             relief -= sum(sizes[:-1])
@@ -218,7 +218,7 @@ class MakeRoom(Struct, frozen=True, kw_only=True):
         relief = breach.measure_relief(unit)
         if relief is None and self.cause.pod is None:
             return True  # Growth outside all measured workloads may be this one's.
-        is_lower = _is_below(_highest_priority(unit), self.below_priority)
+        is_lower = _highest_priority(unit) < self.below_priority
         return is_lower and (relief or 0) >= self.minimum_relief
 
 
@@ -318,10 +318,6 @@ def _count_yielding(breach: Breach) -> int:
 def _is_protected(cause: GrowingConsumer) -> bool:
     is_workload = cause.pod is not None and not is_host_process(cause.pod)
     return is_workload and cause.exemption is Exemption.PROTECTED
-
-
-def _is_below(value: int, limit: int | None) -> bool:
-    return limit is None or value < limit
 
 
 def _highest_priority(unit: EvictionUnit) -> int:

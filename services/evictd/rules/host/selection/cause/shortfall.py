@@ -1,7 +1,6 @@
 """Convert the result of the `rules` to and from the Shortfall that a Decision publishes.
 
-`evictd rank` has no usage history, so it reads the rule and its terms from that message. The
-message is released, and encodes some cases as extreme values, which stay inside this module.
+`evictd rank` has no usage history, so it reads the rule and its terms from that message.
 """
 
 from typing import assert_never
@@ -9,7 +8,7 @@ from typing import assert_never
 from evictd.core import structs
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import PSI_STARVED
-from evictd.core.workloads.pods import pod_reference
+from evictd.core.workloads.pods import PRIORITY_MIN, pod_reference
 from evictd.rules.host.attribution.causes import publish_cause
 from evictd.rules.host.selection.cause import consumers, restraints, wording
 from evictd.rules.host.selection.cause.rules import (
@@ -24,9 +23,6 @@ from evictd.rules.host.selection.cause.situation import Situation, sum_rates
 from evictd.rules.host.selection.cause.starvation import describe_starved
 from evictd.rules.host.selection.cause.starved_rule import find_starved
 from evictd_schemas import Cause, Shortfall
-
-NO_PRIORITY_YIELDS = -(2**31)
-ANY_PRIORITY_YIELDS = 2**31 - 1
 
 
 def publish_case(situation: Situation, case: Case) -> Shortfall:
@@ -45,13 +41,13 @@ def publish_case(situation: Situation, case: Case) -> Shortfall:
                 growing=case.cause_uids,
                 minimum_relief=breach.sample.capacity if relief is None else relief,
             )
-        case MakeRoom(below_priority=limit):
+        case MakeRoom():
             return structs.replace(
                 shortfall,
                 rule=Rule.EXEMPT,
                 cause=case.cause,
                 growing=case.above_median,
-                priority_limit=ANY_PRIORITY_YIELDS if limit is None else limit,
+                priority_limit=case.below_priority,
                 minimum_relief=case.minimum_relief,
             )
         case FullHost():
@@ -64,9 +60,8 @@ def publish_case(situation: Situation, case: Case) -> Shortfall:
                 skips_unmeasured=case.skips_unmeasured,
             )
         case StopNothing(reason, growing):
-            shortfall = structs.replace(
-                shortfall, growing=growing, priority_limit=NO_PRIORITY_YIELDS
-            )
+            # No candidate is below the lowest priority, so this limit spares them all.
+            shortfall = structs.replace(shortfall, growing=growing, priority_limit=PRIORITY_MIN)
             return shortfall if reason is None else _add_restraint(shortfall, reason)
     assert_never(case)
 
@@ -86,11 +81,11 @@ def read_case(shortfall: Shortfall) -> Case:
             minimum_relief=shortfall.minimum_relief,
             skips_unmeasured=shortfall.skips_unmeasured,
         )
-    if limit == NO_PRIORITY_YIELDS or cause is None:
+    if limit == PRIORITY_MIN or cause is None:
         return StopNothing(None, shortfall.growing)
     return MakeRoom(
         cause=cause,
-        below_priority=None if limit == ANY_PRIORITY_YIELDS else limit,
+        below_priority=limit,
         minimum_relief=shortfall.minimum_relief,
         above_median=shortfall.growing,
     )
