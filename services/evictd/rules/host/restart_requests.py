@@ -44,7 +44,7 @@ from evictd.rules.eviction_manager.requests.builder import (
 from evictd.rules.eviction_manager.selection import VictimChoice
 from evictd.rules.eviction_manager.state.evictions import TrackedRequest
 from evictd.rules.eviction_manager.state.failures import find_failure
-from evictd.rules.host import restart_turns
+from evictd.rules.host import rolling_restarts
 from evictd.rules.host.requests.annotations import restore_annotations
 from evictd.rules.host.restore.plans import plan_restores
 from evictd.rules.host.restore.waits import HEALTHY_SECONDS
@@ -86,7 +86,7 @@ def check_restart_levels(context: PassContext, state: EvictorState) -> Step:
     time = now.boot_seconds if observation.uptime_seconds is None else observation.uptime_seconds
     services = _list_services(observation.pods or (), pods)
     state = structs.replace(state, restart_excesses={})
-    state = restart_turns.update_turns(context, state, services)
+    state = rolling_restarts.update_turns(context, state, services)
 
     # The largest replica of a service is the first to restart.
     effects: list[BusEffect] = []
@@ -113,7 +113,7 @@ def check_restart_levels(context: PassContext, state: EvictorState) -> Step:
     return state, (*effects, *withdrawals)
 
 
-def _list_services(listed: Iterable[Pod], with_level: Iterable[Pod]) -> restart_turns.Services:
+def _list_services(listed: Iterable[Pod], with_level: Iterable[Pod]) -> rolling_restarts.Services:
     """Return the running replicas of the services that have `restartAbove`."""
     keys = set(map(service_key, with_level))
     if not keys:
@@ -157,7 +157,10 @@ def _was_just_restarted(context: PassContext, state: EvictorState, pod: Pod) -> 
 
 
 def _restart(
-    context: PassContext, state: EvictorState, instance: _Instance, services: restart_turns.Services
+    context: PassContext,
+    state: EvictorState,
+    instance: _Instance,
+    services: rolling_restarts.Services,
 ) -> Step:
     """Request the restart of an instance that is due, or make its request hard."""
     pod = instance.pod
@@ -174,8 +177,8 @@ def _restart(
         if _was_just_restarted(context, state, pod) and excess.is_steady(use):
             return _accept_size(rules, state, instance, now)
         with_swap = structs.replace(use, headroom=use.kill_headroom)
-        is_urgent = excess.seconds_to_limit(with_swap) <= restart_turns.URGENT_SECONDS
-        if not is_urgent and restart_turns.must_wait(context, state, services, pod):
+        is_urgent = excess.seconds_to_limit(with_swap) <= rolling_restarts.URGENT_SECONDS
+        if not is_urgent and rolling_restarts.must_wait(context, state, services, pod):
             return state, ()
     elif existing.hard or existing.dry_run:
         return state, ()
@@ -196,7 +199,7 @@ def _restart(
     if reason is None:
         state, reason = _plan_restart(context, state, instance)
     request = build_restart_request(rules, pod, reason, hard=is_hard, now=now)
-    state = restart_turns.update_turns(context, state.with_request(request), services)
+    state = rolling_restarts.update_turns(context, state.with_request(request), services)
     return state, (publish_request(request),)
 
 

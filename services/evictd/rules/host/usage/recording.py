@@ -11,8 +11,8 @@ from evictd.core.usage.starvation import measure_starvation, starvation_limit
 from evictd.core.workloads.processes import ProcessOutcome
 from evictd.rules.eviction_manager.inputs import PressureUpdate, is_hard_threshold
 from evictd.rules.host.attribution.growth import Measurement
+from evictd.rules.host.attribution.pressure_duration import measure_shortage
 from evictd.rules.host.attribution.samples import GAUGES, UsageSample, gauge_of, take_sample
-from evictd.rules.host.attribution.shortage import measure_shortage
 from evictd.rules.host.attribution.tracking import TRACKED_SIGNALS, forget_growth, record_samples
 from evictd.rules.host.state import EvictorState
 from evictd_schemas import Moment, ThresholdStatus
