@@ -230,9 +230,7 @@ def _compile_profile(settings: NodeSettings, *, simulated: bool) -> Profile:
     switches = profile_of(settings).switches
     if _skips_unhelpful(settings):
         # A breach can then last, and must neither hide other signals nor flood the events.
-        switches = structs.replace(
-            switches, goes_on_to_next_shortage=True, one_event_a_crossing=True
-        )
+        switches = structs.replace(switches, handles_next_resource=True, one_event_per_breach=True)
     return structs.replace(
         switches,
         hard_grace_seconds=settings.eviction_hard_grace_period or 0,

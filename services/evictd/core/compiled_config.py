@@ -97,7 +97,7 @@ class Profile(Struct, frozen=True, kw_only=True):
     tool would block all relief. Hard memory or PID pressure retries it sooner if there is no other
     candidate.
     """
-    goes_together: bool = False
+    evicts_groups: bool = False
     """Evict all members of a `group` in sequence, and dependents before their dependency. If one of
     them cannot be evicted, none is. The kubelet has neither concept, but on a host half a stack is
     useless and a service without its database only fails.
@@ -106,7 +106,7 @@ class Profile(Struct, frozen=True, kw_only=True):
     """The shortest pause between two reclaims. The kubelet reclaims in every pass, ten seconds
     apart; a host under pressure is sampled far more often.
     """
-    goes_on_to_next_shortage: bool = False
+    handles_next_resource: bool = False
     """If the most urgent pressure cannot be relieved, handle the next resource in the same pass.
     The kubelet handles one per pass, so unrelievable pressure can mask another resource forever.
     """
@@ -114,12 +114,12 @@ class Profile(Struct, frozen=True, kw_only=True):
     """Under disk or inode pressure, stop only the workloads whose growth will fill the disk.
     Stopping frees no space, so evicting in sequence would stop everything and leave the disk full.
     """
-    one_event_a_crossing: bool = False
+    one_event_per_breach: bool = False
     """Emit `EvictionThresholdMet` once per breach instead of in every pass, to keep events
     readable.
     """
     plain_words: bool = False
-    """Annotate requests with the figures that `text.plain_words` describes, and leave the kubelet's
+    """Annotate requests with the amounts that `text.plain_words` describes, and leave the kubelet's
     phrases out of events. The request's own message has the kubelet's wording in every profile.
     Demo nodes get the annotations in either profile, since they are what a new user sees first.
     """
@@ -157,11 +157,11 @@ HOST = Profile(
     settle_seconds=1,
     attributes_growth=True,
     failed_victim_moves_on=True,
-    goes_together=True,
+    evicts_groups=True,
     reclaim_pause_seconds=5,
-    goes_on_to_next_shortage=True,
+    handles_next_resource=True,
     stop_one_growing_writer=True,
-    one_event_a_crossing=True,
+    one_event_per_breach=True,
     plain_words=True,
     warns_before_first_act=True,
     slope_cuts_grace=True,

@@ -61,7 +61,7 @@ class RequestAnnotations(Struct, frozen=True, kw_only=True):
     restore: str | None = None
     """When the workload starts again, such as `as soon as it fits`. None without a plan."""
     returns_soon: bool = False
-    """It starts again without waiting for room, a back-off or a hold, so the stop is a restart."""
+    """Neither headroom, a back-off nor a hold delays its restore, so the stop is a restart."""
     back_off: str = ""
     """Why the cause backs off. Empty if it does not, or only briefly."""
     frees_space: bool = False

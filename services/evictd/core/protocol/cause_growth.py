@@ -1,4 +1,4 @@
-"""The figures of the growth behind an eviction, which a request carries to the controller's events.
+"""The amounts of the growth behind an eviction, which a request carries to the controller's events.
 
 The annotation `cause_growth` has the same facts as a sentence.
 """
@@ -20,7 +20,7 @@ class CauseGrowth(Struct, frozen=True, kw_only=True, rename="camel", omit_defaul
     - `workload`: empty for usage outside all workloads.
     - `before`: None for a disk, to which it has written `amount`, and for `restartAbove`.
     - `restart_above`: the level in bytes that it has exceeded.
-    - `program`: set if the figures are those of one of its processes.
+    - `program`: set if the amounts are those of one of its processes.
     - `replicas`, `service_growth`: as in a `Cause`.
     - `starved`: the workload that the growth has starved of memory.
     - `is_automatic`: only `candidates: auto` covers `workload`.
@@ -39,7 +39,7 @@ class CauseGrowth(Struct, frozen=True, kw_only=True, rename="camel", omit_defaul
 
 
 def summarize_cause(cause: Cause, shortfall: Shortfall | None = None) -> CauseGrowth:
-    """Return the figures of a cause of memory or PID pressure."""
+    """Return the amounts of a cause of memory or PID pressure."""
     starved = None if shortfall is None else shortfall.starved_pod
     return CauseGrowth(
         workload="" if cause.pod is None else qualified_name(cause.pod),

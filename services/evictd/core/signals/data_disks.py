@@ -52,6 +52,6 @@ def describe_file_system(name: str) -> str:
     return mount_point_of(name) or file_system_of(name)
 
 
-def describe_place(signal: str) -> str:
+def describe_mount_point(signal: str) -> str:
     """Return words such as " at /mnt/data" to follow "the disk". Empty unless it is a data disk."""
     return f" at {point}" if (point := mount_point_of(signal)) else ""

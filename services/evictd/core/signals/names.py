@@ -6,7 +6,7 @@ from enum import StrEnum
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.signals.data_disks import describe_place
+from evictd.core.signals.data_disks import describe_mount_point
 
 
 class Resource(StrEnum):
@@ -213,11 +213,11 @@ def find_signal(signal: str) -> Signal | None:
 
 
 def _find_data_disk_signal(signal: str) -> Signal | None:
-    place = describe_place(signal)
-    model = SIGNALS.get(f"nodefs.{signal.partition('.')[2]}") if place else None
+    location = describe_mount_point(signal)
+    model = SIGNALS.get(f"nodefs.{signal.partition('.')[2]}") if location else None
     if model is None:
         return None
-    return structs.replace(model, label=model.label + place, upstream=False, sensor_name=None)
+    return structs.replace(model, label=model.label + location, upstream=False, sensor_name=None)
 
 
 def unit_of(signal: str) -> Unit | None:

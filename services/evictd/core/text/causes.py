@@ -12,7 +12,7 @@ OUTSIDE_NAME = "usage outside all workloads"
 
 
 def describe_cause(signal: str, cause: Cause | SuspectedLeak) -> str:
-    """Describe growth with its figures: "shop/web grew from 84Mi to 790Mi in 40 s"."""
+    """Describe growth with its amounts: "shop/web grew from 84Mi to 790Mi in 40 s"."""
     name = OUTSIDE_NAME if cause.pod is None else qualified_name(cause.pod)
     before = format_rounded(signal, cause.before) if cause.before else "0"
     usage = format_amount(signal, cause.usage)

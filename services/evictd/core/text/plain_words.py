@@ -16,7 +16,7 @@ from evictd.core.protocol.constants import (
     InterruptionReason,
     MessageKind,
 )
-from evictd.core.signals.data_disks import describe_place
+from evictd.core.signals.data_disks import describe_mount_point
 from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS, Resource, find_signal, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.text.formatting import describe_comparison, describe_conditions, threshold_kind
@@ -43,7 +43,7 @@ INTERRUPTIONS: dict[str, str] = {
     InterruptionReason.HEARTBEAT_DEADLINE: "its heartbeats stopped",
     InterruptionReason.RESPONDER_LOST: "it disconnected",
 }
-SHORTAGES = {
+PRESSURE_PHRASES = {
     Resource.MEMORY: "memory ran low",
     Resource.EPHEMERAL_STORAGE: "disk space ran low",
     Resource.INODES: "inodes ran low",
@@ -120,7 +120,7 @@ def describe_pressure(reason: Reason) -> str | None:
         level = _describe_level(signal, annotations.available, annotations.threshold, kind)
         level = _add_condition(level, annotations.threshold_condition)
     elif note or (growth and reason.message_kind == MessageKind.PRESSURE):
-        level = SHORTAGES[resource]
+        level = PRESSURE_PHRASES[resource]
     else:
         return None
 
@@ -154,7 +154,7 @@ def describe_evicted(
     # A workload can be starved while the host has memory left.
     cause = annotations.growth_text
     if reason.signal != PSI_STARVED:
-        cause += f", and {SHORTAGES[resource]}"
+        cause += f", and {PRESSURE_PHRASES[resource]}"
     cause = _add_condition(cause, annotations.threshold_condition)
 
     if is_oom_killed:
@@ -186,13 +186,13 @@ def _describe_level(signal: str, available: Number, threshold: Number, kind: str
     amount = format_rounded(signal, available)
     comparison = describe_comparison(signal, available, threshold)
     limit = f"the {kind} threshold of {format_rounded(signal, threshold)}"
-    return f"available {label}{describe_place(signal)} fell to {amount}, {comparison} {limit}"
+    return f"available {label}{describe_mount_point(signal)} fell to {amount}, {comparison} {limit}"
 
 
 def _name_signal(signal: str) -> str:
     """Return a signal's label for the middle of a sentence, without its disk's mount point."""
     known = find_signal(signal)
-    label = signal if known is None else known.label.removesuffix(describe_place(signal))
+    label = signal if known is None else known.label.removesuffix(describe_mount_point(signal))
 
     is_acronym = label[1].isupper()
     return label if is_acronym else label[0].lower() + label[1:]

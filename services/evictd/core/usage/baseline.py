@@ -9,7 +9,7 @@ The lowest of three peaks ignores two rare ones. More days would let more drift 
 """
 WINDOW_SECONDS = (BASELINE_DAYS + 1) * DAY_SECONDS
 YOUNG_PERIODS = 5
-"""Until two such days are known, the consumer's life is divided into this many periods instead.
+"""Until two such days are known, the consumer's history is divided into this many periods instead.
 
 The first fifth covers a warm-up, and costs a leak that began at the start a fifth of its growth.
 """

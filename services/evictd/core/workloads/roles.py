@@ -2,7 +2,7 @@
 
 The strongest evidence decides: a known image, then the program, then a port that only stores use,
 and last the name. A container's runtime publishes the result, because a command can hold secrets.
-Any other workload is judged by what its pod shows.
+Any other workload is classified by what its pod shows.
 """
 
 import re

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from evictd.core.protocol.constants import ConditionStatus
-from evictd.core.signals.data_disks import describe_place
+from evictd.core.signals.data_disks import describe_mount_point
 from evictd.core.signals.names import (
     DISK_RESOURCES,
     PSI_STARVED,
@@ -33,7 +33,7 @@ FREE_SPACE = f"free some space; {INSPECT_ADVICE}"
 
 def name_resource(signal: str) -> str:
     """Return the subject of a signal's problems, such as "disk space at /mnt/data"."""
-    return RESOURCE_NAMES.get(resource_of(signal), signal) + describe_place(signal)
+    return RESOURCE_NAMES.get(resource_of(signal), signal) + describe_mount_point(signal)
 
 
 def find_unrelieved_pressure(state: NodeState) -> Iterator[Problem]:
@@ -55,7 +55,7 @@ def find_unrelieved_pressure(state: NodeState) -> Iterator[Problem]:
 
 def find_full_disks(state: NodeState) -> Iterator[Problem]:
     for concern in state.list_concerns(ConcernKind.DISK_FULL):
-        place = describe_place(concern.subject)
+        place = describe_mount_point(concern.subject)
         is_inodes = resource_of(concern.subject) is Resource.INODES
         yield Problem(
             code=Code.DISK_FULL,

@@ -1,4 +1,6 @@
-"""Events about stopped workloads, their return, and the addresses that they return with."""
+"""Events about stopped workloads, their restores, and the addresses that they get then."""
+
+from msgspec import field
 
 from evictd.messages.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
 from evictd_schemas import AddressChange, PodReference
@@ -60,7 +62,7 @@ class Forgotten(StoppedEvent, frozen=True, kw_only=True):
     report_role = ReportRole.OUTCOME
     ends_stop = True
 
-    wished: bool = False
+    by_operator: bool = field(name="wished", default=False)
     """An operator has asked for that. Otherwise the workload was removed."""
 
 

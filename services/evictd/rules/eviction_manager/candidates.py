@@ -128,7 +128,7 @@ def _assess_candidate(
     failure = find_failure(failures, pod, now, hard=hard) if failures else None
     if failure is not None:
         if retry_failed and _can_retry(state, pod, failure, now):
-            why = failure.told.why
+            why = failure.published.why
             return Verdict.CANDIDATE, f"eligible as a last resort, although {why}"
         return Verdict.FAILED, describe_failure(failure, now)
 

@@ -224,7 +224,7 @@ def nothing_left_to_evict(
 
 
 def _deduplication_key(rules: Rules, update: PressureUpdate, threshold: ThresholdStatus) -> str:
-    quiet = rules.profile.one_event_a_crossing or rules.mode is not Mode.ACT
+    quiet = rules.profile.one_event_per_breach or rules.mode is not Mode.ACT
     if quiet and threshold.first_observed is not None:
         return threshold.first_observed.time.isoformat()
     return f"{update.pressure.epoch}|{update.pressure.sequence}"

@@ -292,7 +292,7 @@ def _start_reclaim[State: ManagerState](
         dry_run=order.dry_run,
         sequence=context.update.pressure.sequence,
         deadline_boot_seconds=deadline,
-        given=context.update,
+        suspended=context.update,
         fresh=context.fresh,
     )
     state = state.with_reclaims(pending=reclaiming)

@@ -194,7 +194,7 @@ def _resume_eviction[State: ManagerState](
         return state, (*retraction, publish)
 
     # After a restart, the suspended pass is unknown, and only the newest sample is left.
-    interrupted = reclaiming.given or newest
+    interrupted = reclaiming.suspended or newest
     fresh = reclaiming.fresh
     if newest is not None and rules.profile.recheck_revises_state:
         interrupted = newest
@@ -255,7 +255,7 @@ def _record_attempt[State: ManagerState](
     before = next((item.available or 0 for item in reclaiming.fresh if item.signal == signal), 0)
     attempts = state.reclaims.attempts
     attempts = {**attempts, signal: reclaim.note_attempt(attempts.get(signal), before, now)}
-    if update := newest or reclaiming.given:
+    if update := newest or reclaiming.suspended:
         attempts = reclaim.follow_attempts(attempts, update.pressure)
     return state.with_reclaims(attempts=attempts)
 

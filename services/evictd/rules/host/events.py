@@ -153,7 +153,7 @@ def forgotten(rules: Rules, name: str, stopped: Stopped, *, by_operator: bool, n
         why = "an operator asked evictd to forget it"
     elif stopped.wait and stopped.wait.code == WaitCode.OTHER_RELEASE:
         why = "another release has replaced it"
-    data = Forgotten(message=f"{name} will not be restored: {why}", wished=by_operator)
+    data = Forgotten(message=f"{name} will not be restored: {why}", by_operator=by_operator)
     return _build_stopped_event(rules, now, data, name, stopped)
 
 

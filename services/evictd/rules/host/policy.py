@@ -91,7 +91,7 @@ class HostPolicy(PassPolicy[EvictorState]):
             for threshold, reason in list_waits(context, state, thresholds)
         ]
         unblocked = [threshold for threshold, reason in waits if reason is None]
-        if len(unblocked) <= 1 or not rules.profile.goes_on_to_next_shortage:
+        if len(unblocked) <= 1 or not rules.profile.handles_next_resource:
             return pick_first_unblocked(waits)
 
         def is_unreported_disk(threshold: ThresholdStatus) -> bool:

@@ -86,7 +86,7 @@ def check_restart_levels(context: PassContext, state: EvictorState) -> Step:
     time = now.boot_seconds if observation.uptime_seconds is None else observation.uptime_seconds
     services = _list_services(observation.pods or (), pods)
     state = structs.replace(state, restart_excesses={})
-    state = rolling_restarts.update_turns(context, state, services)
+    state = rolling_restarts.update_service_restarts(context, state, services)
 
     # The largest replica of a service is the first to restart.
     effects: list[BusEffect] = []
@@ -199,14 +199,14 @@ def _restart(
     if reason is None:
         state, reason = _plan_restart(context, state, instance)
     request = build_restart_request(rules, pod, reason, hard=is_hard, now=now)
-    state = rolling_restarts.update_turns(context, state.with_request(request), services)
+    state = rolling_restarts.update_service_restarts(context, state.with_request(request), services)
     return state, (publish_request(request),)
 
 
 def _is_blocked(state: EvictorState, pod: Pod, now: Now, *, hard: bool) -> bool:
     """Whether the instance is held or its eviction has failed. Being replaced is no failure."""
     failure = find_failure(state.evictions.failures, pod, now, hard=hard)
-    has_failed = failure is not None and not failure.told.all_instances
+    has_failed = failure is not None and not failure.published.all_instances
     return has_failed or state.hold(pod, hard=hard, now=now) is not None
 
 

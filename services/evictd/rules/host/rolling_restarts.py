@@ -7,7 +7,7 @@ from evictd.core.workloads.identity import service_key
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.host.restore.dependencies import READY_SECONDS, is_ready
 from evictd.rules.host.state import EvictorState
-from evictd.rules.host.state.victims import RestartTurn
+from evictd.rules.host.state.victims import ServiceRestart
 from evictd_schemas import Pod
 
 REPLACEMENT_SECONDS = 60.0
@@ -20,13 +20,15 @@ Services = Mapping[str, Sequence[Pod]]
 """The running replicas by `service_key`."""
 
 
-def update_turns(context: PassContext, state: EvictorState, services: Services) -> EvictorState:
+def update_service_restarts(
+    context: PassContext, state: EvictorState, services: Services
+) -> EvictorState:
     """Note the services in which a replica is being evicted, and forget the old restarts."""
     now_seconds = context.now.boot_seconds
     evicting = _list_evicting(state)
 
     restarts = {}
-    for key, restart in state.restart_turns.items():
+    for key, restart in state.service_restarts.items():
         if now_seconds - restart.boot_seconds >= READY_SECONDS:
             continue
         is_running = not restart.uids.isdisjoint(evicting)
@@ -37,14 +39,14 @@ def update_turns(context: PassContext, state: EvictorState, services: Services) 
     for key, replicas in services.items():
         uids = frozenset(pod.uid for pod in replicas)
         if not uids.isdisjoint(evicting):
-            restarts[key] = RestartTurn(uids=uids, boot_seconds=now_seconds)
-    return structs.replace(state, restart_turns=restarts)
+            restarts[key] = ServiceRestart(uids=uids, boot_seconds=now_seconds)
+    return structs.replace(state, service_restarts=restarts)
 
 
 def must_wait(context: PassContext, state: EvictorState, services: Services, pod: Pod) -> bool:
     """Whether another replica is being evicted, or its replacement is not ready yet."""
     key = service_key(pod)
-    if (restart := state.restart_turns.get(key)) is None:
+    if (restart := state.service_restarts.get(key)) is None:
         return False
     replicas = {item.uid: item for item in services[key]}
     if pod.uid not in restart.uids and len(replicas) == 1:

@@ -160,7 +160,7 @@ def _resume_rules(rules: Rules, state: EvictorState) -> Rules:
     Their mode is lowered from `act` to `observe` if no workload has opted in to eviction yet.
     """
     pending = state.reclaims.pending
-    update = None if pending is None else pending.latest or pending.given
+    update = None if pending is None else pending.latest or pending.suspended
     return rules if update is None else effective_rules(rules, state, update)
 
 

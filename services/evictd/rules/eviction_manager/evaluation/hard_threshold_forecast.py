@@ -49,7 +49,7 @@ class Forecast(Struct, frozen=True, kw_only=True):
 
     hard: Threshold
     quantity: float
-    fall_per_second: float
+    decline_per_second: float
     seconds: float
     remaining_seconds: float
 
@@ -122,7 +122,7 @@ def forecast_hard_breach(
         Forecast(
             hard=threshold,
             quantity=float(comparator.absolute(threshold.value, reading.capacity)),
-            fall_per_second=rate,
+            decline_per_second=rate,
             seconds=seconds,
             remaining_seconds=remaining_seconds,
         )

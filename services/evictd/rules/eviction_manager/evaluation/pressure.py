@@ -262,7 +262,7 @@ def _describe_first_breach(
 def _describe_forecast(forecast: Forecast) -> str:
     """Explain the trend that ended a soft grace period early."""
     hard = forecast.hard
-    rate = format_reading(hard.signal, forecast.fall_per_second)
+    rate = format_reading(hard.signal, forecast.decline_per_second)
     return (
         f"falling by {rate} per second, it would reach the hard threshold "
         f"{format_reading(hard.signal, forecast.quantity)} in {forecast.seconds:.0f} s, so the "

@@ -28,7 +28,7 @@ class Failure(Struct, frozen=True, kw_only=True):
     `until_boot_seconds`, but may be evicted as a last resort from `open_boot_seconds`.
     """
 
-    told: SkippedWorkload
+    published: SkippedWorkload
     until_boot_seconds: float
     open_boot_seconds: float
 
@@ -45,7 +45,7 @@ def find_failure(failures: Failures, pod: Pod, now: Now, *, hard: bool) -> Failu
     failure = failures.get(qualified_name(pod))
     if failure is None or failure.until_boot_seconds <= now.boot_seconds:
         return None
-    applies = failure.told.all_instances or failure.told.pod.uid == pod.uid
+    applies = failure.published.all_instances or failure.published.pod.uid == pod.uid
     if not applies or _can_bypass_webhook(failure, pod, hard=hard):
         return None
     return failure
@@ -54,7 +54,7 @@ def find_failure(failures: Failures, pod: Pod, now: Now, *, hard: bool) -> Failu
 def describe_failure(failure: Failure, now: Now) -> str:
     """Describe why a workload is skipped and for how much longer."""
     seconds = round(failure.until_boot_seconds - now.boot_seconds)
-    return f"{failure.told.why}, skipped for {seconds} s"
+    return f"{failure.published.why}, skipped for {seconds} s"
 
 
 def clear_failures(failures: Failures, pods: Iterable[Pod]) -> dict[str, Failure]:
@@ -81,13 +81,15 @@ def record_failure(
 
 def delay_retry(failure: Failure, now: Now, seconds: float) -> Failure:
     """Return a copy of the failure that forbids even a last-resort eviction for `seconds`."""
-    published = structs.replace(failure.told, last_resort_time=add_seconds(now.utc, seconds))
-    return structs.replace(failure, told=published, open_boot_seconds=now.boot_seconds + seconds)
+    published = structs.replace(failure.published, last_resort_time=add_seconds(now.utc, seconds))
+    return structs.replace(
+        failure, published=published, open_boot_seconds=now.boot_seconds + seconds
+    )
 
 
 def export_failures(failures: Failures, now: Now) -> tuple[SkippedWorkload, ...]:
     """Convert unexpired eviction failures to Decision entries, so that they survive a restart."""
-    return tuple(failure.told for failure in prune_failures(failures, now).values())
+    return tuple(failure.published for failure in prune_failures(failures, now).values())
 
 
 def recover_failures(published: Iterable[SkippedWorkload], now: Now) -> dict[str, Failure]:
@@ -103,7 +105,7 @@ def _recover_failure(published: SkippedWorkload, now: Now) -> Failure:
     until = min(published.until, add_seconds(now.utc, SKIP_SECONDS))
     last_resort_time = min(published.last_resort_time, add_seconds(now.utc, BACK_OFF_SECONDS_MAX))
     return Failure(
-        told=structs.replace(published, until=until, last_resort_time=last_resort_time),
+        published=structs.replace(published, until=until, last_resort_time=last_resort_time),
         until_boot_seconds=boot_seconds_of(until, now),
         open_boot_seconds=boot_seconds_of(last_resort_time, now),
     )
@@ -132,11 +134,11 @@ def build_failure(
     )
 
     return Failure(
-        told=published,
+        published=published,
         until_boot_seconds=now.boot_seconds + SKIP_SECONDS,
         open_boot_seconds=now.boot_seconds,
     )
 
 
 def _can_bypass_webhook(failure: Failure, pod: Pod, *, hard: bool) -> bool:
-    return hard and failure.told.soft and pod.action == EvictionAction.WEBHOOK
+    return hard and failure.published.soft and pod.action == EvictionAction.WEBHOOK

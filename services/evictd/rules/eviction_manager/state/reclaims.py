@@ -23,7 +23,7 @@ class PendingReclaim(Struct, frozen=True, kw_only=True):
     sequence: int
     deadline_boot_seconds: float
     dry_run: bool = False
-    given: PressureUpdate | None = None
+    suspended: PressureUpdate | None = None
     fresh: tuple[ThresholdStatus, ...] = ()
     outcome: OrderStatus | None = None
     latest: PressureUpdate | None = None

@@ -149,11 +149,11 @@ class Growth(Struct, frozen=True, kw_only=True, dict=True):
 class Timeline:
     """One consumer's `usage` at each of `times`, since it was first seen or its peaks were reset.
 
-    The last `shortage_seconds` do not show that the usage fits. They neither raise the baseline nor
+    The last `pressure_seconds` do not show that the usage fits. They neither raise the baseline nor
     settle any growth, so a leak that exhaustion has halted keeps its weight.
     """
 
-    def __init__(self, history: UsageHistory, name: str, shortage_seconds: float = 0) -> None:
+    def __init__(self, history: UsageHistory, name: str, pressure_seconds: float = 0) -> None:
         series = history.series[name]
         offset = len(history.times) - len(series.usage)
         last = len(history.times) - 1
@@ -177,7 +177,7 @@ class Timeline:
         self._initial = series.initial
         self._inherited_steady = series.steady
         self._held = series.held
-        self.fitted_until = history.times[-1] - shortage_seconds
+        self.fitted_until = history.times[-1] - pressure_seconds
 
     def _find_peak(self, start: float, end: float) -> float:
         """Return the highest usage in a period, or the last one before it if it has no sample."""
@@ -193,7 +193,7 @@ class Timeline:
 
         For example, a service has peaked at 300Mi, 900Mi and 320Mi on three days, and at 800Mi in
         the last 24 hours. Its baseline is 300Mi. Another has leaked evenly from 100Mi to 600Mi in
-        the 50 minutes of its life. Its periods last 10 minutes, so its baseline is 200Mi.
+        the 50 minutes since its start. Its periods last 10 minutes, so its baseline is 200Mi.
         """
         start = self.times[0]
         end = self.fitted_until
@@ -207,7 +207,7 @@ class Timeline:
         if len(peaks) >= 2:
             return min(peaks)
 
-        # A young consumer has no two days, so equal parts of its life take their place.
+        # A young consumer has no two days, so equal parts of its history take their place.
         ends = (start + (end - start) * part / YOUNG_PERIODS for part in range(1, YOUNG_PERIODS))
         first, *later = (self._find_peak(*period) for period in pairwise((-inf, *ends)))
         lowest_peak = min((first, *filter(None, later), *peaks))
@@ -385,11 +385,11 @@ class Timeline:
 class Measurement(Struct, frozen=True, kw_only=True, dict=True):
     """The growth in one history at its latest sample. Each consumer is measured at most once.
 
-    `shortage_seconds` is how long the resource has been under pressure; None if it is not.
+    `pressure_seconds` is how long the resource has been under pressure; None if it is not.
     """
 
     history: UsageHistory = UsageHistory()
-    shortage_seconds: float | None = None
+    pressure_seconds: float | None = None
 
     @cached_property
     def _growth(self) -> dict[str, Growth | None]:
@@ -400,7 +400,7 @@ class Measurement(Struct, frozen=True, kw_only=True, dict=True):
         return (series := self.history.series.get(name)) is not None and series.uid == uid
 
     def timeline_of(self, name: str) -> Timeline:
-        return Timeline(self.history, name, self.shortage_seconds or 0)
+        return Timeline(self.history, name, self.pressure_seconds or 0)
 
     def growth_of(self, name: str) -> Growth | None:
         """Return a consumer's growth, or None if it is within its baseline."""

@@ -17,7 +17,7 @@ STALL_DELAY_SECONDS = 30.0
 """The time that the kernel's 10 s average takes to reach 95% of the actual stalls."""
 
 
-def measure_shortage(
+def measure_pressure_seconds(
     thresholds: Sequence[ThresholdStatus], now: Moment, continued_seconds: float
 ) -> float | None:
     """Return how long the thresholds' resource has been under pressure, or None if it is not.

@@ -36,7 +36,7 @@ def watch_for_restart(
     victim = Victim(
         pod=request.pod,
         boot_seconds=now.boot_seconds,
-        for_good=not allows_restart(reason),
+        must_stay_stopped=not allows_restart(reason),
         was_cause=read_annotations(reason).cause == name,
     )
     return state.with_victims(recent=add_victim(state.victims.recent, name, victim))

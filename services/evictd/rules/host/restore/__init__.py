@@ -11,7 +11,7 @@
 A *plan* is what was decided at the eviction, and a *blocker* is a reason not to start now.
 *Headroom* is what is available above the level that a restore must leave free. A *back-off* is a
 wait that doubles with each repetition. In the state, `stopped` has the stopped workloads, and
-`returning` the open order.
+`pending_order` the open order.
 
 Read `waits` first, then `conditions.check_restores` and `orders.reconcile_restores`.
 """

@@ -215,7 +215,7 @@ def _condition_type(stopped: Stopped) -> ConditionType:
     return condition_of(stopped.signal or "") or ConditionType.MEMORY
 
 
-def has_room(context: RestoreContext, name: str) -> bool:
+def has_headroom(context: RestoreContext, name: str) -> bool:
     """Return whether the workload fits, and its resource is not under pressure."""
     return not any((*find_node_blockers(context, name), *_find_headroom_blockers(context, name)))
 
@@ -333,7 +333,7 @@ def _find_pacing_blockers(
     restores = context.restores
     last = restores.last
     pause = f"pausing for {PAUSE_SECONDS:g} s"
-    if (pending := restores.returning) is not None:
+    if (pending := restores.pending_order) is not None:
         yield Blocker(BlockerKind.PACING, f"{pending.name} is being started")
 
     retry = restores.stopped[name].retry_boot_seconds
@@ -373,7 +373,7 @@ def _find_headroom_blockers(context: RestoreContext, name: str) -> Iterator[Bloc
     signal = HEADROOM_SIGNALS[relevant_resource(stopped)][0]
     if any(item.signal == signal and item.available is None for item in pressure.thresholds):
         yield Blocker(BlockerKind.HEADROOM, f"{signal} is unknown")
-    if reason := explain_lack_of_room(context, [name], relevant_resource(stopped)):
+    if reason := explain_lack_of_headroom(context, [name], relevant_resource(stopped)):
         yield Blocker(BlockerKind.HEADROOM, reason)
 
 
@@ -381,11 +381,11 @@ def _find_memory_blockers(context: RestoreContext, name: str) -> Iterator[Blocke
     for item in _list_met(context):
         if resource_of(item.signal) is Resource.MEMORY:
             yield Blocker(BlockerKind.MEMORY, f"{item.signal} is below its threshold")
-    if reason := explain_lack_of_room(context, [name], Resource.MEMORY):
+    if reason := explain_lack_of_headroom(context, [name], Resource.MEMORY):
         yield Blocker(BlockerKind.MEMORY, f"memory is short: {reason}")
 
 
-def explain_lack_of_room(
+def explain_lack_of_headroom(
     context: RestoreContext, names: Sequence[str], resource: Resource
 ) -> str | None:
     """Say why these workloads and their groups do not fit together; None if nothing shows that."""

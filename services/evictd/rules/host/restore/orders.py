@@ -27,7 +27,7 @@ from evictd.rules.host.restore.conditions import (
     check_restores,
     expected_usage,
     find_node_blockers,
-    has_room,
+    has_headroom,
     is_cause,
     list_starting,
     next_try_boot_seconds,
@@ -43,7 +43,7 @@ from evictd.rules.host.restore.headroom import (
 from evictd.rules.host.restore.start_order import choose_starts
 from evictd.rules.host.restore.waits import USELESS_RUN
 from evictd.rules.host.state.restores import (
-    SHORTAGES,
+    RESOURCE_BLOCKERS,
     Blocker,
     BlockerKind,
     LastRestore,
@@ -179,7 +179,7 @@ def handle_order_status(
 
     A request left by a previous evictor process is only cleared.
     """
-    pending = restores.returning
+    pending = restores.pending_order
     if status is None:
         return restores, ()
     if pending is None:
@@ -187,7 +187,7 @@ def handle_order_status(
     if status.order_uid != pending.order.uid:
         return restores, ()
     if not is_order_done(status):
-        return structs.replace(restores, returning=structs.replace(pending, has_begun=True)), ()
+        return structs.replace(restores, pending_order=structs.replace(pending, has_begun=True)), ()
 
     if status.deferred:  # The record has the reason, and blocks the next order.
         return _finish_order(rules, restores)
@@ -218,7 +218,7 @@ def reconcile_restores(rules: Rules, context: RestoreContext) -> RestoreStep:
     restores, seen = _detect_started_or_removed(rules, structs.replace(context, restores=restores))
 
     # 2. Find what blocks each of the others, and report those that have waited for long.
-    context = _track_room(structs.replace(context, restores=restores))
+    context = _track_headroom(structs.replace(context, restores=restores))
     blockers = check_restores(context)
     stopped = {
         name: _note_blockers(workload, blockers[name], now)
@@ -229,10 +229,10 @@ def reconcile_restores(rules: Rules, context: RestoreContext) -> RestoreStep:
 
     # 3. Start the next workload, unless an order is open.
     context = structs.replace(context, restores=restores)
-    if restores.returning is None:
+    if restores.pending_order is None:
         restores, orders = _start_next(context, blockers)
     else:
-        restores, orders = _check_pending_order(rules, context, restores.returning)
+        restores, orders = _check_pending_order(rules, context, restores.pending_order)
     return restores, (*swept, *seen, *reports, *orders)
 
 
@@ -257,7 +257,7 @@ def cancel_if_overridden(
     rules: Rules, restores: RestoreState, overrides: RestoreOverrides, now: Now
 ) -> RestoreStep:
     """Cancel a pending workload start if an operator has paused or abandoned that restore."""
-    pending = restores.returning
+    pending = restores.pending_order
     if pending is None or not _is_overridden(restores, pending, overrides, now):
         return restores, ()
     return _finish_order(rules, restores)
@@ -265,7 +265,7 @@ def cancel_if_overridden(
 
 def retract_pending_order(rules: Rules, restores: RestoreState) -> tuple[Retract, ...]:
     """Withdraw any pending request that the responder start a stopped workload."""
-    return () if restores.returning is None else (_retract_order(rules),)
+    return () if restores.pending_order is None else (_retract_order(rules),)
 
 
 def _clear_stale_order(rules: Rules, restores: RestoreState) -> RestoreStep:
@@ -275,7 +275,7 @@ def _clear_stale_order(rules: Rules, restores: RestoreState) -> RestoreStep:
     """
     if restores.swept:
         return restores, ()
-    stale = () if restores.returning is not None else (_retract_order(rules),)
+    stale = () if restores.pending_order is not None else (_retract_order(rules),)
     return structs.replace(restores, swept=True), stale
 
 
@@ -299,17 +299,19 @@ def _note_blockers(workload: StoppedWorkload, blockers: list[Blocker], now: Now)
         workload,
         blocker=blockers[0] if blockers else None,
         why=blockers[0].describe(now) if blockers else "",
-        shortage=next((item.reason for item in blockers if item.kind in SHORTAGES), ""),
+        resource_obstacle=next(
+            (item.reason for item in blockers if item.kind in RESOURCE_BLOCKERS), ""
+        ),
         due_boot_seconds=next(ends, ended),
         awaiting_boot_seconds=awaiting,
     )
 
 
-def _track_room(context: RestoreContext) -> RestoreContext:
+def _track_headroom(context: RestoreContext) -> RestoreContext:
     """Record since when each stopped workload has fitted on the node."""
     restores = context.restores
     for name, workload in restores.stopped.items():
-        fits = has_room(context, name)
+        fits = has_headroom(context, name)
         has_fitted = workload.fits_boot_seconds is not None
         if fits != has_fitted:
             since = context.now.boot_seconds if fits else None
@@ -335,7 +337,7 @@ def _report_still_stopped(rules: Rules, restores: RestoreState, now: Now) -> Res
 
         history = restores.history_of(name)
         is_known = history.reported or history.forgotten or is_left_by_operator(workload.stopped)
-        if is_late and workload.blocker and not is_known and restores.returning is None:
+        if is_late and workload.blocker and not is_known and restores.pending_order is None:
             restores = restores.with_history(name, reported=True)
             effects.append(events.still_stopped(rules, name, workload, now))
     return restores, tuple(effects)
@@ -376,7 +378,7 @@ def _detect_started_or_removed(rules: Rules, context: RestoreContext) -> Restore
         return restores, ()
 
     effects: list[BusEffect] = []
-    awaited = None if restores.returning is None else restores.returning.name
+    awaited = None if restores.pending_order is None else restores.pending_order.name
     running = index_by_name(context.pods.values() if restores.stopped else ())
 
     for name, workload in restores.stopped.items():
@@ -405,7 +407,7 @@ def _mark_restored(
     if workload is None:
         return restores, ()
 
-    ordered = restores.returning is not None and restores.returning.name == name
+    ordered = restores.pending_order is not None and restores.pending_order.name == name
     if ordered:
         restores = restores.with_history(name, is_restored=True)
 
@@ -457,13 +459,13 @@ def _start_next(context: RestoreContext, blockers: dict[str, list[Blocker]]) -> 
 
     deadline = now.boot_seconds + RESTORE_SECONDS + STATUS_TIMEOUT_SECONDS
     pending = RestoreInFlight(name=name, order=order, deadline_boot_seconds=deadline)
-    restores = structs.replace(restores, returning=pending, latest=None)
+    restores = structs.replace(restores, pending_order=pending, latest=None)
     return restores, (Publish(topic=_order_topic(rules), message=order),)
 
 
 def _finish_order(rules: Rules, restores: RestoreState) -> RestoreStep:
     """Clear the request to start a workload, whatever its result."""
-    return structs.replace(restores, returning=None), (_retract_order(rules),)
+    return structs.replace(restores, pending_order=None), (_retract_order(rules),)
 
 
 def _delay_retry(restores: RestoreState, name: str, now: Now) -> RestoreState:

@@ -7,7 +7,7 @@ once resolved. Starting in any but ascending order would send its requests to th
 from collections.abc import Iterable, Mapping, Sequence
 
 from evictd.core.workloads.addresses import address_sort_key
-from evictd.rules.host.restore.conditions import explain_lack_of_room
+from evictd.rules.host.restore.conditions import explain_lack_of_headroom
 from evictd.rules.host.restore.context import RestoreContext
 from evictd.rules.host.restore.headroom import HEADROOM_SIGNALS
 from evictd.rules.host.state.restores import Blocker, BlockerKind
@@ -51,7 +51,7 @@ def choose_starts(context: RestoreContext, blockers: Mapping[str, Sequence[Block
 
     # Use that order if its first workload can start, and all of them fit together.
     is_unchecked = len(starts) == 1 or all(map(context.overrides.is_requested, starts))
-    lacks = (explain_lack_of_room(context, starts, resource) for resource in HEADROOM_SIGNALS)
+    lacks = (explain_lack_of_headroom(context, starts, resource) for resource in HEADROOM_SIGNALS)
     if not blockers[starts[0]] and (is_unchecked or not any(lacks)):
         return starts
     return [] if may_wait else [first]

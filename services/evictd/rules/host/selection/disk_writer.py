@@ -23,7 +23,7 @@ def select(subject: Subject) -> VictimChoice:
     # No other workload can be stopped in a writer's place, so a restarted one is not skipped, and
     # a failed stop is retried.
     failures = subject.state.evictions.failures
-    lasting = {name: item for name, item in failures.items() if not item.told.all_instances}
+    lasting = {name: item for name, item in failures.items() if not item.published.all_instances}
     state = subject.state.with_evictions(failures=lasting)
     subject = structs.replace(subject, state=state)
 

@@ -130,7 +130,7 @@ def explain_ranking(snapshot: NodeSnapshot, signal: str | None = None) -> Explan
     entries = rank(rules.profile, subject, context.layout, context.active_pods)
     choice = select_victim(context, snapshot.state, threshold, described_max=None)
     chosen = find_chosen(choice)
-    related = [entry.pod for entry in entries] if rules.profile.goes_together else []
+    related = [entry.pod for entry in entries] if rules.profile.evicts_groups else []
 
     return Explanation(
         chosen_uid=None if chosen is None else chosen.uid,

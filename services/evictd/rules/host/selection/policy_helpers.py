@@ -114,7 +114,7 @@ def build_ranking(
     ranked = [entry.pod for entry in entries]
     pods = {pod.uid: pod for pod in detach_inferred(ranked)}
     relations = shields = Relations()
-    if rules.profile.goes_together:
+    if rules.profile.evicts_groups:
         relations = shields = find_relations(tuple(pods.values()))
         if any(pod.inferred_dependencies for pod in ranked):
             shields = find_relations(detach(ranked))

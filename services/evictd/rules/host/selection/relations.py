@@ -102,7 +102,7 @@ def sort_dependents_first(members: Iterable[Pod]) -> EvictionUnit:
     """Sort dependents before their dependencies, breaking cycles in ranking order."""
     remaining = {qualified_name(pod): pod for pod in members}
     ranks = {name: rank for rank, name in enumerate(remaining)}
-    needs = Counter(need for name, pod in remaining.items() for need in {*pod.depends_on} - {name})
+    needs = Counter(*({*pod.depends_on} - {name}) for name, pod in remaining.items())
     heap = sorted((needs[name] > 0, rank, name) for name, rank in ranks.items())
 
     # The heap yields the best-ranked pod that nothing else needs, or failing that, any other.

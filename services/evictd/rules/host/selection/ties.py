@@ -31,7 +31,7 @@ class Tie(Struct, frozen=True, kw_only=True):
 
 def find_ties(rules: Rules, pods: Sequence[Pod]) -> Iterator[Tie]:
     """Yield each group, explicit dependency and shared namespace that exempts a candidate."""
-    if not rules.profile.goes_together:
+    if not rules.profile.evicts_groups:
         return
 
     active = detach_inferred([pod for pod in pods if is_active(pod)])

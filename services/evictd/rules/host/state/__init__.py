@@ -25,7 +25,7 @@ from evictd.rules.host.state.excess import Excess
 from evictd.rules.host.state.forecasts import ForecastState
 from evictd.rules.host.state.restores import RestoreState
 from evictd.rules.host.state.usage import LeakRecords, LimitRecord, SteeringState, UsageRecords
-from evictd.rules.host.state.victims import RestartTurn, VictimRecords
+from evictd.rules.host.state.victims import ServiceRestart, VictimRecords
 from evictd_schemas import (
     Decision,
     OperatorCommand,
@@ -70,7 +70,7 @@ class EvictorState(ManagerState, frozen=True, kw_only=True):
     restores: RestoreState = RestoreState()
     restart_excesses: dict[str, Excess] = field(default_factory=dict)
     """The recent usage of the instances that have `restartAbove`, by UID."""
-    restart_turns: dict[str, RestartTurn] = field(default_factory=dict)
+    service_restarts: dict[str, ServiceRestart] = field(default_factory=dict)
     """The latest restart of a replica, by service."""
     steering: SteeringState = SteeringState()
     forecasts: ForecastState = ForecastState()

@@ -56,7 +56,7 @@ class BlockerKind(StrEnum):
     """It would take the address of a workload that cannot start first."""
 
 
-SHORTAGES = (BlockerKind.PRESSURE, BlockerKind.HEADROOM, BlockerKind.MEMORY)
+RESOURCE_BLOCKERS = (BlockerKind.PRESSURE, BlockerKind.HEADROOM, BlockerKind.MEMORY)
 
 
 class Blocker(Struct, frozen=True):
@@ -86,7 +86,7 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     - `overtaken_boot_seconds`: when another workload was last started first to keep its address.
     - `record_cleared`: its `Stopped` record is gone; the next observation shows whether it runs.
     - `blocker`: what blocked its restore in the last pass, if anything; `why` puts it into words.
-    - `shortage`: the lack of a resource that blocked it in the last pass; empty if there was none.
+    - `resource_obstacle`: the lack of a resource that blocked it in the last pass, or empty.
     - `refusal`: why its runtime cannot start it, if known. A new Restore command tries again.
     """
 
@@ -104,7 +104,7 @@ class StoppedWorkload(Struct, frozen=True, kw_only=True):
     record_cleared: bool = False
     blocker: Blocker | None = None
     why: str = ""
-    shortage: str = ""
+    resource_obstacle: str = ""
     refusal: str = ""
 
 
@@ -186,7 +186,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
 
     - `stopped`: the stopped workloads, by `namespace/name`.
     - `records`: the past evictions of each replica, by `record_key`.
-    - `returning`: the restore order in progress.
+    - `pending_order`: the restore order in progress.
     - `last`: the last workload restored; the next restore waits for it to be ready.
     - `next_boot_seconds`: the end of the pause after that restore.
     - `forgetting`: the workload whose `Stopped` record, or entry in `reported`, is being deleted.
@@ -199,7 +199,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
 
     stopped: dict[str, StoppedWorkload] = {}
     records: dict[str, ReplicaRecord] = {}
-    returning: RestoreInFlight | None = None
+    pending_order: RestoreInFlight | None = None
     last: LastRestore | None = None
     next_boot_seconds: float = 0.0
     forgetting: str | None = None

@@ -26,13 +26,13 @@ An operator would take longer, to investigate first.
 class Victim(Struct, frozen=True, kw_only=True):
     """A recently evicted pod and the boot-clock time of its eviction.
 
-    `for_good` means that it was stopped even if its `action` is `restart`, and `was_cause` that it
-    was evicted for its own usage.
+    `must_stay_stopped` means that it was stopped even if its `action` is `restart`, and `was_cause`
+    that it was evicted for its own usage.
     """
 
     pod: PodReference
     boot_seconds: float
-    for_good: bool = False
+    must_stay_stopped: bool = False
     was_cause: bool = False
 
 
@@ -42,10 +42,12 @@ type Victims = Mapping[str, Victim]
 def recover_victims(restores: RestoreState, now: Now) -> dict[str, Victim]:
     """Rebuild the recently evicted pods from the recorded stops after the evictor restarts.
 
-    A pod with a `Stopped` record was stopped, not restarted, hence `for_good`.
+    A pod with a `Stopped` record was stopped, not restarted, hence `must_stay_stopped`.
     """
     return {
-        name: Victim(pod=stops.published.pod, boot_seconds=stops.boot_seconds, for_good=True)
+        name: Victim(
+            pod=stops.published.pod, boot_seconds=stops.boot_seconds, must_stay_stopped=True
+        )
         for name, record in restores.records.items()
         if (stops := record.stops)
         and not stops.published.is_restored
@@ -82,7 +84,7 @@ def detect_external_restarts(
             continue
         del recent[name]
 
-        is_own_restart = pod.action == EvictionAction.RESTART and not victim.for_good
+        is_own_restart = pod.action == EvictionAction.RESTART and not victim.must_stay_stopped
         is_replacement = is_replaced(pod) and victim.was_cause
         if not (is_own_restart or is_replacement or _was_restored(restores, name, victim)):
             failed[name] = _build_restart_failure(victim, now)
@@ -97,7 +99,7 @@ def _build_restart_failure(victim: Victim, now: Now) -> Failure:
 
 def _was_restored(restores: RestoreState, name: str, victim: Victim) -> bool:
     """Return whether evictd itself started, or is starting, this evicted workload again."""
-    if restores.returning is not None and restores.returning.name == name:
+    if restores.pending_order is not None and restores.pending_order.name == name:
         return True
     stops = restores.record_of(name).stops
     return (
@@ -126,7 +128,7 @@ class FollowerQueue(Struct, frozen=True, kw_only=True):
     cause: RequestAnnotations = RequestAnnotations()
 
 
-class RestartTurn(Struct, frozen=True, kw_only=True):
+class ServiceRestart(Struct, frozen=True, kw_only=True):
     """A service's replicas (`uids`) when one was being evicted, most recently at `boot_seconds`."""
 
     uids: frozenset[str]

@@ -122,7 +122,7 @@ def _find_exemption(rules: Rules, pod: Pod) -> Exemption:
 def _measure_unreleased(state: EvictorState, gauge: str) -> int:
     """Return what the victims of the present pressure have not freed."""
     now = state.usage.samples[gauge].moment
-    seconds = state.usage.growth[gauge].shortage_seconds or 0
+    seconds = state.usage.growth[gauge].pressure_seconds or 0
     return sum(
         max(0, (item.expected or 0) - item.actual)
         for item in state.victims.reliefs

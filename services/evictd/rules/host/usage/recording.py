@@ -11,7 +11,7 @@ from evictd.core.usage.starvation import measure_starvation, starvation_limit
 from evictd.core.workloads.processes import ProcessOutcome
 from evictd.rules.eviction_manager.inputs import PressureUpdate, is_hard_threshold
 from evictd.rules.host.attribution.growth import Measurement
-from evictd.rules.host.attribution.pressure_duration import measure_shortage
+from evictd.rules.host.attribution.pressure_duration import measure_pressure_seconds
 from evictd.rules.host.attribution.samples import GAUGES, UsageSample, gauge_of, take_sample
 from evictd.rules.host.attribution.tracking import TRACKED_SIGNALS, forget_growth, record_samples
 from evictd.rules.host.state import EvictorState
@@ -54,8 +54,8 @@ def observe(rules: Rules, state: EvictorState, update: PressureUpdate) -> Evicto
     for gauge in samples:
         if (history := histories.get(HISTORY_KEYS.get(gauge, gauge))) is not None:
             continued_seconds = _continue_pressure(state, gauge, moment)
-            seconds = measure_shortage(thresholds[gauge], moment, continued_seconds)
-            growth[gauge] = Measurement(history=history, shortage_seconds=seconds)
+            seconds = measure_pressure_seconds(thresholds[gauge], moment, continued_seconds)
+            growth[gauge] = Measurement(history=history, pressure_seconds=seconds)
     if MEMORY_AVAILABLE in growth:
         processes = histories.get(HOST_PROCESSES, UsageHistory())
         growth[HOST_PROCESSES] = structs.replace(growth[MEMORY_AVAILABLE], history=processes)
@@ -102,7 +102,7 @@ def _track_starvation(
 
 def _continue_pressure(state: EvictorState, gauge: str, now: Moment) -> float:
     """Return how long the previous sample's pressure has lasted by now; 0 if there was none."""
-    seconds = state.usage.growth.get(gauge, Measurement()).shortage_seconds
+    seconds = state.usage.growth.get(gauge, Measurement()).pressure_seconds
     if seconds is None:
         return 0
     return seconds + elapsed_seconds(state.usage.samples[gauge].moment, now)

@@ -17,7 +17,7 @@ from evictd.rules.host.warnings.forecast.disk_warnings import list_disk_emergenc
 from evictd_schemas.concerns import Concern
 
 LONG_WAIT_SECONDS = 60.0
-"""A workload is mostly down once it waits longer than this, and until it has run for as long."""
+"""A crash loop is reported once its wait exceeds this, and until a run has lasted as long."""
 
 
 def update_concerns(context: PassContext, state: EvictorState) -> EvictorState:

@@ -148,7 +148,7 @@ def test_only_readings_with_equal_timestamps_are_skipped() -> None:
 def test_forecast_is_headroom_divided_by_rate() -> None:
     forecast = forecast_for(HARD)
     assert forecast is not None
-    assert (forecast.seconds, forecast.fall_per_second, forecast.remaining_seconds) == (
+    assert (forecast.seconds, forecast.decline_per_second, forecast.remaining_seconds) == (
         4,
         GI / 8,
         60,

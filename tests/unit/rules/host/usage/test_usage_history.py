@@ -81,7 +81,7 @@ def test_any_sequence_of_samples_can_be_measured_and_stored(samples):
         seconds += elapsed
         histories = record(histories, seconds, usage)
         for name in histories[MEMORY].series:
-            measurement = Measurement(history=histories[MEMORY], shortage_seconds=elapsed % 7)
+            measurement = Measurement(history=histories[MEMORY], pressure_seconds=elapsed % 7)
             assert measurement.timeline_of(name).usual >= 0
             if growth := measurement.growth_of(name):
                 assert min(growth.per_second, growth.seconds, growth.largest_step) > 0

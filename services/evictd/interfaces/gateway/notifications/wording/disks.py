@@ -1,7 +1,7 @@
 """Word the events about disks that fill, and about the data that evictd deletes from them."""
 
 from evictd.core.protocol.orders import TRUNCATE_LOGS
-from evictd.core.signals.data_disks import describe_place
+from evictd.core.signals.data_disks import describe_mount_point
 from evictd.core.signals.names import NODEFS_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.text.formatting import abbreviate, format_period
@@ -33,7 +33,7 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
 
 def _describe_forecast(data: DiskFilling, subject: Subject) -> Wording:
     signal = data.signal or ""
-    location = describe_place(signal)
+    location = describe_mount_point(signal)
     is_inodes = resource_of(signal) is Resource.INODES
     title = (
         f"inodes are running out{location}" if is_inodes else f"the disk{location} is filling up"

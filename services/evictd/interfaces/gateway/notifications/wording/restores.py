@@ -24,7 +24,7 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
                 stopped={subject.name: ""},
             )
         case Forgotten():
-            why = "An operator had evictd forget it" if data.wished else "It has been removed"
+            why = "An operator had evictd forget it" if data.by_operator else "It has been removed"
             state = f"{why}, so evictd does not start it again."
             return Wording(title=f"{subject} stopped", past_state=state, role=Role.END)
         case AddressChanged():

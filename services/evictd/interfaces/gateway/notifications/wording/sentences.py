@@ -5,12 +5,12 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from evictd.core.protocol.cause_growth import CauseGrowth
-from evictd.core.signals.data_disks import describe_place
+from evictd.core.signals.data_disks import describe_mount_point
 from evictd.core.signals.names import MEMORY_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded, format_with_unit
 from evictd.core.text.causes import OUTSIDE_NAME, format_amount
 from evictd.core.text.formatting import NAMES_MAX, format_period, join_names
-from evictd.core.text.plain_words import SHORTAGES
+from evictd.core.text.plain_words import PRESSURE_PHRASES
 from evictd.core.workloads.classification import COVERED_AUTOMATICALLY
 from evictd.messages.events.definition import EventData
 
@@ -60,7 +60,7 @@ def join_sorted(names: Iterable[str]) -> str:
 def describe_low_resource(signal: str) -> str:
     """Return a clause such as "memory ran low"; empty if the signal measures no resource."""
     resource = resource_of(signal)
-    return "" if resource is None else SHORTAGES[resource] + describe_place(signal)
+    return "" if resource is None else PRESSURE_PHRASES[resource] + describe_mount_point(signal)
 
 
 def describe_growth(signal: str, growth: CauseGrowth, subject: Subject) -> str:

@@ -318,11 +318,7 @@ def compute_losses(tracker: GrowthTracker, layout: Layout) -> tuple[DiskDecline,
 
     Empty until at least one pod has been scanned twice.
     """
-    return tuple(
-        decline
-        for signal in list_distinct_signals(layout)
-        for decline in _compute_loss(tracker, signal)
-    )
+    return tuple(*_compute_loss(tracker, signal) for signal in list_distinct_signals(layout))
 
 
 def is_main_cause(growth: DiskGrowth) -> bool:

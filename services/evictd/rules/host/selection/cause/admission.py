@@ -104,7 +104,7 @@ class Admission:
 
     @cached_property
     def _relations(self) -> Relations:
-        if not self._rules.profile.goes_together:
+        if not self._rules.profile.evicts_groups:
             return Relations()
         return find_relations(detach_inferred(self._context.active_pods))
 

@@ -129,7 +129,7 @@ def _retry_restarted_causes(subject: Subject, breach: Breach | None) -> Subject:
 
     failures = dict(subject.state.evictions.failures)
     for name in names & failures.keys():
-        if failures[name].told.all_instances:
+        if failures[name].published.all_instances:
             failures[name] = delay_retry(failures[name], context.now, 0)
     return structs.replace(subject, state=subject.state.with_evictions(failures=failures))
 

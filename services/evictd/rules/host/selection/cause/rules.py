@@ -3,7 +3,7 @@
 They are those of docs/operating/choosing-the-victim.md, in the same order:
 
 1. `StopCause`: a candidate is the cause.
-2. `MakeRoom`: the cause is not a candidate.
+2. `YieldToCause`: the cause is not a candidate.
 3. `FullHost`: there is no cause.
 
 `assess` finds the rule that applies. Each rule's `of` computes its terms, and its `choose` applies
@@ -68,7 +68,7 @@ INEFFECTIVE_MAX = 2
 SMALL_FRACTION = 0.25
 """A candidate is small if it frees less than this fraction of what is needed."""
 
-type Case = "StopCause | MakeRoom | FullHost | StopNothing"
+type Case = "StopCause | YieldToCause | FullHost | StopNothing"
 Units = Mapping[str, EvictionUnit]
 """Each candidate's UID, in ranking order, with the workloads that its eviction would stop."""
 
@@ -109,7 +109,7 @@ def assess(situation: Situation) -> Case:
     if is_cause_stopping(situation):
         return StopNothing(CauseIsStopping())
     if situation.exempt_causes:
-        return MakeRoom.of(situation)
+        return YieldToCause.of(situation)
     return FullHost.of(situation)
 
 
@@ -165,7 +165,7 @@ class StopCause(Struct, frozen=True, kw_only=True):
         return self.relief_to_yield is not None and relief >= self.relief_to_yield
 
 
-class MakeRoom(Struct, frozen=True, kw_only=True):
+class YieldToCause(Struct, frozen=True, kw_only=True):
     """Rule 2: the cause cannot be stopped, so let a less important workload yield to it."""
 
     cause: Cause

@@ -14,9 +14,9 @@ from evictd.rules.host.selection.cause import consumers, restraints, wording
 from evictd.rules.host.selection.cause.rules import (
     Case,
     FullHost,
-    MakeRoom,
     StopCause,
     StopNothing,
+    YieldToCause,
     choose_exempt_cause,
 )
 from evictd.rules.host.selection.cause.situation import Situation, sum_rates
@@ -41,7 +41,7 @@ def publish_case(situation: Situation, case: Case) -> Shortfall:
                 growing=case.cause_uids,
                 minimum_relief=breach.sample.capacity if relief is None else relief,
             )
-        case MakeRoom():
+        case YieldToCause():
             return structs.replace(
                 shortfall,
                 rule=Rule.EXEMPT,
@@ -83,7 +83,7 @@ def read_case(shortfall: Shortfall) -> Case:
         )
     if limit == PRIORITY_MIN or cause is None:
         return StopNothing(None, shortfall.growing)
-    return MakeRoom(
+    return YieldToCause(
         cause=cause,
         below_priority=limit,
         minimum_relief=shortfall.minimum_relief,

@@ -11,10 +11,10 @@ from evictd.rules.host.selection.cause.breach import Breach
 from evictd.rules.host.selection.cause.rules import (
     Case,
     FullHost,
-    MakeRoom,
     Skip,
     StopCause,
     StopNothing,
+    YieldToCause,
 )
 
 NO_STARVATION_CAUSE = (
@@ -31,7 +31,7 @@ def describe_terms(signal: str, case: Case, starved: str) -> str:
     match case:
         case StopCause():
             return "another candidate's growth causes the pressure"
-        case MakeRoom():
+        case YieldToCause():
             growth = describe_cause(signal, case.cause)
             amount = format_amount(signal, case.minimum_relief)
             return f"{growth}, and only a lower priority that frees {amount} yields to it"

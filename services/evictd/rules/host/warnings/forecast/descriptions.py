@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterator
 from msgspec import Struct
 
 from evictd.core.protocol.holds import find_hold
-from evictd.core.signals.data_disks import describe_place
+from evictd.core.signals.data_disks import describe_mount_point
 from evictd.core.signals.names import DISK_RESOURCES, PID_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.text.formatting import format_period
@@ -25,7 +25,7 @@ OBSTACLES: dict[str, str] = {
     Obstacle.NO_THRESHOLD: "this disk has no threshold",
 }
 VERBS: dict[str, str] = {Outcome.STOP: "stop", Outcome.RESTART: "restart"}
-SHORTAGES: dict[Resource | None, str] = {
+PRESSURE_PHRASES: dict[Resource | None, str] = {
     Resource.MEMORY: "memory runs low",
     Resource.PIDS: "PIDs run low",
     Resource.INODES: "inodes run low",
@@ -68,7 +68,7 @@ def describe_forecast(
         return any(find_hold(holds, pod, hard=hard, utc=item.expected_time) for pod in victims)
 
     when = _format_time(seconds)
-    notes = [_describe_figures(item)]
+    notes = [_describe_amounts(item)]
 
     if item.outcome == Outcome.KILL:
         limit = _format(item, item.level)
@@ -106,7 +106,7 @@ def describe_grower(item: GrowthForecast) -> str:
     resource = resource_of(item.signal)
     if item.exemption == Obstacle.UNATTRIBUTED:
         name = "Something other than a measured workload"
-    location = describe_place(item.signal)
+    location = describe_mount_point(item.signal)
     if resource is Resource.INODES:
         return f"{name} is using up the inodes{location}"
     return f"{name} is {'filling the disk' if resource in DISK_RESOURCES else 'growing'}{location}"
@@ -148,7 +148,7 @@ def _describe_boundary(item: GrowthForecast) -> str:
         return "it is due for a restart"
     if item.boundary == Boundary.FULL:
         return _describe_full(item)
-    return SHORTAGES.get(resource_of(item.signal), "disk space runs low")
+    return PRESSURE_PHRASES.get(resource_of(item.signal), "disk space runs low")
 
 
 def _describe_inaction(item: GrowthForecast) -> str:
@@ -168,7 +168,7 @@ def _describe_inaction(item: GrowthForecast) -> str:
     return f"evictd will {reclaim}not {verb} it because {reason}"
 
 
-def _describe_figures(item: GrowthForecast) -> str:
+def _describe_amounts(item: GrowthForecast) -> str:
     usage = _format(item, item.usage)
     level = _format(item, item.level)
     total = " in all" if resource_of(item.signal) in DISK_RESOURCES else ""
@@ -177,7 +177,7 @@ def _describe_figures(item: GrowthForecast) -> str:
         text = f"Disk usage grows by {_format_rate(item)}"
 
     if item.boundary == Boundary.THRESHOLD:
-        owner = "disk" if describe_place(item.signal) else "host"
+        owner = "disk" if describe_mount_point(item.signal) else "host"
         return f"{text}, which will leave the {owner} with less than {level}."
     is_restart = item.boundary == Boundary.RESTART_ABOVE
     return f"{text}. Its restartAbove is {level}." if is_restart else f"{text}."

@@ -11,7 +11,7 @@ from enum import IntEnum
 from evictd.core import structs
 from evictd.core.effects import Emit
 from evictd.core.protocol.cause_growth import CauseGrowth
-from evictd.core.signals.data_disks import describe_place
+from evictd.core.signals.data_disks import describe_mount_point
 from evictd.core.signals.names import Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.text.advice import build_disk_offender
@@ -226,7 +226,7 @@ def _find_writer(context: PassContext, state: EvictorState, disk: Disk) -> DiskG
 
 
 def _report_full(context: PassContext, state: EvictorState, disk: Disk) -> Emit:
-    location = describe_place(disk.signal)
+    location = describe_mount_point(disk.signal)
     is_inodes = resource_of(disk.signal) is Resource.INODES
     opening = f"No inode is left{location}" if is_inodes else f"The disk{location} is full"
     left = format_rounded(disk.signal, disk.available)
