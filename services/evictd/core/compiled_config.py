@@ -10,10 +10,10 @@ from msgspec import Struct
 from evictd.core.disk.image_gc import ImageGCPolicy
 from evictd.core.protocol.constants import EVICTD, PRESSURE_REQUESTERS, Policy
 from evictd.core.signals.data_disks import list_mount_points
+from evictd.core.signals.names import RESTART_SIGNAL
 from evictd.core.signals.thresholds import Threshold
 from evictd.core.workloads.identity import refers_to
 from evictd.core.workloads.label_hashes import has_labels
-from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd_schemas import Layout, OperatorCommand, Pod, PodReference, Registration
 
 

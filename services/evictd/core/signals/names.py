@@ -88,6 +88,8 @@ PSI_MEMORY_SOME = "psi.memory.some.avg10"
 PSI_MEMORY_FULL = "psi.memory.full.avg10"
 PSI_STARVED = "psi.workload.starved"
 PSI_IO_FULL = "psi.io.full.avg10"
+RESTART_SIGNAL = "memory.restartAbove"
+"""The signal in the reason of a request that `restartAbove` caused. It has no node condition."""
 
 SIGNALS: Mapping[str, Signal] = {
     MEMORY_AVAILABLE: Signal(

@@ -8,8 +8,7 @@ from enum import StrEnum
 from typing import Final, Literal
 
 from evictd.core.protocol.annotations import read_annotations
-from evictd.core.signals.names import Resource, resource_of
-from evictd.core.workloads.restart_level import RESTART_SIGNAL
+from evictd.core.signals.names import RESTART_SIGNAL, Resource, resource_of
 from evictd_schemas import Pod, Reason, Stopped
 
 RESOURCES_FREED_BY_STOP = frozenset({Resource.MEMORY, Resource.PIDS})

@@ -7,7 +7,7 @@ from functools import lru_cache
 from msgspec import Struct
 
 from evictd.core.errors import InputError
-from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.signals.names import MEMORY_AVAILABLE, RESTART_SIGNAL
 from evictd.core.signals.quantities import MIB, QuantityError, parse_quantity
 from evictd.core.workloads.pods import (
     MEMORY,
@@ -21,8 +21,6 @@ from evictd.core.workloads.pods import (
 )
 from evictd_schemas import Pod, PodStatistics
 
-RESTART_SIGNAL = "memory.restartAbove"
-"""The signal in the reason of a request that `restartAbove` caused. It has no node condition."""
 LEAK_BYTES_PER_SECOND = 200 * MIB
 """A workload with a limit is measured before a leak at this rate would reach that limit."""
 POLL_SECONDS_MIN = 1.0

@@ -13,12 +13,11 @@ from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Mode
 from evictd.core.effects import BusEffect, WakeAt
 from evictd.core.protocol.annotations import add_annotations
-from evictd.core.signals.names import resource_of
+from evictd.core.signals.names import RESTART_SIGNAL, resource_of
 from evictd.core.text.formatting import describe_breach
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference, priority
 from evictd.core.workloads.processes import list_targets
-from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd.messages.observations import active_conditions
 from evictd.rules.eviction_manager import decision as decision_message
 from evictd.rules.eviction_manager import events, reclaim

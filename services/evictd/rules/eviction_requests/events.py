@@ -22,7 +22,7 @@ from evictd.core.protocol.constants import (
     ResponderState,
 )
 from evictd.core.protocol.drains import REASON_LENGTH_MAX, record_drain
-from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
+from evictd.core.signals.names import PSI_STARVED, RESTART_SIGNAL, Resource, resource_of
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.plain_words import (
     describe_evicted,
@@ -39,7 +39,6 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.core.workloads.policy import EvictionAction
 from evictd.core.workloads.processes import find_process_workload
-from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd.messages.events.definition import EventData
 from evictd.messages.events.envelope import emit
 from evictd.messages.events.evictions import (

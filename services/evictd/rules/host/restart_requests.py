@@ -17,7 +17,7 @@ from evictd.core.effects import BusEffect, Retract
 from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.protocol.constants import RESTART_ABOVE
-from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.signals.names import MEMORY_AVAILABLE, RESTART_SIGNAL
 from evictd.core.text.causes import format_amount
 from evictd.core.text.formatting import format_period
 from evictd.core.time import Now, add_seconds
@@ -27,7 +27,6 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, is_active, pod_reference, usage_of
 from evictd.core.workloads.policy import RestorePolicy
 from evictd.core.workloads.restart_level import (
-    RESTART_SIGNAL,
     MemoryUse,
     describe_ignored_level,
     measure_memory_use,

@@ -3,8 +3,8 @@
 import pytest
 
 from evictd.config import ConfigurationError, load_text
+from evictd.core.signals.names import RESTART_SIGNAL
 from evictd.core.workloads.restart_level import (
-    RESTART_SIGNAL,
     RestartLevel,
     describe_stop_signal,
     parse_restart_level,

@@ -19,11 +19,10 @@ from evictd.core.protocol.constants import (
     RequestType,
     RetryCause,
 )
-from evictd.core.signals.names import condition_of, resource_of
+from evictd.core.signals.names import RESTART_SIGNAL, condition_of, resource_of
 from evictd.core.time import Now, elapsed_seconds, has_rebooted, observation_moment
 from evictd.core.workloads.host_processes import process_uids
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd.rules.eviction_manager.inputs import (
     EvictionUpdate,
     PassContext,

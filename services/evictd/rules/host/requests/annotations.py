@@ -3,7 +3,7 @@
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.holds import format_hold_expiry
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import RESTART_SIGNAL, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.text.restore_outlook import NOTABLE_WAIT_SECONDS, annotate_disk_plan, annotate_plan
 from evictd.core.time import Now
@@ -14,7 +14,6 @@ from evictd.core.workloads.policy import (
     is_freed_by_stop,
     is_restarted,
 )
-from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd.rules.host.attribution.disk.locations import measure_locations
 from evictd.rules.host.requests.loops import LOOP_EVICTIONS
 from evictd.rules.host.state import EvictorState

@@ -7,11 +7,10 @@ for a while, so that the next pass selects another one.
 from evictd.core.backoff import back_off_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.annotations import read_annotations
-from evictd.core.signals.names import DISK_RESOURCES
+from evictd.core.signals.names import DISK_RESOURCES, RESTART_SIGNAL
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import allows_restart
-from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd.rules.eviction_manager.inputs import PressureUpdate
 from evictd.rules.eviction_manager.state.evictions import TrackedRequest
 from evictd.rules.eviction_manager.state.failures import delay_retry

@@ -15,6 +15,7 @@ from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import (
     MEMORY_AVAILABLE,
     PSI_STARVED,
+    RESTART_SIGNAL,
     STALL_SIGNALS,
     Resource,
     resource_of,
@@ -23,7 +24,6 @@ from evictd.core.time import Now, observation_moment
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
 from evictd.core.workloads.policy import EvictionAction, is_auto_restorable
-from evictd.core.workloads.restart_level import RESTART_SIGNAL
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.eviction_manager.selection import VictimChoice
 from evictd.rules.host.attribution.samples import gauge_of
