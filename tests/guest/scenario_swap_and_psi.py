@@ -10,7 +10,7 @@ import pytest
 from tests.lab.conftest import until
 from tests.lab.workloads import MIB, MemoryLoad, workloads
 
-from evictd.core.workloads.restart_level import measure_memory_use
+from evictd.core.workload_rules.restart_level import measure_memory_use
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.cgroup.mounts import locate
 from evictd.system.concurrency import in_thread

@@ -13,8 +13,8 @@ from tests.lab.conftest import until
 from tests.lab.pid_namespace import host
 
 from evictd.core.effects import StopResult
+from evictd.core.workload_rules.processes import build_target
 from evictd.core.workloads.pods import pod_reference
-from evictd.core.workloads.processes import build_target
 from evictd.runtimes.processes import OWN_PROC, TICKS_PER_SECOND, open_process
 from evictd.runtimes.workload_process_runtime import WorkloadProcessRuntime
 from evictd.system.kernel_values import read_boot_id

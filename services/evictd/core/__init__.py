@@ -6,6 +6,7 @@ runs, replay, simulation and conformance tests can therefore run the same code.
 
 - `signals`: signal names, quantities and thresholds
 - `workloads`: a workload's identity, resources and settings
+- `workload_rules`: its role, what may be done to it, and when it may be restored
 - `usage`: usage over time
 - `disk`: disk items, and what a reclaim keeps
 - `protocol`: the constants of the eviction protocol, and the rules for orders and holds

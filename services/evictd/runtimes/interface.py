@@ -15,8 +15,8 @@ from msgspec import Struct
 
 from evictd.core.effects import StartOutcome, StopOutcome, StopResult
 from evictd.core.text.diagnosis import Diagnosis
-from evictd.core.workloads.outages import ExitStatus
-from evictd.core.workloads.restore_waits import Surroundings, SurroundingsQuery
+from evictd.core.workload_rules.outages import ExitStatus
+from evictd.core.workload_rules.restore_waits import Surroundings, SurroundingsQuery
 from evictd.runtimes.settings import ReclaimOptions
 from evictd.system.scheduling import URGENCY, Urgency
 from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome, Stopped

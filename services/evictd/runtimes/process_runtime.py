@@ -12,8 +12,8 @@ import anyio
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import HostError
+from evictd.core.workload_rules.processes import EXIT_SECONDS
 from evictd.core.workloads.host_processes import PROCESS_NAMESPACE, PROCESS_RUNTIME, process_pod
-from evictd.core.workloads.processes import EXIT_SECONDS
 from evictd.runtimes.interface import KILL_SECONDS, Change, Listing, StopOperation
 from evictd.runtimes.processes import (
     OWN_PROC,

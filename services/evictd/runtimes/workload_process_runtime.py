@@ -14,8 +14,7 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.effects import StopOutcome, StopResult
-from evictd.core.workloads.pods import pod_reference
-from evictd.core.workloads.processes import (
+from evictd.core.workload_rules.processes import (
     POSTGRESQL_PROGRAMS,
     REDIS_PREFIXES,
     WORKLOAD_PROCESS_RUNTIME,
@@ -24,6 +23,7 @@ from evictd.core.workloads.processes import (
     pair_with_workloads,
     unwrap_program,
 )
+from evictd.core.workloads.pods import pod_reference
 from evictd.runtimes.oom_scores import is_cgroup_of
 from evictd.runtimes.process_runtime import SingleProcessRuntime
 from evictd.runtimes.processes import OWN_PROC, PROCESS_ERRORS, ProcessHandle, open_process

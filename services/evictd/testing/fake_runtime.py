@@ -12,8 +12,8 @@ import anyio
 from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
-from evictd.core.workloads.outages import ExitKind, ExitStatus
-from evictd.core.workloads.restart_level import is_stop_forbidden
+from evictd.core.workload_rules.outages import ExitKind, ExitStatus
+from evictd.core.workload_rules.restart_level import is_stop_forbidden
 from evictd.runtimes import Change, ChangeKind, Listing, Workload, instance_uid
 from evictd_schemas import Pod, PodReference
 

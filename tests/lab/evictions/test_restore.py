@@ -10,7 +10,7 @@ import pytest
 from tests.lab.conftest import until
 from tests.lab.projects import Compose, act_mode_settings, compose_project, service
 
-from evictd.core.workloads.outages import ExitKind, ExitStatus
+from evictd.core.workload_rules.outages import ExitKind, ExitStatus
 from evictd.runtimes.docker import DockerRuntime, Engine
 from lab.node import Node, request
 

@@ -3,7 +3,7 @@
 import pytest
 
 from evictd.config import load_text, rules_of
-from evictd.core.workloads.processes import find_scope
+from evictd.core.workload_rules.processes import find_scope
 from evictd.runtimes.docker.container_to_pod import build_pod
 from evictd.runtimes.docker.labels import EVICT_PROCESSES, PROTECT, parse_labels
 from evictd.runtimes.docker.models.containers import ContainerDetails

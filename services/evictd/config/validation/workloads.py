@@ -10,6 +10,7 @@ from evictd.config.profiles import bytes_of
 from evictd.config.validation.commands import command_problems
 from evictd.config.validation.reclaim import size_problem
 from evictd.core.signals.quantities import MIB
+from evictd.core.workload_rules.restart_level import RestartLevelError, parse_restart_level
 from evictd.core.workloads.policy import (
     PRIORITIES,
     UNLESS_CAUSE,
@@ -17,7 +18,6 @@ from evictd.core.workloads.policy import (
     RestorePolicy,
     parse_priority,
 )
-from evictd.core.workloads.restart_level import RestartLevelError, parse_restart_level
 from evictd.messages.validation.declared_responders import declared_responder_problems
 from evictd_schemas.configuration import Configuration, Workload
 from evictd_schemas.topics import segment_problem

@@ -14,12 +14,12 @@ from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAIL
 from evictd.core.signals.quantities import MIB
 from evictd.core.text.causes import format_amount
 from evictd.core.text.log_advice import ROTATION_LINE
+from evictd.core.workload_rules.restart_level import has_restart_level
 from evictd.core.workloads.host_processes import PROCESS_RUNTIME
 from evictd.core.workloads.identity import NO_PROJECT, is_unnamed_job, service_key
 from evictd.core.workloads.kinds import BUILD_RUNTIME, Kind, is_build
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME, MEMORY
 from evictd.core.workloads.policy import RestorePolicy
-from evictd.core.workloads.restart_level import has_restart_level
 from evictd_schemas import Pod, ThresholdStatus
 
 GROWTH_FACTOR_MIN = 2

@@ -9,6 +9,7 @@ from enum import StrEnum
 
 from evictd.core.protocol.annotations import RequestAnnotations, read_annotations
 from evictd.core.text.formatting import format_period
+from evictd.core.workload_rules.restore_waits import FOREGROUND_RUN
 from evictd.core.workloads.host_processes import PROCESS_RUNTIME
 from evictd.core.workloads.kinds import Kind
 from evictd.core.workloads.names import qualified_name
@@ -19,7 +20,6 @@ from evictd.core.workloads.policy import (
     allows_restore,
     has_restart_policy,
 )
-from evictd.core.workloads.restore_waits import FOREGROUND_RUN
 from evictd_schemas import Pod, Reason
 from evictd_schemas.decision import RestorePlan
 

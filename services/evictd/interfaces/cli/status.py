@@ -22,8 +22,8 @@ from evictd.core.signals.names import IMAGEFS_AVAILABLE, MEMORY_AVAILABLE, NODEF
 from evictd.core.text.causes import describe_cause, describe_leak
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.plain_words import name_participant
+from evictd.core.workload_rules.restart_level import describe_stop_signal
 from evictd.core.workloads.identity import identify_stopped
-from evictd.core.workloads.restart_level import describe_stop_signal
 from evictd.interfaces.cli.config_loading import select_running_config
 from evictd.interfaces.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.interfaces.cli.offline_status import describe_stalled_workers, read_offline_status

@@ -15,7 +15,7 @@ from evictd.core.errors import EvictdError
 from evictd.core.protocol.annotations import read_annotations
 from evictd.core.protocol.constants import RequestConditionType
 from evictd.core.text.plain_words import describe_interruption, growth_seconds, name_participants
-from evictd.core.workloads.processes import find_process_workload
+from evictd.core.workload_rules.processes import find_process_workload
 from evictd.framework.journal.store import read_history
 from evictd.interfaces.gateway.models import (
     FinishedEviction,

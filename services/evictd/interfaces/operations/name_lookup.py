@@ -7,9 +7,9 @@ from datetime import UTC, datetime
 from evictd.client import Cache, CacheEntry
 from evictd.core.errors import NotFoundError
 from evictd.core.text.formatting import join_names
+from evictd.core.workload_rules.outages import list_reported
 from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.outages import list_reported
 from evictd.interfaces.views.health.node_health import explain_unreachable
 from evictd.interfaces.views.resources.demo_nodes import (
     classify_node,

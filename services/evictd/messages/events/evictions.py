@@ -6,7 +6,7 @@ from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionReason
 from evictd.core.protocol.offender import Offender
 from evictd.core.text.restore_outlook import Outlook
-from evictd.core.workloads.processes import ProcessOutcome
+from evictd.core.workload_rules.processes import ProcessOutcome
 from evictd.messages.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
 from evictd_schemas import PodReference
 from evictd_schemas.common import Timestamp

@@ -8,7 +8,7 @@ from evictd.core.protocol.holds import format_hold_expiry
 from evictd.core.signals.names import DISK_RESOURCES, Resource, resource_of
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.time import Now
-from evictd.core.workloads.classification import classify
+from evictd.core.workload_rules.classification import classify
 from evictd.core.workloads.pods import pod_reference
 from evictd.rules.eviction_manager.eligibility import (
     ELIGIBLE_VERDICTS,

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from enum import StrEnum
 
 from evictd.core.compiled_config import Rules
-from evictd.core.workloads.classification import (
+from evictd.core.workload_rules.classification import (
     classify,
     describe_auto_coverage,
     describe_protection,

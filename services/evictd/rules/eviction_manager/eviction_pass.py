@@ -15,9 +15,9 @@ from evictd.core.effects import BusEffect, WakeAt
 from evictd.core.protocol.annotations import add_annotations
 from evictd.core.signals.names import RESTART_SIGNAL, resource_of
 from evictd.core.text.formatting import describe_breach
+from evictd.core.workload_rules.processes import list_targets
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference, priority
-from evictd.core.workloads.processes import list_targets
 from evictd.messages.observations import active_conditions
 from evictd.rules.eviction_manager import decision as decision_message
 from evictd.rules.eviction_manager import events, reclaim

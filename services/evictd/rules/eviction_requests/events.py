@@ -34,11 +34,11 @@ from evictd.core.text.plain_words import (
 )
 from evictd.core.text.restore_outlook import Outlook, describe_outlook, describe_own_exit
 from evictd.core.time import Now, format_time
+from evictd.core.workload_rules.processes import find_process_workload
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.core.workloads.policy import EvictionAction
-from evictd.core.workloads.processes import find_process_workload
 from evictd.messages.events.definition import EventData
 from evictd.messages.events.envelope import emit
 from evictd.messages.events.evictions import (

@@ -28,11 +28,11 @@ from evictd.core.protocol.constants import (
 )
 from evictd.core.text.restore_outlook import explain_unrestartable
 from evictd.core.time import Now, format_time
+from evictd.core.workload_rules.classification import describe_protection, is_protected_from
+from evictd.core.workload_rules.processes import is_process
 from evictd.core.workloads import pods
-from evictd.core.workloads.classification import describe_protection, is_protected_from
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.processes import is_process
 from evictd.rules.eviction_requests import targets
 from evictd.rules.eviction_requests.conditions import (
     NEVER,

@@ -27,8 +27,8 @@ from evictd.core.protocol.constants import (
 )
 from evictd.core.text.formatting import abbreviate, sanitize_text
 from evictd.core.time import add_seconds
+from evictd.core.workload_rules.processes import is_workload_process
 from evictd.core.workloads.label_hashes import has_labels
-from evictd.core.workloads.processes import is_workload_process
 from evictd.rules.eviction_requests import targets
 from evictd.rules.eviction_requests.conditions import is_eviction_finished
 from evictd_schemas import (

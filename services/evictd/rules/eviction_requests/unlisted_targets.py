@@ -13,8 +13,8 @@ from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.text.formatting import abbreviate
 from evictd.core.time import Now, add_seconds
+from evictd.core.workload_rules.processes import is_process
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.processes import is_process
 from evictd.rules.eviction_requests import targets
 from evictd.rules.eviction_requests.state import ReceivedRequest, TargetState, with_request
 from evictd_schemas import Pod, PodReference

@@ -8,9 +8,9 @@ from evictd.core.text.causes import describe_leak
 from evictd.core.text.formatting import format_period
 from evictd.core.text.restore_outlook import suggest_restore
 from evictd.core.time import Now
-from evictd.core.workloads.addresses import AddressChanges, summarize_changes
+from evictd.core.workload_rules.addresses import AddressChanges, summarize_changes
+from evictd.core.workload_rules.restore_waits import WaitCode
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.restore_waits import WaitCode
 from evictd.messages.events.evictions import EvictionLoop, ProcessEvictionFailed
 from evictd.messages.events.pressure import EvictionDidNotHelp
 from evictd.messages.events.restores import Forgotten, Restored, StillStopped, StoppedEvent

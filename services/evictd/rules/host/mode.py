@@ -7,9 +7,9 @@ must be restored.
 from evictd.core import structs
 from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
 from evictd.core.protocol.orders import OPT_IN_RECLAIM_STEPS
-from evictd.core.workloads.classification import classify
-from evictd.core.workloads.processes import Scope, find_scope
-from evictd.core.workloads.restart_level import has_restart_level
+from evictd.core.workload_rules.classification import classify
+from evictd.core.workload_rules.processes import Scope, find_scope
+from evictd.core.workload_rules.restart_level import has_restart_level
 from evictd.rules.eviction_manager.inputs import PressureUpdate
 from evictd.rules.host.state import EvictorState
 from evictd_schemas import Pod

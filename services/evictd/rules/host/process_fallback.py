@@ -9,8 +9,8 @@ from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.time import Now
+from evictd.core.workload_rules.processes import ProcessOutcome, describe_process
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.processes import ProcessOutcome, describe_process
 from evictd.rules.eviction_manager import eviction_pass
 from evictd.rules.eviction_manager.inputs import (
     EvictionUpdate,

@@ -21,16 +21,16 @@ from evictd.core.signals.names import MEMORY_AVAILABLE, RESTART_SIGNAL
 from evictd.core.text.causes import format_amount
 from evictd.core.text.formatting import format_period
 from evictd.core.time import Now, add_seconds
+from evictd.core.workload_rules.restart_level import (
+    MemoryUse,
+    describe_ignored_level,
+    measure_memory_use,
+)
 from evictd.core.workloads.identity import group_by_service, service_key
 from evictd.core.workloads.kinds import Kind
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, is_active, pod_reference, usage_of
 from evictd.core.workloads.policy import RestorePolicy
-from evictd.core.workloads.restart_level import (
-    MemoryUse,
-    describe_ignored_level,
-    measure_memory_use,
-)
 from evictd.messages.events.pressure import WouldEvict
 from evictd.messages.events.warnings import RestartAboveIgnored
 from evictd.rules.eviction_manager.events import build_workload_event

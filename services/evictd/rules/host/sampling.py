@@ -5,8 +5,8 @@ every ten seconds.
 """
 
 from evictd.core.time import Now
+from evictd.core.workload_rules.processes import ProcessOutcome
 from evictd.core.workloads.policy import is_restored_automatically
-from evictd.core.workloads.processes import ProcessOutcome
 from evictd.rules.host.state import EvictorState
 
 INTERVAL_SECONDS = 0.25

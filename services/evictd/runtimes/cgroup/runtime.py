@@ -20,8 +20,8 @@ from evictd.bus.limits import TokenBucket
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import HostError
+from evictd.core.workload_rules.restart_level import is_stop_forbidden
 from evictd.core.workloads.policy import RestorePolicy
-from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.cgroup.cache import CgroupCache
 from evictd.runtimes.cgroup.oom_kills import OomKillTracker

@@ -5,7 +5,7 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
 from evictd.core.errors import PeerError
-from evictd.core.workloads.outages import ExitKind, ExitStatus
+from evictd.core.workload_rules.outages import ExitKind, ExitStatus
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import container_uid
 from evictd.runtimes.docker.models.containers import ContainerDetails

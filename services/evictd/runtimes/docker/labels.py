@@ -16,6 +16,11 @@ from msgspec import Struct
 from evictd.config import seconds_of
 from evictd.config.validation.workloads import DEPENDENCY_NAME
 from evictd.core import structs
+from evictd.core.workload_rules.restart_level import (
+    RestartLevelError,
+    normalize_level,
+    parse_restart_level,
+)
 from evictd.core.workloads.label_values import BOOLEANS, unquote
 from evictd.core.workloads.pods import PRIORITY_MAX, PRIORITY_MIN, PRIORITY_SYSTEM_CRITICAL
 from evictd.core.workloads.policy import (
@@ -26,11 +31,6 @@ from evictd.core.workloads.policy import (
     RestorePolicy,
     parse_priority,
     qualify_names,
-)
-from evictd.core.workloads.restart_level import (
-    RestartLevelError,
-    normalize_level,
-    parse_restart_level,
 )
 from evictd.runtimes.label_problems import find_misspelt_protection, suggest_name
 from evictd.runtimes.settings import parse_responders

@@ -14,11 +14,11 @@ from evictd.core.bounded import keep_newest
 from evictd.core.errors import PeerError
 from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.text.host_features import NO_MEMORY_ACCOUNTING
+from evictd.core.workload_rules.restart_level import is_stop_forbidden
+from evictd.core.workload_rules.roles import correct_frontend
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
 from evictd.core.workloads.policy import EvictionAction
-from evictd.core.workloads.restart_level import is_stop_forbidden
-from evictd.core.workloads.roles import correct_frontend
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.docker import container_to_pod, naming, protection
 from evictd.runtimes.docker.cgroup_search import CgroupSearch

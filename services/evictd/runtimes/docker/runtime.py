@@ -12,12 +12,12 @@ from evictd.core import structs
 from evictd.core.backoff import BackOff
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError, PeerError
-from evictd.core.workloads.classification import is_restarted_as_cause
+from evictd.core.workload_rules.classification import is_restarted_as_cause
+from evictd.core.workload_rules.outages import ExitStatus
+from evictd.core.workload_rules.restart_level import is_stop_forbidden
+from evictd.core.workload_rules.restore_waits import Surroundings, SurroundingsQuery
 from evictd.core.workloads.kinds import Kind
-from evictd.core.workloads.outages import ExitStatus
 from evictd.core.workloads.pods import known_grace_seconds
-from evictd.core.workloads.restart_level import is_stop_forbidden
-from evictd.core.workloads.restore_waits import Surroundings, SurroundingsQuery
 from evictd.runtimes.docker import container_to_pod, exits, naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import is_instance_running

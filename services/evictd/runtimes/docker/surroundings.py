@@ -14,13 +14,13 @@ from weakref import WeakKeyDictionary
 
 from evictd.core.bounded import store_recent
 from evictd.core.time import EARLIEST_TIME
-from evictd.core.workloads.releases import find_application
-from evictd.core.workloads.restore_waits import (
+from evictd.core.workload_rules.restore_waits import (
     Release,
     Surroundings,
     SurroundingsQuery,
     get_eviction_time,
 )
+from evictd.core.workloads.releases import find_application
 from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import ENGINE_GRACE_SECONDS, container_uid

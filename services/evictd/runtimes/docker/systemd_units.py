@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError
-from evictd.core.workloads.outages import ExitStatus
+from evictd.core.workload_rules.outages import ExitStatus
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.systemd import Manager, protected_units

@@ -4,13 +4,13 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 from evictd.core import structs
 from evictd.core.errors import PeerError
-from evictd.core.workloads.addresses import list_resolving_networks
+from evictd.core.workload_rules.addresses import list_resolving_networks
+from evictd.core.workload_rules.roles import keeps_addresses
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.kinds import is_replaced
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_one_off
 from evictd.core.workloads.policy import EvictionAction
-from evictd.core.workloads.roles import keeps_addresses
 from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.models.containers import ContainerDetails, ContainerSummary
 from evictd.runtimes.docker.models.engine import parse_timestamp

@@ -16,9 +16,9 @@ from evictd.core.effects import (
 )
 from evictd.core.errors import PeerError
 from evictd.core.protocol.constants import RetryCause
+from evictd.core.workload_rules.restart_level import is_stop_forbidden
 from evictd.core.workloads.kubernetes_pods import PodObject
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME, is_active, is_never_evicted
-from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd.runtimes.interface import Change, ChangeKind, Listing, Workload
 from evictd.runtimes.kubernetes.client import ApiError, KubeletClient, Status, api_path, connect
 from evictd.runtimes.kubernetes.informer import Informer

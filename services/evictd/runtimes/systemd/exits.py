@@ -4,7 +4,7 @@ from contextlib import suppress
 from itertools import pairwise
 
 from evictd.core.errors import EvictdError
-from evictd.core.workloads.outages import ExitKind, ExitStatus
+from evictd.core.workload_rules.outages import ExitKind, ExitStatus
 from evictd.runtimes.systemd.systemctl_client import Manager
 from evictd.runtimes.systemd.units import Unit
 

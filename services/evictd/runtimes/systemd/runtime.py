@@ -22,10 +22,10 @@ from evictd.core.bounded import store_recent
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import EvictdError, NotFoundError
 from evictd.core.text.formatting import abbreviate
-from evictd.core.workloads.outages import ExitStatus
+from evictd.core.workload_rules.outages import ExitStatus
+from evictd.core.workload_rules.restart_level import is_stop_forbidden
 from evictd.core.workloads.pods import PROTECTED_ANNOTATION
 from evictd.core.workloads.policy import RestorePolicy
-from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd.runtimes.cgroup import mounts, owners, processes
 from evictd.runtimes.change_monitor import ChangeMonitor, wait_for_change
 from evictd.runtimes.interface import (

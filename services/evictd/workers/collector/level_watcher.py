@@ -10,8 +10,8 @@ from pathlib import Path
 
 from evictd.core import structs
 from evictd.core.errors import HostError
+from evictd.core.workload_rules.restart_level import POLL_SECONDS_MIN, MemoryUse, measure_memory_use
 from evictd.core.workloads.pods import MEMORY
-from evictd.core.workloads.restart_level import POLL_SECONDS_MIN, MemoryUse, measure_memory_use
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.workers.collector.sources import kernel_files
 from evictd.workers.collector.sources.memory import V1_USAGE, V2_USAGE

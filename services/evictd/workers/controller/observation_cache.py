@@ -5,8 +5,8 @@ from collections.abc import Iterable, Iterator
 from evictd.core import structs
 from evictd.core.compiled_config import PodList
 from evictd.core.time import observation_moment
+from evictd.core.workload_rules.processes import list_targets
 from evictd.core.workloads.host_processes import process_pods
-from evictd.core.workloads.processes import list_targets
 from evictd.messages.observations import is_duplicate, merge_observation
 from evictd.messages.validation.authorship import is_hand_published
 from evictd.rules.eviction_requests.state import PodObserved

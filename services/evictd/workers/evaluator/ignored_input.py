@@ -6,6 +6,7 @@ from itertools import islice
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.filesystems import with_containerfs
 from evictd.core.signals.names import DISK_RESOURCES, SIGNALS, Resource, resource_of
+from evictd.core.workload_rules.restart_level import RestartLevelError, parse_restart_level
 from evictd.core.workloads.names import format_pod_names, qualified_name
 from evictd.core.workloads.pods import (
     CPU,
@@ -17,7 +18,6 @@ from evictd.core.workloads.pods import (
     is_critical,
 )
 from evictd.core.workloads.policy import EvictionAction, RestorePolicy
-from evictd.core.workloads.restart_level import RestartLevelError, parse_restart_level
 from evictd.messages.validation.authorship import is_hand_published
 from evictd.messages.validation.hand_published_samples import describe_unknown_signals
 from evictd.messages.validation.misspelled_fields import find_similar

@@ -21,8 +21,8 @@ from evictd.core.effects import BusEffect, BusEffects, Emit, Tick
 from evictd.core.protocol.constants import ONLINE_STATUSES, PRESSURE_REQUESTERS
 from evictd.core.time import Now
 from evictd.core.usage import history as usage_history
+from evictd.core.workload_rules.outages import list_reported
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.outages import list_reported
 from evictd.core.workloads.pods import is_active
 from evictd.framework.context import WorkerContext
 from evictd.framework.decoder import DecodedMessage, MessageDecoder

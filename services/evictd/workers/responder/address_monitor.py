@@ -20,7 +20,7 @@ from anyio.abc import TaskGroup
 from evictd.core import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.errors import EvictdError
-from evictd.core.workloads.addresses import (
+from evictd.core.workload_rules.addresses import (
     Addresses,
     describe_changes,
     describe_reload_failure,

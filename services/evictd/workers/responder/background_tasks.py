@@ -17,7 +17,7 @@ from anyio.abc import TaskGroup
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, Stop, StopOutcome, StopResult
 from evictd.core.protocol.orders import OrderKind
-from evictd.core.workloads.address_conflicts import find_address_conflicts
+from evictd.core.workload_rules.address_conflicts import find_address_conflicts
 from evictd.core.workloads.identity import refers_to
 from evictd.core.workloads.kinds import BUILD_NAMESPACE
 from evictd.core.workloads.names import qualified_name

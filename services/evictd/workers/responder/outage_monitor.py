@@ -15,10 +15,10 @@ import msgspec
 
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, Tick
+from evictd.core.workload_rules.outages import ExitStatus
+from evictd.core.workload_rules.restore_waits import WaitCode
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.outages import ExitStatus
 from evictd.core.workloads.pods import is_active, pod_reference
-from evictd.core.workloads.restore_waits import WaitCode
 from evictd.framework.context import WorkerContext
 from evictd.framework.publisher import Publisher
 from evictd.messages.events.definition import EventData

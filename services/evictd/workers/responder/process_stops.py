@@ -10,7 +10,12 @@ from typing import Any
 from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.effects import Publish
-from evictd.core.workloads.processes import ProcessOutcome, Scope, find_scope, pair_with_workloads
+from evictd.core.workload_rules.processes import (
+    ProcessOutcome,
+    Scope,
+    find_scope,
+    pair_with_workloads,
+)
 from evictd.framework.context import WorkerContext
 from evictd.runtimes import Runtime
 from evictd.runtimes.workload_process_runtime import KNOWN_MAX, WorkloadProcessRuntime

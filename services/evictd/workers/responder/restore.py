@@ -12,16 +12,16 @@ from anyio.abc import TaskGroup
 
 from evictd.core import structs
 from evictd.core.effects import Emit, StartOutcome
-from evictd.core.workloads.classification import CONTAINER_RUNTIMES
-from evictd.core.workloads.identity import identify_stopped, index_by_name
-from evictd.core.workloads.label_hashes import hash_labels
-from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.restore_waits import (
+from evictd.core.workload_rules.classification import CONTAINER_RUNTIMES
+from evictd.core.workload_rules.restore_waits import (
     Surroundings,
     SurroundingsQuery,
     find_wait,
     is_superseded,
 )
+from evictd.core.workloads.identity import identify_stopped, index_by_name
+from evictd.core.workloads.label_hashes import hash_labels
+from evictd.core.workloads.names import qualified_name
 from evictd.framework.context import WorkerContext
 from evictd.framework.publisher import Publisher
 from evictd.runtimes.own_container import FULL_ID

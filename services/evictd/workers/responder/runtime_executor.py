@@ -19,11 +19,11 @@ import structlog
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult, Tick
 from evictd.core.errors import EvictdError
+from evictd.core.workload_rules.outages import ExitKind, ExitStatus
+from evictd.core.workload_rules.restore_waits import Surroundings, SurroundingsQuery
 from evictd.core.workloads.identity import refers_to
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.outages import ExitKind, ExitStatus
 from evictd.core.workloads.pods import pod_reference
-from evictd.core.workloads.restore_waits import Surroundings, SurroundingsQuery
 from evictd.framework.context import WorkerContext
 from evictd.runtimes import DetachedWorkloads, Listing, NetworkSharer, Runtime, StoppedLister
 from evictd.runtimes.interface import (

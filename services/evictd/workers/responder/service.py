@@ -20,8 +20,8 @@ from evictd.core.effects import Assigned, OwnedMessage, Publish, Stop, Tick
 from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.time import Now
+from evictd.core.workload_rules.processes import is_process
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.processes import is_process
 from evictd.framework.context import WorkerContext
 from evictd.framework.decoder import DecodedMessage, MessageDecoder
 from evictd.framework.ignored_message_events import Notices

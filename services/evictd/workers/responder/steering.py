@@ -18,7 +18,7 @@ from evictd.core.compiled_config import LastResort, Mode, Rules
 from evictd.core.errors import HostError
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.causes import describe_cause
-from evictd.core.workloads.classification import forbids_steering
+from evictd.core.workload_rules.classification import forbids_steering
 from evictd.core.workloads.host_processes import is_host_process, process_pods
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active

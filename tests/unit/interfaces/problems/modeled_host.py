@@ -9,9 +9,9 @@ from uuid import NAMESPACE_OID, uuid5
 import anyio
 
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
-from evictd.core.workloads.outages import ExitKind, ExitStatus
+from evictd.core.workload_rules.outages import ExitKind, ExitStatus
+from evictd.core.workload_rules.restore_waits import Surroundings
 from evictd.core.workloads.pods import COMPOSE_SERVICE_LABEL, pod_reference
-from evictd.core.workloads.restore_waits import Surroundings
 from evictd.runtimes import Listing, Workload
 from evictd.workers.collector.oom_kills.reports import KillReporter
 from evictd_schemas import MemoryStatistics, Observation, OomKill, Pod, PodStatistics, SignalReading

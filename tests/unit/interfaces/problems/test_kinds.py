@@ -17,7 +17,7 @@ from tests.unit.workers.evictor.harnesses.restore import restore_harness
 
 from evictd.core import structs
 from evictd.core.signals.data_disks import name_disk
-from evictd.core.workloads.restore_waits import PROJECT_STOPPED
+from evictd.core.workload_rules.restore_waits import PROJECT_STOPPED
 from evictd.interfaces.doctor.checks.running_workers import StackFacts, check_stack
 from evictd.interfaces.gateway.notifications.alarm_rules import RULES
 from evictd.interfaces.problems import Code, find_problems

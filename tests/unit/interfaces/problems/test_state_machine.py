@@ -23,7 +23,7 @@ from tests.unit.interfaces.problems.modeled_host import (
     State,
 )
 
-from evictd.core.workloads import classification, restore_waits
+from evictd.core.workload_rules import classification, restore_waits
 from evictd.core.workloads.identity import GENERATED_NAME
 from evictd.interfaces.gateway.notifications import alarms
 from evictd.rules.host.warnings import concerns

@@ -4,7 +4,7 @@ import pytest
 from tests.unit.workers.evictor.harnesses.default_host import MIB, bump, flat, leak, ramp
 from tests.unit.workers.evictor.harnesses.restart_above_host import RestartAboveHost
 
-from evictd.core.workloads.restart_level import MemoryUse
+from evictd.core.workload_rules.restart_level import MemoryUse
 from evictd.rules.host.state.excess import Excess
 
 FAST = leak(20, 25, 0, 1)

@@ -10,7 +10,7 @@ import pytest
 from tests.unit.runtimes.docker.engine_double import EngineDouble
 
 from evictd.core.effects import StopResult
-from evictd.core.workloads.restart_level import has_restart_level
+from evictd.core.workload_rules.restart_level import has_restart_level
 from evictd.runtimes.docker import DockerRuntime, Engine, runtime
 from evictd.runtimes.docker.labels import parse_labels
 from evictd.runtimes.settings import WorkloadSettings, apply_settings, build_settings_lookup

@@ -10,7 +10,7 @@ from tests.unit.runtimes.docker.engine_double import EngineDouble
 from tests.unit.runtimes.docker.listings import list_pods
 
 from evictd.core.text.restore_outlook import describe_outlook
-from evictd.core.workloads.restore_waits import SurroundingsQuery, find_wait
+from evictd.core.workload_rules.restore_waits import SurroundingsQuery, find_wait
 from evictd.runtimes.docker import DockerRuntime, Engine, surroundings
 from evictd_schemas import Reason, Stopped
 

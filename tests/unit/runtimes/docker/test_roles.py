@@ -6,7 +6,7 @@ import msgspec
 import pytest
 from tests.unit.runtimes.docker.listings import list_pods
 
-from evictd.core.workloads.roles import (
+from evictd.core.workload_rules.roles import (
     find_reload_command,
     guess_role,
     is_postgresql,

@@ -3,8 +3,8 @@
 import pytest
 
 from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.workload_rules.restart_level import measure_memory_use
 from evictd.core.workloads.pods import restore_memory_bytes, usage_of
-from evictd.core.workloads.restart_level import measure_memory_use
 from evictd.runtimes.interface import WorkloadPaths
 from evictd.workers.collector.sources.workloads import read_memory_statistics
 from evictd_schemas import Pod, PodStatistics

@@ -13,8 +13,8 @@ from msgspec import structs
 from tests.unit.workers.collector.conftest import MIB, NODE, StubRuntime
 
 from evictd.core.errors import PeerError
+from evictd.core.workload_rules.outages import ExitKind, ExitStatus
 from evictd.core.workloads.host_processes import process_pod
-from evictd.core.workloads.outages import ExitKind, ExitStatus
 from evictd.core.workloads.pods import pod_reference
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.processes import open_process

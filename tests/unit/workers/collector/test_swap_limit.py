@@ -2,7 +2,7 @@
 
 import pytest
 
-from evictd.core.workloads.restart_level import measure_memory_use
+from evictd.core.workload_rules.restart_level import measure_memory_use
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.workers.collector.sources import workloads
 from evictd_schemas import Pod

@@ -19,8 +19,8 @@ from tests.unit.workers.responder.outages import list_events, list_failures, lis
 
 from evictd.config import load_text, rules_of
 from evictd.core import structs
-from evictd.core.workloads.outages import ExitKind, ExitStatus
-from evictd.core.workloads.restore_waits import Surroundings
+from evictd.core.workload_rules.outages import ExitKind, ExitStatus
+from evictd.core.workload_rules.restore_waits import Surroundings
 from evictd.interfaces.problems.node_state import NodeState
 from evictd.interfaces.problems.workloads import find_killed_services, find_removed_victims
 from evictd.messages.events.restarts import RestartFailure

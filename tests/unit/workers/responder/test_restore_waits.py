@@ -9,7 +9,7 @@ from tests.unit.workers.responder.restore_orders import observation, order, run_
 
 from evictd.core import structs
 from evictd.core.errors import PeerError
-from evictd.core.workloads.restore_waits import Release, Surroundings
+from evictd.core.workload_rules.restore_waits import Release, Surroundings
 from evictd.testing.fake_runtime import FakeRuntime
 from evictd_schemas import topics
 

@@ -9,10 +9,10 @@ from evictd.config.workload_entries import find_entry
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.errors import HostError
+from evictd.core.workload_rules.processes import POSTGRESQL_PROGRAMS, ProcessRole, Scope, find_scope
 from evictd.core.workloads.identity import name_entry
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
-from evictd.core.workloads.processes import POSTGRESQL_PROGRAMS, ProcessRole, Scope, find_scope
 from evictd.interfaces.doctor.checks.process_coverage import Coverage, Gap
 from evictd.runtimes import WorkloadPaths
 from evictd.runtimes.processes import PROCESS_ERRORS

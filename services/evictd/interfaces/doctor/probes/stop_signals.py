@@ -11,10 +11,10 @@ from signal import SIGKILL
 
 from msgspec import Struct
 
+from evictd.core.workload_rules.programs import SHELLS
+from evictd.core.workload_rules.restart_level import is_stop_forbidden
 from evictd.core.workloads.kinds import is_build
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.programs import SHELLS
-from evictd.core.workloads.restart_level import is_stop_forbidden
 from evictd.interfaces.doctor.checks.stop_signals import SCRIPT_RUNNERS, LostSignal
 from evictd.interfaces.doctor.probes.engine_api import Container
 from evictd.interfaces.doctor.probes.processes import INIT_WRAPPERS, Process

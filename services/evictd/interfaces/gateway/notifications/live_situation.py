@@ -3,11 +3,11 @@
 from datetime import datetime
 
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
+from evictd.core.workload_rules.outages import OutageCause
+from evictd.core.workload_rules.restore_waits import is_left_by_operator
 from evictd.core.workloads.identity import index_by_name
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.outages import OutageCause
 from evictd.core.workloads.pods import is_active
-from evictd.core.workloads.restore_waits import is_left_by_operator
 from evictd.interfaces.gateway.notifications.alarms import NodeAlarms
 from evictd.interfaces.gateway.state import GatewayState
 from evictd.interfaces.problems import Problem

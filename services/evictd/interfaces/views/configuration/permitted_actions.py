@@ -13,10 +13,10 @@ from evictd.core.protocol.orders import (
 )
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.formatting import sanitize_text
-from evictd.core.workloads.classification import classify
+from evictd.core.workload_rules.classification import classify
+from evictd.core.workload_rules.restart_level import has_restart_level
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS
-from evictd.core.workloads.restart_level import has_restart_level
 from evictd.interfaces.views.configuration.process_settings import list_covered
 from evictd.interfaces.views.predictions.ranking import explain_only_as_cause, number_candidates
 from evictd.rules.eviction_manager.eligibility import VerdictCode

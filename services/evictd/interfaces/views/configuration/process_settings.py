@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from evictd.config.errors import Note
 from evictd.config.workload_entries import find_entry
 from evictd.core.compiled_config import Rules
+from evictd.core.workload_rules.processes import Scope, find_scope
 from evictd.core.workloads.identity import is_pattern
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import has_built_in_protection, is_active, is_critical
-from evictd.core.workloads.processes import Scope, find_scope
 from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Configuration
 

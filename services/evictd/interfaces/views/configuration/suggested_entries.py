@@ -17,7 +17,13 @@ from evictd.config.workload_entries import (
 )
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.workloads.classification import describe_protection, is_restarted_as_cause
+from evictd.core.workload_rules.classification import describe_protection, is_restarted_as_cause
+from evictd.core.workload_rules.roles import (
+    find_reload_command,
+    guess_reload_command,
+    guess_role,
+    is_postgresql,
+)
 from evictd.core.workloads.identity import group_by_service, matches_name, name_entry, service_key
 from evictd.core.workloads.kinds import is_build
 from evictd.core.workloads.names import qualified_name
@@ -28,12 +34,6 @@ from evictd.core.workloads.pods import (
     is_critical,
 )
 from evictd.core.workloads.policy import UNLESS_CAUSE
-from evictd.core.workloads.roles import (
-    find_reload_command,
-    guess_reload_command,
-    guess_role,
-    is_postgresql,
-)
 from evictd.interfaces.views.resources.workloads import memory_used
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration

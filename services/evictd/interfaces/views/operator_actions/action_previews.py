@@ -13,7 +13,7 @@ from evictd.core.compiled_config import Rules
 from evictd.core.protocol.holds import CommandVerb, find_hold, is_covered
 from evictd.core.text.formatting import format_period, join_names
 from evictd.core.text.restore_outlook import UNSTARTABLE_RUNTIMES
-from evictd.core.workloads.classification import classify
+from evictd.core.workload_rules.classification import classify
 from evictd.core.workloads.identity import identify_stopped, service_key
 from evictd.core.workloads.kinds import Kind
 from evictd.core.workloads.names import qualified_name

@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.workloads.classification import describe_auto_coverage
+from evictd.core.workload_rules.classification import describe_auto_coverage
+from evictd.core.workload_rules.processes import Scope, find_scope
+from evictd.core.workload_rules.restart_level import describe_ignored_level, has_restart_level
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS, is_active
-from evictd.core.workloads.processes import Scope, find_scope
-from evictd.core.workloads.restart_level import describe_ignored_level, has_restart_level
 from evictd.interfaces.views.predictions.ranking import explain_only_as_cause
 from evictd.rules.eviction_manager.eligibility import Verdict, VerdictCode
 from evictd_schemas import Decision, Observation, Pod, RankedPod

@@ -9,8 +9,8 @@ from datetime import datetime
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.text.causes import describe_cause, describe_shortfall
 from evictd.core.text.formatting import sanitize_text
+from evictd.core.workload_rules.processes import describe_process_growth
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.processes import describe_process_growth
 from evictd.interfaces.views.text.formatting import format_age
 from evictd.rules.host.usage.verification import describe_relief
 from evictd_schemas import Relief, Shortfall

@@ -11,14 +11,18 @@ from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, Resource
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.core.text.causes import describe_cause, format_amount
 from evictd.core.text.formatting import abbreviate, sanitize_text
-from evictd.core.workloads.classification import COVERED_AUTOMATICALLY, classify, find_last_resort
+from evictd.core.workload_rules.classification import (
+    COVERED_AUTOMATICALLY,
+    classify,
+    find_last_resort,
+)
+from evictd.core.workload_rules.processes import Scope, find_scope
+from evictd.core.workload_rules.restart_level import describe_ignored_level
 from evictd.core.workloads.identity import format_workload_key, name_entry
 from evictd.core.workloads.kinds import BUILD_ENTRY, is_build
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS
 from evictd.core.workloads.policy import UNLESS_CAUSE
-from evictd.core.workloads.processes import Scope, find_scope
-from evictd.core.workloads.restart_level import describe_ignored_level
 from evictd.interfaces.views.configuration.suggested_entries import SuggestedEntry, format_keys
 from evictd.interfaces.views.disk import usage as disk_usage
 from evictd.interfaces.views.predictions.freed_resources import format_relief

@@ -8,7 +8,7 @@ from enum import StrEnum
 from msgspec import Struct
 
 from evictd.core.protocol.constants import RequestConditionType
-from evictd.core.workloads.processes import find_process_workload
+from evictd.core.workload_rules.processes import find_process_workload
 from evictd.interfaces.views.resources.evictions import end_time
 from evictd.rules.eviction_requests.conditions import is_condition_true
 from evictd.rules.eviction_requests.outcomes import is_restarting

@@ -20,7 +20,7 @@ from evictd.core.protocol.annotations import read_annotations
 from evictd.core.protocol.constants import CENTRAL_NODE, Intent
 from evictd.core.text.plain_words import describe_reason, name_participant, name_participants
 from evictd.core.time import format_time
-from evictd.core.workloads.processes import find_process_workload
+from evictd.core.workload_rules.processes import find_process_workload
 from evictd.framework.journal.store import read_events as read_journal_events
 from evictd.framework.journal.store import read_history, read_states
 from evictd.interfaces.views.reports.eviction_counts import classify_eviction

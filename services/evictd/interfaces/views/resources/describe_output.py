@@ -8,7 +8,7 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.plain_words import describe_reason
 from evictd.core.time import format_time
-from evictd.core.workloads.classification import is_restarted_as_cause
+from evictd.core.workload_rules.classification import is_restarted_as_cause
 from evictd.core.workloads.names import qualified_name
 from evictd.interfaces.views.disk.usage import format_disk_usage, format_write_rates
 from evictd.interfaces.views.resources.evictions import (

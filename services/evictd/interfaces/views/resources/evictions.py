@@ -14,7 +14,7 @@ from evictd.core.protocol.constants import (
     RequestType,
 )
 from evictd.core.text.plain_words import describe_failure, describe_reason
-from evictd.core.workloads.processes import find_process_workload
+from evictd.core.workload_rules.processes import find_process_workload
 from evictd.interfaces.views.text.formatting import (
     EMPTY_CELL,
     Item,

@@ -11,11 +11,11 @@ from evictd.app import hold_file
 from evictd.client import Cache, CacheEntry
 from evictd.core.errors import HostError
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.workloads.classification import is_restarted_as_cause
+from evictd.core.workload_rules.classification import is_restarted_as_cause
+from evictd.core.workload_rules.restart_level import describe_stop_signal
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, is_active
 from evictd.core.workloads.policy import is_restored_automatically
-from evictd.core.workloads.restart_level import describe_stop_signal
 from evictd.interfaces.views.disk.usage import WRITES_COLUMN, format_disk_usage, format_write_rates
 from evictd.interfaces.views.resources.demo_nodes import SIMULATED_STOP, find_simulated_stops
 from evictd.interfaces.views.resources.evictions import build_message_document, end_time

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
 from evictd.core.time import elapsed_seconds, observation_moment
-from evictd.core.workloads.restart_level import measure_memory_use
+from evictd.core.workload_rules.restart_level import measure_memory_use
 from evictd.rules.eviction_manager.evaluation.state import EvaluatorState
 from evictd_schemas import Moment, Number, Observation, Pod, ThresholdStatus
 

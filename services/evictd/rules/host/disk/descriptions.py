@@ -7,10 +7,10 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.text.formatting import format_period
-from evictd.core.workloads.classification import classify
+from evictd.core.workload_rules.classification import classify
+from evictd.core.workload_rules.roles import needs_protection
 from evictd.core.workloads.identity import format_workload_key, name_entry
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.roles import needs_protection
 from evictd.messages.events.pressure import GrowingWorkload, NothingLeftToEvict
 from evictd.rules.eviction_manager.eligibility import Verdict, eligible_uids
 from evictd.rules.eviction_manager.inputs import PassContext

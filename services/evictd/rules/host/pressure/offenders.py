@@ -4,8 +4,8 @@ from evictd.core import structs
 from evictd.core.protocol.offender import Offender
 from evictd.core.signals.names import PID_AVAILABLE, Resource, resource_of
 from evictd.core.text.advice import build_disk_offender
+from evictd.core.workload_rules.processes import is_growing_in_number, pair_with_workloads
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.processes import is_growing_in_number, pair_with_workloads
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.eviction_manager.selection import VictimChoice
 from evictd.rules.host.disk.selection import victim_growth

@@ -6,9 +6,9 @@ from evictd.core import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION
 from evictd.core.time import elapsed_seconds, has_rebooted
+from evictd.core.workload_rules.processes import EXIT_SECONDS, ProcessOutcome, may_kill
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.pods import pod_reference
-from evictd.core.workloads.processes import EXIT_SECONDS, ProcessOutcome, may_kill
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.eviction_manager.selection import VictimChoice
 from evictd.rules.host.attribution.samples import UsageSample, gauge_of

@@ -12,7 +12,7 @@ from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import LastResort
 from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_STARVED, Resource, resource_of
 from evictd.core.time import elapsed_seconds
-from evictd.core.workloads.classification import find_last_resort
+from evictd.core.workload_rules.classification import find_last_resort
 from evictd.rules.eviction_manager.decision import Action
 from evictd.rules.eviction_manager.inputs import PassContext, is_hard_threshold, sort_by_urgency
 from evictd.rules.host.attribution.causes import GrowingConsumer

@@ -11,7 +11,7 @@ from evictd.core.effects import BusEffect, Retract
 from evictd.core.protocol.annotations import RequestAnnotations, read_annotations
 from evictd.core.protocol.constants import MessageKind
 from evictd.core.time import Now
-from evictd.core.workloads.classification import classify
+from evictd.core.workload_rules.classification import classify
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.rules.eviction_manager.inputs import PressureUpdate

@@ -8,7 +8,7 @@ from msgspec import Struct
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.holds import find_hold
 from evictd.core.time import Now
-from evictd.core.workloads.address_conflicts import AddressConflict, find_address_conflicts
+from evictd.core.workload_rules.address_conflicts import AddressConflict, find_address_conflicts
 from evictd.core.workloads.identity import find_former_name, identify_stopped
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active

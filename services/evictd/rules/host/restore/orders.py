@@ -16,9 +16,9 @@ from evictd.core.compiled_config import Mode, Rules
 from evictd.core.effects import BusEffect, Publish, Retract
 from evictd.core.protocol.orders import OrderKind, OrderState
 from evictd.core.time import Now, past_boot_seconds
-from evictd.core.workloads.addresses import AddressChanges, compare_with_records
+from evictd.core.workload_rules.addresses import AddressChanges, compare_with_records
+from evictd.core.workload_rules.restore_waits import is_left_by_operator
 from evictd.core.workloads.identity import index_by_name, is_started_again
-from evictd.core.workloads.restore_waits import is_left_by_operator
 from evictd.rules.eviction_manager.reclaim import is_order_done
 from evictd.rules.host import events
 from evictd.rules.host.requests import loops

@@ -6,7 +6,7 @@ once resolved. Starting in any but ascending order would send its requests to th
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from evictd.core.workloads.addresses import address_sort_key
+from evictd.core.workload_rules.addresses import address_sort_key
 from evictd.rules.host.restore.conditions import explain_lack_of_headroom
 from evictd.rules.host.restore.context import RestoreContext
 from evictd.rules.host.restore.headroom import HEADROOM_SIGNALS

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from evictd.core.backoff import USEFUL_SECONDS
 from evictd.core.text.formatting import format_period
-from evictd.core.workloads.classification import Lifetime, find_lifetime
+from evictd.core.workload_rules.classification import Lifetime, find_lifetime
 from evictd_schemas import Pod
 
 HEALTHY_SECONDS = 600.0

@@ -15,10 +15,10 @@ from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.signals.thresholds import LESS_THAN
 from evictd.core.time import Now
+from evictd.core.workload_rules.roles import needs_protection
 from evictd.core.workloads.kinds import BUILD_ENTRY, is_build
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, PRIORITY_MAX, PRIORITY_MIN, STORAGE, priority
-from evictd.core.workloads.roles import needs_protection
 from evictd.rules.eviction_manager.eligibility import Verdict, is_evictable
 from evictd.rules.eviction_manager.inputs import PassContext, PressureUpdate, sort_by_urgency
 from evictd.rules.eviction_manager.ranking import RankingEntry

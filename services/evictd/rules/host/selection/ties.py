@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from evictd.core.compiled_config import Rules
-from evictd.core.workloads.classification import classify
+from evictd.core.workload_rules.classification import classify
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.rules.eviction_manager.eligibility import is_evictable

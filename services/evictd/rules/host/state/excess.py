@@ -6,7 +6,7 @@ from itertools import pairwise
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.workloads.restart_level import MemoryUse
+from evictd.core.workload_rules.restart_level import MemoryUse
 
 SUSTAINED_SECONDS = 30.0
 """How long a workload may stay above its level."""

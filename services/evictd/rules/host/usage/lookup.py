@@ -6,7 +6,7 @@ from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE
 from evictd.core.time import elapsed_seconds
 from evictd.core.usage.history import HOST_PROCESSES, OUTSIDE
-from evictd.core.workloads.classification import classify
+from evictd.core.workload_rules.classification import classify
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.kinds import is_build
 from evictd.core.workloads.names import qualified_name

@@ -8,7 +8,7 @@ from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAIL
 from evictd.core.time import elapsed_seconds
 from evictd.core.usage.history import HOST_PROCESSES, UsageHistory
 from evictd.core.usage.starvation import measure_starvation, starvation_limit
-from evictd.core.workloads.processes import ProcessOutcome
+from evictd.core.workload_rules.processes import ProcessOutcome
 from evictd.rules.eviction_manager.inputs import PressureUpdate, is_hard_threshold
 from evictd.rules.host.attribution.growth import Measurement
 from evictd.rules.host.attribution.pressure_duration import measure_pressure_seconds

@@ -4,7 +4,9 @@ from collections.abc import Iterator, Sequence
 
 from evictd.core.compiled_config import Rules
 from evictd.core.text.formatting import format_names
-from evictd.core.workloads.classification import Lifetime, classify
+from evictd.core.workload_rules.classification import Lifetime, classify
+from evictd.core.workload_rules.restart_level import has_restart_level
+from evictd.core.workload_rules.roles import is_data_store
 from evictd.core.workloads.identity import (
     identify_stopped,
     is_container_name,
@@ -13,8 +15,6 @@ from evictd.core.workloads.identity import (
     name_entry,
 )
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME, has_built_in_protection, is_critical
-from evictd.core.workloads.restart_level import has_restart_level
-from evictd.core.workloads.roles import is_data_store
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.host.mode import has_opt_in_reclaim, has_opted_in
 from evictd.rules.host.state import EvictorState

@@ -16,13 +16,13 @@ from evictd.core.signals.quantities import MIB
 from evictd.core.time import Now, add_seconds
 from evictd.core.usage.baseline import WINDOW_SECONDS
 from evictd.core.usage.history import DAY_SECONDS
+from evictd.core.workload_rules.restart_level import has_restart_level
 from evictd.core.workloads.host_processes import process_pods, process_uids
 from evictd.core.workloads.identity import group_by_service
 from evictd.core.workloads.kinds import Kind, is_build
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, huge_pages_bytes, is_active, pod_reference
 from evictd.core.workloads.policy import RestorePolicy
-from evictd.core.workloads.restart_level import has_restart_level
 from evictd.rules.eviction_manager.inputs import PressureUpdate, is_hard_threshold
 from evictd.rules.host import events
 from evictd.rules.host.attribution.causes import NOTABLE_FRACTION, reserve_of

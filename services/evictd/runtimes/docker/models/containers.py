@@ -4,7 +4,7 @@ from typing import Any
 
 from msgspec import Struct, field
 
-from evictd.core.workloads.roles import Traits, choose_program
+from evictd.core.workload_rules.roles import Traits, choose_program
 
 STOPPING = "stopping"
 """Podman's status for a container that is in its grace period."""

@@ -13,12 +13,12 @@ from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.advice import advise, build_offender, suggest_setting
 from evictd.core.text.causes import format_amount
 from evictd.core.text.formatting import format_period
-from evictd.core.workloads.classification import Lifetime, classify
+from evictd.core.workload_rules.classification import Lifetime, classify
+from evictd.core.workload_rules.roles import needs_protection
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.kinds import is_replaced
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS, is_critical
-from evictd.core.workloads.roles import needs_protection
 from evictd.messages.events.definition import EventData
 from evictd.messages.events.envelope import emit
 from evictd.messages.events.kernel import OOMKillLoop, SystemOOM

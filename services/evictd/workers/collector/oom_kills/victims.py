@@ -12,8 +12,8 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from evictd.core.time import Now
+from evictd.core.workload_rules.outages import ExitStatus
 from evictd.core.workloads.kinds import is_build
-from evictd.core.workloads.outages import ExitStatus
 from evictd.core.workloads.pods import MEMORY, huge_pages_bytes, pod_reference, reclaimable_bytes
 from evictd.workers.collector.oom_kills.limits import HostMemory, Limit, find_limit
 from evictd.workers.collector.sources.workloads import MeasuredWorkload

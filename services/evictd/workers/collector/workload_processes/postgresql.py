@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 from contextlib import suppress
 
-from evictd.core.workloads.processes import POSTGRESQL_PROGRAMS
+from evictd.core.workload_rules.processes import POSTGRESQL_PROGRAMS
 from evictd.runtimes.processes import PROCESS_ERRORS
 from evictd.workers.collector.workload_processes.growth import Scan
 from evictd.workers.collector.workload_processes.procfs import ProcessFiles

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from evictd.core.errors import HostError
 from evictd.core.text.formatting import sanitize_text
-from evictd.core.workloads.processes import unwrap_program
+from evictd.core.workload_rules.processes import unwrap_program
 from evictd.runtimes.processes import PROCESS_ERRORS, open_process
 from evictd.workers.collector.sources.host_processes import measure_process
 from evictd.workers.collector.workload_processes.growth import Member

@@ -8,8 +8,13 @@ from itertools import pairwise, takewhile
 
 from msgspec import Struct
 
-from evictd.core.workloads.processes import POSTGRESQL_PROGRAMS, REDIS_PREFIXES, ProcessRole, Scope
-from evictd.core.workloads.programs import SHELLS
+from evictd.core.workload_rules.processes import (
+    POSTGRESQL_PROGRAMS,
+    REDIS_PREFIXES,
+    ProcessRole,
+    Scope,
+)
+from evictd.core.workload_rules.programs import SHELLS
 from evictd.workers.collector.workload_processes.growth import Member, Scan
 from evictd.workers.collector.workload_processes.postgresql import is_client_backend
 from evictd.workers.collector.workload_processes.procfs import ProcessFiles

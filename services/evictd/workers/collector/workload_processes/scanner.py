@@ -9,8 +9,8 @@ from anyio.abc import TaskGroup
 
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE
+from evictd.core.workload_rules.processes import ProcessOutcome, Scope, find_scope
 from evictd.core.workloads.pods import usage_of
-from evictd.core.workloads.processes import ProcessOutcome, Scope, find_scope
 from evictd.runtimes import Workload
 from evictd.system.clock import Clock
 from evictd.system.concurrency import RunBlocking

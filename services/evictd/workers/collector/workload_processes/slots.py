@@ -2,7 +2,7 @@
 
 from contextlib import suppress
 
-from evictd.core.workloads.processes import ProcessRole
+from evictd.core.workload_rules.processes import ProcessRole
 from evictd.runtimes.processes import PROCESS_ERRORS, TICKS_PER_SECOND
 from evictd.workers.collector.workload_processes.growth import Member, Scan
 from evictd.workers.collector.workload_processes.procfs import ProcessFiles

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.errors import HostError
-from evictd.core.workloads.processes import Scope
+from evictd.core.workload_rules.processes import Scope
 from evictd.runtimes import WorkloadPaths
 from evictd.runtimes.processes import PROCESS_ERRORS, process_uid
 from evictd.workers.collector.sources.workloads import list_pids

@@ -12,17 +12,17 @@ from msgspec import Struct, field
 
 from evictd.core import structs
 from evictd.core.bounded import keep_newest, store_recent
-from evictd.core.workloads.addresses import (
+from evictd.core.workload_rules.addresses import (
     AddressChanges,
     Addresses,
     find_changes,
     format_key,
     index_addresses,
 )
+from evictd.core.workload_rules.roles import keeps_addresses
 from evictd.core.workloads.identity import find_former_name, index_by_name, is_unnamed_job
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS, pod_reference
-from evictd.core.workloads.roles import keeps_addresses
 from evictd.workers.responder.policy.stale_proxies import Suspects, suspect
 from evictd_schemas import AddressChange, Pod, PodReference
 

@@ -12,13 +12,13 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.time import Now
-from evictd.core.workloads.classification import Lifetime, find_lifetime
+from evictd.core.workload_rules.classification import Lifetime, find_lifetime
+from evictd.core.workload_rules.outages import ExitStatus, OutageCause, OutageFailure
+from evictd.core.workload_rules.restore_waits import WaitCode
 from evictd.core.workloads.identity import NO_PROJECT, identify_stopped, service_key
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.outages import ExitStatus, OutageCause, OutageFailure
 from evictd.core.workloads.pods import pod_reference
 from evictd.core.workloads.policy import RestorePolicy
-from evictd.core.workloads.restore_waits import WaitCode
 from evictd.workers.responder.policy.watches import (
     Progress,
     Sample,

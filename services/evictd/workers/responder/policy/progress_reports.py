@@ -21,12 +21,12 @@ from evictd.core.protocol.constants import (
 from evictd.core.protocol.drains import record_drain
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.time import Now, add_seconds, truncate_to_second
+from evictd.core.workload_rules.processes import is_process
+from evictd.core.workload_rules.restore_waits import FOREGROUND_RUN
 from evictd.core.workloads.kinds import is_replaced
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import restore_memory_bytes, restore_process_count
 from evictd.core.workloads.policy import RestorePolicy, allows_restore
-from evictd.core.workloads.processes import is_process
-from evictd.core.workloads.restore_waits import FOREGROUND_RUN
 from evictd.rules.eviction_requests.kubernetes_default_responder import (
     PAUSE_BASE_SECONDS,
     PAUSE_MAX_SECONDS,

@@ -12,10 +12,10 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
+from evictd.core.workload_rules.roles import find_reload_command
 from evictd.core.workloads.identity import index_by_name
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
-from evictd.core.workloads.roles import find_reload_command
 from evictd_schemas import Pod, PodReference
 from evictd_schemas.outages import StaleProxy
 

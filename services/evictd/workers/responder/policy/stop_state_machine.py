@@ -25,12 +25,12 @@ from evictd.core.effects import (
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS, RetryCause
 from evictd.core.text.restore_outlook import explain_unrestartable
 from evictd.core.time import Now, truncate_to_second
-from evictd.core.workloads.classification import is_protected_from
+from evictd.core.workload_rules.classification import is_protected_from
+from evictd.core.workload_rules.processes import is_process, is_workload_process
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_critical, is_never_evicted, known_grace_seconds
 from evictd.core.workloads.policy import has_restart_policy
-from evictd.core.workloads.processes import is_process, is_workload_process
 from evictd.workers.responder.policy import (
     commitment,
     disruption_budgets,

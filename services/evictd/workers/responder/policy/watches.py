@@ -11,9 +11,9 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.time import Now
+from evictd.core.workload_rules.outages import ExitKind, ExitStatus, OutageCause, OutageFailure
 from evictd.core.workloads.identity import find_former_name, service_key
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.outages import ExitKind, ExitStatus, OutageCause, OutageFailure
 from evictd_schemas import Pod, PodReference
 
 FOLLOW_TIME = timedelta(minutes=10)

@@ -5,7 +5,7 @@ from tests.unit.workers.evictor.harnesses.default_host import HARD, DefaultHost,
 from tests.unit.workers.evictor.harnesses.pool_host import PoolHost
 
 from evictd.core.protocol.annotations import read_annotations
-from evictd.core.workloads.processes import Scope, find_scope
+from evictd.core.workload_rules.processes import Scope, find_scope
 from evictd.rules.eviction_manager.eligibility import is_evictable
 from evictd.workers.evictor.inputs import CommandUpdate
 from evictd_schemas import OperatorCommand

@@ -11,7 +11,7 @@ from tests.unit.workers.evictor.harnesses.default_host import (
 )
 
 from evictd.core.protocol.annotations import read_annotations
-from evictd.core.workloads.classification import is_protected_from
+from evictd.core.workload_rules.classification import is_protected_from
 from evictd.core.workloads.policy import is_restarted
 from evictd.workers.evictor.inputs import CommandUpdate, StoppedUpdate
 from evictd_schemas import OperatorCommand, Reason, Stopped

@@ -2,7 +2,7 @@
 
 from tests.unit.workers.evictor.harnesses.restore import only_order, restore_harness
 
-from evictd.core.workloads.restore_waits import PROJECT_STOPPED
+from evictd.core.workload_rules.restore_waits import PROJECT_STOPPED
 from evictd.rules.eviction_manager.inputs import OrderStatusUpdate
 from evictd_schemas import OrderStatus
 

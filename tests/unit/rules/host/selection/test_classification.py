@@ -11,7 +11,7 @@ from tests.unit.workers.evictor.harnesses.evictor import NODE, START, EvictorHar
 
 from evictd.config import load_text, rules_of
 from evictd.core.compiled_config import Candidates
-from evictd.core.workloads.classification import classify
+from evictd.core.workload_rules.classification import classify
 from evictd.core.workloads.identity import is_unnamed_job
 from evictd.interfaces.problems import Code, NodeState, find_problems
 from evictd.interfaces.views.predictions.ranking import format_explanation, format_ranking

@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 from tests.unit.workers.evictor.harnesses.default_host import MIB, DefaultHost, flat
 
-from evictd.core.workloads.processes import Scope
+from evictd.core.workload_rules.processes import Scope
 from evictd.runtimes import WorkloadPaths
 from evictd.runtimes.processes import TICKS_PER_SECOND
 from evictd.workers.collector.workload_processes import tracker

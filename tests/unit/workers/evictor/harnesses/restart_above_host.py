@@ -8,8 +8,8 @@ from tests.unit.workers.evictor.harnesses.evictor import NODE, START, pod_of
 from tests.unit.workers.evictor.harnesses.restore import RestoreHarness, only_order, restored_names
 
 from evictd.config import load_text, rules_of
+from evictd.core.workload_rules.restart_level import measure_memory_use
 from evictd.core.workloads.policy import is_restarted
-from evictd.core.workloads.restart_level import measure_memory_use
 from evictd_schemas import MemoryStatistics, PodStatistics
 
 

@@ -11,7 +11,7 @@ from evictd.core.signals.quantities import format_rounded, format_with_unit
 from evictd.core.text.causes import OUTSIDE_NAME, format_amount
 from evictd.core.text.formatting import NAMES_MAX, format_period, join_names
 from evictd.core.text.plain_words import PRESSURE_PHRASES
-from evictd.core.workloads.classification import COVERED_AUTOMATICALLY
+from evictd.core.workload_rules.classification import COVERED_AUTOMATICALLY
 from evictd.messages.events.definition import EventData
 
 RUNNING_AGAIN = "It is running again."

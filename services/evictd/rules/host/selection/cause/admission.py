@@ -11,15 +11,15 @@ from evictd.core import structs
 from evictd.core.backoff import USEFUL_SECONDS
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.text.formatting import format_names
-from evictd.core.workloads.address_conflicts import AddressConflict, find_address_conflicts
-from evictd.core.workloads.addresses import list_resolving_networks
-from evictd.core.workloads.classification import classify
+from evictd.core.workload_rules.address_conflicts import AddressConflict, find_address_conflicts
+from evictd.core.workload_rules.addresses import list_resolving_networks
+from evictd.core.workload_rules.classification import classify
+from evictd.core.workload_rules.roles import keeps_addresses
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.identity import identify_stopped, service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import EvictionAction, RestorePolicy
 from evictd.core.workloads.releases import find_application
-from evictd.core.workloads.roles import keeps_addresses
 from evictd.rules.eviction_manager.eligibility import Verdict, VerdictCode, find_exemption
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.host.requests.loops import LOOP_EVICTIONS

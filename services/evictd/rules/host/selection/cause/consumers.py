@@ -6,12 +6,12 @@ from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.text.causes import format_amount
 from evictd.core.text.formatting import sanitize_text
-from evictd.core.workloads.classification import classify
+from evictd.core.workload_rules.classification import classify
+from evictd.core.workload_rules.roles import guess_role, keeps_addresses, needs_protection
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.kinds import BUILD_ENTRY, is_build
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_critical
-from evictd.core.workloads.roles import guess_role, keeps_addresses, needs_protection
 from evictd.rules.eviction_manager.eligibility import VerdictCode
 from evictd.rules.host.attribution.samples import UsageSample
 from evictd_schemas import HostProcess, Pod, RankedPod

@@ -14,7 +14,7 @@ from evictd.core.signals.names import PSI_STARVED
 from evictd.core.text.causes import describe_cause
 from evictd.core.text.formatting import format_names
 from evictd.core.time import elapsed_seconds
-from evictd.core.workloads.classification import COVERED_AUTOMATICALLY, classify
+from evictd.core.workload_rules.classification import COVERED_AUTOMATICALLY, classify
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import RestorePolicy

@@ -7,10 +7,8 @@ from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.cause_growth import summarize_cause
 from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import Resource, resource_of
-from evictd.core.workloads.classification import COVERED_AUTOMATICALLY, classify
-from evictd.core.workloads.identity import service_key
-from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.processes import (
+from evictd.core.workload_rules.classification import COVERED_AUTOMATICALLY, classify
+from evictd.core.workload_rules.processes import (
     ProcessOutcome,
     ProcessRole,
     Scope,
@@ -20,6 +18,8 @@ from evictd.core.workloads.processes import (
     is_growing_in_number,
     pair_with_workloads,
 )
+from evictd.core.workloads.identity import service_key
+from evictd.core.workloads.names import qualified_name
 from evictd.rules.eviction_manager.eligibility import Verdict
 from evictd.rules.eviction_manager.inputs import is_hard_threshold
 from evictd.rules.eviction_manager.selection import VictimChoice

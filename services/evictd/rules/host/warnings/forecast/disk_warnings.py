@@ -19,10 +19,10 @@ from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.core.text.reclaim_descriptions import INSPECT_ADVICE
 from evictd.core.time import Now
 from evictd.core.usage.history import DAY_SECONDS
+from evictd.core.workload_rules.roles import needs_protection
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME
-from evictd.core.workloads.roles import needs_protection
 from evictd.messages.events.warnings import DiskFilling, DiskFull
 from evictd.rules.eviction_manager.eligibility import is_evictable
 from evictd.rules.eviction_manager.events import build_event

@@ -7,10 +7,10 @@ from msgspec import Struct
 
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.usage.history import UsageHistory
+from evictd.core.workload_rules.restart_level import measure_memory_use
 from evictd.core.workloads.host_processes import is_own_process
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, huge_pages_bytes
-from evictd.core.workloads.restart_level import measure_memory_use
 from evictd.rules.eviction_manager.inputs import PassContext, is_hard_threshold
 from evictd.rules.host.attribution import trend as trends
 from evictd.rules.host.attribution.causes import NOTABLE_FRACTION, reserve_of

@@ -7,7 +7,7 @@ from evictd.core import structs
 from evictd.core.compiled_config import Mode
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import add_seconds
-from evictd.core.workloads.classification import classify
+from evictd.core.workload_rules.classification import classify
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.pods import MEMORY, pod_reference
 from evictd.core.workloads.policy import EvictionAction, is_restarted

@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from evictd.core import structs
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.time import Now, add_seconds, observation_moment
+from evictd.core.workload_rules.processes import pair_with_workloads
 from evictd.core.workloads.pods import usage_of
-from evictd.core.workloads.processes import pair_with_workloads
 from evictd.rules.eviction_manager.inputs import PassContext, build_context
 from evictd.rules.host.state import EvictorState
 from evictd.rules.host.state.usage import SteeringState

@@ -2,8 +2,8 @@
 
 import pytest
 
-from evictd.core.workloads.known_servers import Role
-from evictd.core.workloads.roles import guess_role
+from evictd.core.workload_rules.known_servers import Role
+from evictd.core.workload_rules.roles import guess_role
 from evictd_schemas import Pod
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from evictd.config import ConfigurationError, load_text
 from evictd.core.signals.names import RESTART_SIGNAL
-from evictd.core.workloads.restart_level import (
+from evictd.core.workload_rules.restart_level import (
     RestartLevel,
     describe_stop_signal,
     parse_restart_level,

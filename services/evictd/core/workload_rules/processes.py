@@ -10,7 +10,8 @@ from evictd.core.compiled_config import Rules
 from evictd.core.protocol.annotations import read_annotations
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
-from evictd.core.workloads.classification import classify, is_excluded
+from evictd.core.workload_rules.classification import classify, is_excluded
+from evictd.core.workload_rules.roles import is_postgresql
 from evictd.core.workloads.host_processes import is_host_process, name_process
 from evictd.core.workloads.identity import list_exact_names
 from evictd.core.workloads.kinds import is_build
@@ -21,7 +22,6 @@ from evictd.core.workloads.pods import (
     is_critical,
 )
 from evictd.core.workloads.policy import RestorePolicy
-from evictd.core.workloads.roles import is_postgresql
 from evictd_schemas import Eviction, Observation, Pod, topics
 from evictd_schemas.processes import WorkloadProcess
 

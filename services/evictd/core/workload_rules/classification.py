@@ -13,6 +13,8 @@ from msgspec import Struct
 
 from evictd.core.compiled_config import Candidates, LastResort, Rules
 from evictd.core.protocol.constants import NODE_PRESSURE, RESTART_ABOVE
+from evictd.core.workload_rules.restart_level import has_restart_setting
+from evictd.core.workload_rules.roles import guess_role, is_data_store
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.identity import (
     is_compose_service,
@@ -23,8 +25,6 @@ from evictd.core.workloads.identity import (
 from evictd.core.workloads.kinds import Kind, is_build
 from evictd.core.workloads.pods import has_built_in_protection, is_critical
 from evictd.core.workloads.policy import EvictionAction, RestorePolicy, is_restarted
-from evictd.core.workloads.restart_level import has_restart_setting
-from evictd.core.workloads.roles import guess_role, is_data_store
 from evictd_schemas import Pod, Reason
 
 CONTAINER_RUNTIMES = ("docker", "podman")

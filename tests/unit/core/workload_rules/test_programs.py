@@ -4,7 +4,7 @@ import shlex
 
 import pytest
 
-from evictd.core.workloads.programs import find_program
+from evictd.core.workload_rules.programs import find_program
 
 
 @pytest.mark.parametrize(

@@ -13,9 +13,7 @@ from functools import lru_cache
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.workloads.host_processes import is_host_process
-from evictd.core.workloads.identity import name_entry
-from evictd.core.workloads.known_servers import (
+from evictd.core.workload_rules.known_servers import (
     POSTGRESQL,
     STORE_PORTS,
     Role,
@@ -23,7 +21,9 @@ from evictd.core.workloads.known_servers import (
     identify_program,
     is_named_after,
 )
-from evictd.core.workloads.programs import find_program
+from evictd.core.workload_rules.programs import find_program
+from evictd.core.workloads.host_processes import is_host_process
+from evictd.core.workloads.identity import name_entry
 from evictd_schemas import Pod
 
 
