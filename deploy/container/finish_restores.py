@@ -82,9 +82,9 @@ async def read_stopped(url: str, node: str) -> tuple[dict[str, Stopped], dict[st
 
 def restore(node: str, name: str, row: PendingRestore | None) -> str:
     """Start a workload. Return why that failed, or an empty string."""
-    if row and row.shortage:  # A start could make the kernel kill another workload.
+    if row and row.resource_obstacle:  # A start could make the kernel kill another workload.
         remedy = f"Make room for it, or start it anyway with `evictd restore {name}`."
-        return f"{row.shortage}\n  {remedy}"
+        return f"{row.resource_obstacle}\n  {remedy}"
     print(f"Starting {name}")
     seconds = HELD_SECONDS if row and row.code == "Operator" else START_SECONDS
     result = run_evictd("restore", f"--node={node}", f"--timeout={seconds}s", name)

@@ -59,7 +59,7 @@ class PendingRestore(Struct, frozen=True, kw_only=True, rename="camel"):
     stop_count: int = field(name="falls", default=1)
     code: str = ""
     obstacle: str = ""
-    shortage: str = ""
+    resource_obstacle: str = field(name="shortage", default="")
 
 
 class YieldedTo(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -132,7 +132,7 @@ def _export_stopped(rules: Rules, restores: RestoreState, name: str) -> PendingR
         why=workload.why,
         code=workload.blocker.kind if workload.blocker else "",
         obstacle=workload.blocker.reason if workload.blocker else "",
-        shortage=workload.resource_obstacle,
+        resource_obstacle=workload.resource_obstacle,
         next_try_time=max(times, default=None),
         stop_count=restores.history_of(name).count,
     )

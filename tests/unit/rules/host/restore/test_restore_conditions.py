@@ -211,7 +211,7 @@ def test_back_off_does_not_hide_a_shortage(memory: str, *, is_short: bool) -> No
     harness.record_stop("web", attempts=5)
     harness.observe(memory)
     (row,) = harness.state.decision.pending_restores
-    assert (row.code, "not enough headroom" in row.shortage) == ("Wait", is_short)
+    assert (row.code, "not enough headroom" in row.resource_obstacle) == ("Wait", is_short)
 
 
 def test_requested_restore_shows_the_error_of_its_last_start() -> None:
