@@ -13,4 +13,7 @@ The decisions are in `rules.eviction_requests`. This package connects them to MQ
 
 `ignored_input` explains hand-written messages that have no effect, and `demo` simulates the
 built-in responder on demo nodes.
+
+A target is the workload instance that a request asks to evict. The controller keeps one state per
+target, under the key `node/namespace/name/uid`.
 """

@@ -1,4 +1,8 @@
-"""Simulate the built-in responder on demo nodes, which have no runtime and no workers."""
+"""Simulate the built-in responder on demo nodes, which have no runtime and no workers.
+
+A target is the workload instance that a request asks to evict. A hold is an operator's command that
+postpones evictions.
+"""
 
 from collections.abc import Iterable
 from datetime import datetime
@@ -37,7 +41,7 @@ class DemoResponder:
     """The `SimulatedResponder` of demo nodes."""
 
     def stop(self, rules: ControllerRules, state: TargetState, now: Now) -> TargetState:
-        """Pretend to stop a workload, or to wait for its hold, by applying the matching report."""
+        """Report the stop as done, or send a heartbeat instead while a hold postpones it."""
         for eviction in state.evictions:
             entry = active_responder_status(eviction.status)
             if entry is None or entry.name != DEFAULT_RESPONDER:
@@ -107,7 +111,11 @@ def list_reset_targets(rules: Rules | None, keys: Iterable[str]) -> Iterable[str
 
 
 def _reopen_request(state: TargetState, update: RequestUpdate, *, runs_again: bool) -> TargetState:
-    """Forget a refused or fulfilled request that has been published again."""
+    """Forget a refused or fulfilled request that has been published again.
+
+    A fulfilled request is forgotten only if `runs_again`: its workload has been listed again since
+    the eviction.
+    """
     levels = (update.requester, update.namespace, update.name)
 
     def is_reopened(tracked: ReceivedRequest) -> bool:

@@ -1,4 +1,8 @@
-"""Explain which parts of a valid, hand-written request or report have no effect."""
+"""Explain which parts of a valid, hand-written request or report have no effect.
+
+A message is hand-written if a person or a script has published it without evictd's commands or
+libraries. The controller publishes these explanations as events.
+"""
 
 from collections.abc import Iterator
 

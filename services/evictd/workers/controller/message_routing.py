@@ -7,6 +7,9 @@ The controller reconciles each target (one workload instance on one node) separa
 - `ObservationCache` holds each node's pods. It notifies a target only if its pod changed or it is
   waiting for an observation, which keeps hundreds of targets cheap.
 - `ResponderRegistry` holds each node's responder registrations.
+
+A target's `key` is `node/namespace/name/uid`. A report is a responder's message about its progress
+on one Eviction.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -64,7 +67,7 @@ from evictd_schemas import (
 from evictd_schemas.topics import ParsedTopic
 
 REQUESTS_MAX = 10_000
-"""The most requests that one controller tracks, excluding further ones from the evictor."""
+"""The most requests that one controller tracks. Only the evictor may exceed this limit."""
 REQUESTS_OF_TARGET_MAX = 100
 """The most requests per target. Its Eviction lists them all and must fit in one message."""
 SEARCHED_TARGETS_MAX = 200
@@ -145,7 +148,12 @@ class MessageRouter:
             yield InboxEntry(key=key, update=update)
 
     def route_unconfirmed(self, request_topics: Collection[str]) -> Iterator[InboxEntry]:
-        """Yield an input that fails each of these requests, except those of the evictor."""
+        """Yield an input that fails each of these requests as `Unconfirmed`.
+
+        After a loss of data, the controller cannot know whether their requesters have withdrawn
+        them. The evictor's requests are exempt, because the evictor repeats those that it still
+        needs.
+        """
         for topic, key in self.index.request_topics():
             parsed = topics.parse(topic)
             if topic in request_topics and parsed and parsed.participant not in PRESSURE_REQUESTERS:
@@ -167,10 +175,12 @@ class MessageRouter:
     def list_active_requests(
         self, parsed: ParsedTopic[Any], withdrawal: EvictionRequest | None
     ) -> list[str]:
-        """Return the other topics that a withdrawal or deletion (None) may have been meant for.
+        """Return the other topics that a withdrawal may have been meant for.
 
-        These have unfinished requests for a workload of that name. A deletion has no target, so its
-        name is taken for the workload's, or else for a mistyped name of the same requester.
+        These topics have unfinished requests for a workload with the name of the withdrawal's
+        target. `withdrawal` is None for a deletion, which names no target. A request then matches
+        if its workload has the name in the deleted topic, or if it is from the same requester, who
+        may have mistyped the topic.
         """
         own_topic = topics.REQUEST.at(parsed.node, **parsed.names)
         name = parsed.names["name"]
@@ -193,7 +203,9 @@ class MessageRouter:
     def route_report(self, decoded: DecodedMessage, recovered_key: str | None) -> InboxEntry | None:
         """Return the input for a report, or None if its Eviction is unknown.
 
-        Whether the responder may report depends on the inputs before it, so the step decides that.
+        `recovered_key` is the target of an Eviction that the broker has from the previous run, and
+        that is not indexed yet. Whether the responder may report depends on the inputs that are
+        queued before the report, so that is checked only when the report is applied.
         """
         parsed = decoded.parsed_topic
         namespace = parsed.names["namespace"]

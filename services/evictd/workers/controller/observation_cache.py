@@ -1,4 +1,10 @@
-"""Keep each node's latest pods, and find the targets that a new observation affects."""
+"""Keep each node's latest pods, and find the targets that a new observation affects.
+
+A target is the pod instance that a request asks to evict, and its `key` is
+`node/namespace/name/uid`. An observation is live if it has just been published, as opposed to
+retained by the broker or read from this cache. Only a live and complete pod list proves that a
+target is absent, because any other list may predate the pod or omit it.
+"""
 
 from collections.abc import Iterable, Iterator
 
@@ -21,14 +27,20 @@ class ObservationCache:
         self._observations: dict[str, Observation] = {}
         self._pods: dict[str, PodList] = {}
         self._last_sent: dict[str, tuple[Pod | None, bool]] = {}
-        """By target key: the pod last sent, and whether that proved it present or absent."""
+        """By target key, the pod last passed to `reconcile`, and whether that was conclusive.
+
+        A lookup is conclusive if it proves that the target is present, or that it is absent.
+        """
 
     def latest(self, node: str) -> Observation | None:
         """Return the node's latest known resource readings and pod list, if any."""
         return self._observations.get(node)
 
     def pod_list(self, node: str) -> PodList | None:
-        """Return the node's known pods, or None if it has not been observed."""
+        """Return the node's known pods, or None if the node has sent no observation.
+
+        The list is empty if the node's observations have had only resource readings.
+        """
         return self._pods.get(node, PodList()) if node in self._observations else None
 
     def observe(self, node: str, observation: Observation) -> bool:
@@ -52,9 +64,9 @@ class ObservationCache:
         self._pods.pop(node, None)
 
     def snapshot(self, key: str) -> PodObserved | None:
-        """Return the cached data of a pod being evicted, or None if its node has listed no pods.
+        """Look up a target in the cached pod list. Return None if its node has listed no pods.
 
-        The result is remembered, so that `changes` does not report the same data again.
+        If the target is present, `changes` does not report the same data again.
         """
         observed = self._look_up(key, live=False)
         if observed is not None:
@@ -64,21 +76,24 @@ class ObservationCache:
     def changes(
         self, keys: Iterable[str], waiting: Iterable[str], *, live: bool
     ) -> Iterator[tuple[str, PodObserved]]:
-        """Yield the pods being evicted whose data changed since it was last passed to `reconcile`.
+        """Yield the targets among `keys` that need a new lookup result, each with that result.
 
-        Pods in `waiting` are yielded even if they are unchanged.
+        A target is skipped if its pod is unchanged and its last lookup was conclusive. Targets in
+        `waiting` are never skipped.
         """
         waiting_keys = set(waiting)
         for key in keys:
             pod = self._find_pod(key)
-            if key not in waiting_keys and self._last_sent.get(key) == (pod, True):
+            last_pod, was_conclusive = self._last_sent.get(key, (None, False))
+            if key not in waiting_keys and was_conclusive and last_pod == pod:
                 continue
             if (observed := self._look_up(key, live=live)) is not None:
-                proven = _is_present(key, observed) or (live and observed.complete)
-                self._last_sent[key] = (pod, proven)
+                is_conclusive = _is_present(key, observed) or (live and observed.complete)
+                self._last_sent[key] = (pod, is_conclusive)
                 yield key, observed
 
     def _find_pod(self, key: str) -> Pod | None:
+        """Return the target's pod, or else another instance with its name, or else None."""
         node, namespace, name, uid = key.split("/")
         target = PodReference(namespace=namespace, name=name, uid=uid)
         pod = self._pods.get(node, PodList()).find(target)

@@ -4,6 +4,9 @@ The controller commits a step before it publishes the result, so the journal is 
 of the two. A full or slow disk, or a power failure, can reverse that. Each target's row therefore
 has the controller's revision at its last step: an object on the broker that has a later revision
 and other content comes from a step that the journal lacks.
+
+A target is the workload instance that a request asks to evict, and its `key` is
+`node/namespace/name/uid`. A revision is the `(epoch, rev)` that orders published messages.
 """
 
 from collections.abc import Iterator, Mapping
@@ -58,7 +61,7 @@ class PreviousRun:
         return self._keys.get((node, namespace, name))
 
     def next_number(self, key: TargetKey) -> int:
-        """Return the first number for a new Eviction of a pod that the broker's have not used."""
+        """Return the first `n` in `pod-<n>-<name>` that no Eviction on the broker has used."""
         wanted = (key.node, key.namespace)
         return next_number(
             key.name, (name for *scope, name in self._keys if tuple(scope) == wanted)
@@ -71,6 +74,7 @@ class PreviousRun:
             return None
 
         eviction_uid = "" if status.eviction is None else status.eviction.uid
+        # A topic can be reused for another target. An unknown Eviction counts as this target's.
         is_of_other_target = self._keys_by_uid.get(eviction_uid, key) != key
         return None if is_of_other_target else without_revision(status)
 
@@ -91,6 +95,7 @@ class PreviousRun:
         )
 
     def _list_retained(self, key: str) -> Iterator[Eviction | RequestStatus]:
+        """Yield the broker's Evictions of a target, and its statuses of the journal's requests."""
         yield from self._evictions.get(key, {}).values()
 
         node = parse_key(key).node

@@ -14,6 +14,11 @@ whether the journal or the broker has its later state, and these rules decide ab
 A target that does not depend on the broker resumes at once, and later adopts any progress that the
 journal has missed. A target gets all changes of a snapshot as one input, because their order is
 unknown.
+
+A target is the workload instance that a request asks to evict. The journal is incomplete if the
+previous run went on after its commits had failed, as on a full disk. A snapshot is authoritative if
+the broker has lost no message that it acknowledged. A message is live if it was published after the
+controller had subscribed.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -59,7 +64,10 @@ from evictd_schemas import Eviction, RequestStatus, topics
 
 
 def is_independent_of_broker(state: TargetState) -> bool:
-    """Return whether a target's eviction goes on whatever has become of other requests."""
+    """Return whether a target's eviction continues even if the snapshot has a withdrawal.
+
+    That is so past the point of no return, and for as long as the evictor requests the eviction.
+    """
     running = find_running(state.evictions)
     is_committed = running is not None and is_past_point_of_no_return(running.status)
     requests = with_eviction_intent(state.requests)
@@ -99,6 +107,7 @@ class Recovery:
         self._collected: set[tuple[str, str]] = set()
         """The target and topic of each deletion that may not have reached the broker."""
         self._leftovers: list[str] = []
+        """The topics of the previous run's objects, to delete unless they are still in use."""
         self._unsaved_keys: set[str] = set()
         """The targets whose recovered state has not been passed to the journal yet."""
 
@@ -146,7 +155,7 @@ class Recovery:
     ) -> list[str]:
         """Resume all targets. Return the topics of the broker's objects that no longer exist.
 
-        `requests` are the retained ones. `live` has the topics of those that have arrived since.
+        `requests` are the retained requests. `live` has the topics with a newer, live message.
         """
         previous = self.previous
         journal = self._context.journal
@@ -155,7 +164,7 @@ class Recovery:
         is_broker_trusted = journal.synced_connection in snapshot.ended_connections
         is_broker_newer = not journal.was_complete and is_broker_trusted
 
-        # 1. Forget what the broker knows better.
+        # 1. Drop the journal's state of each target for which the broker has a later one.
         keys = previous.keys
         if is_broker_newer:
             self._retention.withdrawals.clear()
@@ -168,23 +177,24 @@ class Recovery:
         entries = [*self._route_deleted(snapshot, present, is_broker_newer=is_broker_newer)]
         journaled = {topic for topic, _ in self._router.index.request_topics()}
 
-        # 3. Apply the broker's requests, and give it those that it has lost.
+        # 3. Apply the broker's requests, and republish the requests that the broker has lost.
         for delivery in present.values():
             entries += self._route(delivery, is_authoritative=snapshot.authoritative)
         lost = journaled.difference(present) | snapshot.unconfirmed
-        for topic in lost.difference(live):
+        still_lost = lost.difference(live)
+        for topic in still_lost:
             self._retention.republish(topic)
 
         # 4. A withdrawal may be missing from both the journal and the broker.
         if not journal.was_complete and not is_broker_trusted:
             entries += self._router.route_unconfirmed({*journaled, *previous.statuses})
         else:
-            unanswered = lost.difference(live).intersection(self._list_unanswered(snapshot))
+            unanswered = still_lost.intersection(self._list_unanswered(snapshot))
             entries += self._router.route_unconfirmed(unanswered)
 
         self.has_snapshot = self._retention.knows_all_withdrawals = True
         self._unsaved_keys = self._resume_all(keys, entries)
-        self.record_step("")
+        self.record_step("")  # Matches no target, but finishes the recovery if there are none.
         self._leftovers += (
             f"{topic}/status" for topic in previous.statuses if topic not in self._rejected
         )
@@ -209,7 +219,10 @@ class Recovery:
         self._resume_all((), entries)
 
     def record_step(self, key: str) -> None:
-        """Tell the journal once the recovered state of every target is on its way to the disk."""
+        """Note a target's step, and mark the journal as recovered once every target has had one.
+
+        A step passes the target's recovered state to the journal.
+        """
         self._unsaved_keys.discard(key)
         if self.has_snapshot and not self._unsaved_keys and not self._is_saved:
             self._is_saved = True
@@ -247,7 +260,8 @@ class Recovery:
     def _list_unanswered(self, snapshot: RetainedSnapshot) -> Iterator[str]:
         """Yield the journal's requests whose status the previous run had not published yet.
 
-        The broker has outlived that run, so it lacks such a request because it was deleted.
+        Only runs whose end the broker has recorded count. That broker has lost nothing from the
+        run, so if it lacks such a request, the requester has probably deleted it.
         """
         for key, state in self.previous.states.items():
             if state.revision is not None and snapshot.has_end_of(state.revision[0]):
@@ -265,6 +279,7 @@ class Recovery:
         return set(by_key)
 
     def _resume(self, key: str, entries: Iterable[InboxEntry]) -> None:
+        """Queue one input with a target's Evictions on the broker and all of its `entries`."""
         recovered: list[RequestUpdate] = []
         changes: list[RequestChange] = []
         for entry in entries:
@@ -320,7 +335,11 @@ class Recovery:
         del self.previous.states[key]
 
     def _has_ended(self, key: str, topic: str, tracked: ReceivedRequest) -> bool:
-        """Return whether a crash came between a deletion's arrival and its step."""
+        """Return whether a journaled request was deleted or withdrawn just before a crash.
+
+        The journal then has the withdrawal, or a new request on the topic, but the target's state
+        does not reflect that yet.
+        """
         request = tracked.request
         is_withdrawn = self._retention.withdrawals.covers(topic, request.spec.target)
         is_topic_reused = self._router.index.key_of_request(topic) != key

@@ -21,7 +21,7 @@ from evictd_schemas import RequestStatus
 
 STATUSES_MAX = 1_000
 KEPT_SECONDS = 60.0
-"""At the limit, the oldest status makes room only at this age, which bounds a flood's output."""
+"""At `STATUSES_MAX`, a flood's rejections get no status until the oldest status is this old."""
 
 
 def is_rejection(status: RequestStatus) -> bool:

@@ -1,4 +1,11 @@
-"""Validate requests, and turn them into inputs for their targets."""
+"""Validate requests, and turn them into inputs for their targets.
+
+A target is the workload instance that a request asks to evict. A live request has just been
+published. A retained one comes from the broker's snapshot after a connect, and may be outdated,
+because a broker that crashes returns to its last saved database. It is therefore compared with the
+accepted request, which is the one that the controller already has for that topic. An outside
+request is one from any requester but the evictor.
+"""
 
 from collections.abc import Iterator, Sequence
 from enum import Enum, auto
@@ -32,7 +39,7 @@ class Difference(Enum):
     """How the broker's message on a topic relates to the request that was accepted there."""
 
     ORDINARY = auto()
-    """It is the same, or a request, change or deletion that applies like a live one."""
+    """The message is the accepted request, or else it is applied as if it were live."""
     REPLACED = auto()
     """The requester has deleted the accepted request, and published another."""
     LOST = auto()
@@ -63,7 +70,11 @@ class RequestIntake:
     def open(
         self, delivery: Delivery, *, is_broker_current: bool = True, was_accepted: bool = False
     ) -> ReceivedMessage | None:
-        """Return a request or deletion, or None if it is invalid, a duplicate or outdated."""
+        """Return a request or deletion, or None if it is invalid, a duplicate or outdated.
+
+        `is_broker_current` is false if the message may be from an older database. `was_accepted`
+        means that an earlier run has accepted the request, so unknown fields do not reject it now.
+        """
         decoded = self._decoder.open(delivery, allows_unknown_fields=was_accepted)
         if decoded is None or not self._revisions.is_newer(delivery.topic, decoded.message):
             return None
@@ -120,6 +131,7 @@ class RequestIntake:
     def _compare(
         self, delivery: Delivery, status: RequestStatus | None, *, may_be_old: bool
     ) -> Difference:
+        """Classify a retained message. `may_be_old` means that the broker may have lost data."""
         topic = delivery.topic
         accepted = self._router.index.request(topic)
         if accepted is None:
@@ -134,17 +146,21 @@ class RequestIntake:
         if request is None or request.spec == accepted.spec:
             return Difference.ORDINARY
 
-        is_standing = has_eviction_intent(request)
-        if is_standing and status is not None and self._router.is_behind(topic, status):
+        wants_eviction = has_eviction_intent(request)
+        if wants_eviction and status is not None and self._router.is_behind(topic, status):
             return Difference.ROLLED_BACK
         if not is_other_request(request, accepted):
             return Difference.ORDINARY
-        if is_standing and may_be_old and status is None:
+        if wants_eviction and may_be_old and status is None:
             return Difference.UNKNOWN_ORDER
         return Difference.REPLACED
 
     def route_missed_deletion(self, delivery: Delivery) -> Iterator[InboxEntry]:
-        """Delete a request that the snapshot lacks, if a live one has already taken its topic."""
+        """Delete the accepted request if a live message has a different request on its topic.
+
+        Call this for a topic that the snapshot lacks. The requester has then deleted the accepted
+        request while the controller was disconnected.
+        """
         accepted = self._router.index.request(delivery.topic)
         request = None if accepted is None else _try_decode(delivery.payload)
         if accepted is not None and request is not None and is_other_request(request, accepted):

@@ -10,6 +10,10 @@ from undoing what the controller has acknowledged:
 
 A message arrives twice, in either order: on the main connection (`admit`), and with its retain flag
 on a second one (`observe`). The evictor's requests are exempt, since it repairs them itself.
+
+An outside request is one from any other requester. A copy is a message that the controller itself
+publishes on a request's topic. The central broker is the one to which a bridge connects the node's
+own broker.
 """
 
 import asyncio
@@ -51,6 +55,7 @@ class _Digests:
     """The digests of one topic's recent messages."""
 
     accepted: bytes | None = None
+    """The last message that the controller has accepted or written."""
     retained: bytes | None = None
     """The last message, if its publisher has retained it."""
     unretained: list[bytes] = field(default_factory=list)
@@ -201,7 +206,7 @@ class RequestRetention:
                 self._notices.publish(topic, "NotRetained", explanation)
 
     def _confirm_own_copy(self, topic: str) -> None:
-        """Record that the local broker has the withdrawal, which says nothing of a central one."""
+        """Record that the broker retains a withdrawal, unless a central broker may lack it."""
         if not self._has_central_copy(topic):
             self.withdrawals.set_retention(topic, Retention.CONFIRMED)
 
@@ -225,6 +230,7 @@ class RequestRetention:
         return may_be_old or self.withdrawals.get_retention(topic) != Retention.CONFIRMED
 
     def _restore_withdrawal(self, topic: str) -> None:
+        """Put a withdrawal back on the broker in place of the outdated request."""
         self.withdrawals.set_retention(topic, Retention.MISSING)
         self._write_accepted(topic, reports_refusal=True)
         if self._find_request(topic) is None:
@@ -280,7 +286,8 @@ class RequestRetention:
             if reports_refusal:
                 self._report_refusal(topic)
             return
-        is_outdated = digests.stored == digest != digests.accepted and not digests.in_flight
+        is_copy_on_broker = digests.stored == digest and not digests.in_flight
+        is_outdated = is_copy_on_broker and digest != digests.accepted
         if is_outdated and successor is not None and _digest(successor) == digests.accepted:
             self._write(topic, successor)
 
@@ -291,7 +298,7 @@ class RequestRetention:
         self._notices.publish(topic, "NotRetained", explanation)
 
     def _may_be_central_copy(self, topic: str) -> bool:
-        """Return whether a bridge may be repeating a request that the center still retains."""
+        """Return whether a bridge may be repeating the central broker's outdated request."""
         seconds = self._context.clock.now().boot_seconds - self._bridge_connected_seconds
         is_missing = self.withdrawals.get_retention(topic) == Retention.MISSING
         return is_missing and self._has_central_copy(topic) and seconds < BRIDGE_LISTING_SECONDS

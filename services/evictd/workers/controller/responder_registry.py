@@ -1,4 +1,8 @@
-"""Keep each node's responder registrations, and when their responders were lost."""
+"""Keep each node's responder registrations, and when their responders were lost.
+
+A registration is the retained message with which a responder announces itself. A responder is lost
+when the broker publishes its MQTT last will, or when it shuts down.
+"""
 
 from msgspec import json
 

@@ -10,6 +10,11 @@ It does the work of upstream's evictionrequest-controller, and of the API server
 A target's requests and reports are applied in their order of arrival. During a snapshot of the
 broker's retained messages they wait in a `SnapshotBuffer`, and `Recovery` goes first. Only the
 evictor's requests, and the reports of an Eviction that no withdrawal can cancel, do not wait.
+
+A target is the workload instance that a request asks to evict, and its `key` is
+`node/namespace/name/uid`. A report is a responder's message about its progress. A live message has
+just been published, as opposed to retained. A hand-written one was published without evictd's
+commands or libraries, and gets a notice (an event) if a part of it has no effect.
 """
 
 import asyncio
@@ -276,6 +281,7 @@ class Controller:
         return is_independent_of_broker(self.states.get(key, TargetState()))
 
     def _apply(self, parsed: ParsedTopic[Any], delivery: Delivery) -> None:
+        """Validate a request or report that need not wait any longer, and queue its inputs."""
         if parsed.kind is topics.REPORT:
             self._queue_report(parsed, delivery)
         elif not self._recovery.has_snapshot:
@@ -297,7 +303,7 @@ class Controller:
             self._release_node(node)
 
     def _handle_holds(self, node: str, accepted: AcceptedHolds) -> None:
-        """Pass a demo node's holds to its simulated responder."""
+        """Pass the operator's pauses of evictions (holds) to a demo node's simulated responder."""
         self._demo_holds.pop(node, None)
         rules = self._context.rules(node)
         if rules is None or not rules.simulated:
@@ -322,12 +328,13 @@ class Controller:
             for topic in self._recovery.apply_first_snapshot(listing, requests, live_topics):
                 self._clear(topic)
 
+        # Reversed, so that the earliest message of each topic remains.
         first_live = {delivery.topic: delivery for delivery in reversed(buffered.live)}
         for topic, delivery in first_live.items():
             if topic not in requests:
                 self._queue.add(self._intake.route_missed_deletion(delivery))
 
-        # Retained reports follow the requests, so that a withdrawal prevents what they would begin.
+        # Reports come after requests, so that none activates a responder of a withdrawn request.
         reports = [item for topic, item in buffered.retained.items() if topic not in requests]
         for delivery in (*reports, *buffered.live):
             if (parsed := topics.parse(delivery.topic)) is not None:
@@ -550,6 +557,7 @@ class Controller:
 
         self._router.index.update(key, state, after)
         self._queue.update_priority(key, after)
+        # An empty state means that the target has no requests or Evictions left.
         if after == TargetState():
             self._router.observations.drop(key)
             self._context.inbox.forget_timer(key)

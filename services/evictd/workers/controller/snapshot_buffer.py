@@ -1,6 +1,8 @@
 """Keep requests and reports waiting until the broker has sent all of its retained messages.
 
-The retained ones are older than any live one, and only the whole set shows which requests exist.
+That set of messages is the snapshot. Live messages, which are published meanwhile, must be applied
+after it because they are newer. Retained messages wait too, because only the whole snapshot shows
+which requests exist.
 """
 
 from collections.abc import Iterable
@@ -19,7 +21,10 @@ class BufferedMessages:
 
 
 class SnapshotBuffer:
-    """Is open from the start, and from the first retained message after each reconnect."""
+    """Collects messages while it is open.
+
+    It is open at the start, and opens again with the first retained message after each reconnect.
+    """
 
     def __init__(self) -> None:
         self.is_open = True

@@ -1,4 +1,8 @@
-"""Find the target that a request's topic or an Eviction's name belongs to."""
+"""Find the target that a request's topic or an Eviction's name belongs to.
+
+A target is the workload instance that a request asks to evict. A `key` is its `TargetKey` as a
+string. An orphan is an Eviction whose requests have all been deleted.
+"""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -23,7 +27,7 @@ Eviction names are truncated to 253 bytes and lose trailing dashes and dots, so 
 collide.
 """
 REQUEST_BYTES_MAX = 8 << 20
-"""Their total size. Evictions, events and journal rows hold several copies of each request."""
+"""The total size of all requests. Evictions, events and the journal hold several copies of each."""
 ORPHAN_BYTES_MAX = 16 << 20
 """The total size of the Evictions that are kept for a minute after their requests were deleted."""
 
@@ -67,13 +71,17 @@ class TargetIndex:
 
     def __init__(self) -> None:
         self._requests: dict[str, tuple[str, EvictionRequest]] = {}
+        """By topic, the target's key and the request."""
         self.budget = ByteBudget(REQUEST_BYTES_MAX)
         self.orphans = ByteBudget(ORPHAN_BYTES_MAX)
         self._request_counts: Counter[str] = Counter()
         self._evictions: dict[tuple[str, str, str], str] = {}
+        """The target's key, by an Eviction's node, namespace and name."""
         self._names_by_pod: dict[tuple[str, str, str], set[str]] = {}
         self._nodes: dict[str, set[str]] = {}
+        """The keys of each node's targets."""
         self._reports: dict[str, set[str]] = {}
+        """The topics of responders' reports, by their Eviction's topic."""
         self._report_count = 0
 
     def restore(self, key: str, state: TargetState) -> None:
@@ -183,7 +191,7 @@ class TargetIndex:
 
         Rejected reports are included, because the broker retains them too.
         """
-        parent_topic = topic.rsplit("/", 3)[0]
+        parent_topic = topic.rsplit("/", 3)[0]  # without `/responders/DOMAIN/KEY`
         reports = self._reports.setdefault(parent_topic, set())
         if present and topic not in reports and self._report_count < TRACKED_REPORTS_MAX:
             reports.add(topic)

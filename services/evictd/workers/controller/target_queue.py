@@ -1,4 +1,10 @@
-"""Queue each target's inputs in their order of arrival, and serve node pressure first."""
+"""Queue each target's inputs in their order of arrival, and serve node pressure first.
+
+A target is the workload instance that a request asks to evict, and `key` identifies it. A step
+reconciles one target with one queue item. Consecutive changes to a target's requests share a step,
+which makes a burst cheaper. A pressure request is one from the evictor. After a start, a target is
+paused until its state has been recovered.
+"""
 
 from collections import Counter
 from collections.abc import Hashable, Iterable
@@ -65,6 +71,7 @@ class TargetQueue:
     def __init__(self, inbox: Inbox[QueueItem]) -> None:
         self._inbox = inbox
         self._pressure_requests: Counter[str] = Counter()
+        """By target, the number of queued inputs that have a pressure request."""
         self._paused: dict[str, dict[Hashable, ControllerInput]] = {}
         """By paused target, its latest observation and registrations."""
         self._last_changes: dict[str, QueuedChanges] = {}
@@ -148,7 +155,10 @@ class TargetQueue:
 
 
 def _may_share_step(change: RequestChange) -> bool:
-    """Return whether a change cannot end the responder chain, as a Hard request does."""
+    """Return whether a change may be applied in one step with others.
+
+    A Hard request or a pressure request gets its own step, because it can end the responder chain.
+    """
     if isinstance(change, RequestUpdate):
         request = change.request
         return request.spec.type != RequestType.HARD and not is_pressure_request(request)

@@ -30,7 +30,7 @@ class Retention(StrEnum):
 class Withdrawals:
     """The latest withdrawals by request topic, each stored as a minimal withdrawn request.
 
-    `hold` saves a record in the journal, or deletes it if None.
+    The `hold` callback saves a topic's record in the journal, or deletes it if given None.
     """
 
     def __init__(self, hold: Callable[[str, EvictionRequest | None], None]) -> None:
