@@ -6,6 +6,9 @@ briefly, so that one which was withdrawn in the meantime never runs.
 It also lists the central broker's copies of the node's objects. If an object no longer exists, its
 worker repeats the deletion on the local broker, and the bridge forwards that like any message.
 `central_inputs` does the same in the other direction.
+
+The bridge connects the node's own (local) broker to a central broker that serves many nodes. After
+a reconnect, the node is "settling" for `SETTLE_SECONDS`, while the replay arrives.
 """
 
 import asyncio
@@ -72,9 +75,9 @@ class BridgeReconnect:
         self._copies: dict[str, str] = {}
         """The original topic of each central copy that has not been checked yet."""
         self._reports: set[str] = set()
-        """Reports of central responders return too, even if their Eviction has been deleted."""
+        """The replayed responder reports, to delete if their Eviction no longer exists."""
         self._deleted: dict[str, None] = {}
-        """A snapshot may predate these deletions, and the broker does not echo them."""
+        """The topics that `_delete` has cleared. A snapshot may still have their old messages."""
 
     def take(self, message: Delivery) -> None:
         """Handle one message from the broker."""
@@ -116,7 +119,8 @@ class BridgeReconnect:
                     self._outbox.put(original, b"", retain=True)
                 self._outbox.put(copy, b"", retain=True)
             for report in self._reports:
-                if self._is_deleted(report.rsplit("/", 3)[0]):
+                eviction_topic = report.rsplit("/", 3)[0]
+                if self._is_deleted(eviction_topic):
                     self._delete(report)
             self._reports.clear()
             self._delayed.clear()
@@ -139,6 +143,11 @@ class BridgeReconnect:
         self._deliver(Delivery(topic=topic, payload=b""))
 
     def _record_state(self, message: Delivery) -> None:
+        """Start settling when the bridge connects, and log each change of its state.
+
+        Only the evaluator's process logs the change and marks the broker as the local one, so that
+        this happens once per node.
+        """
         is_connected = message.payload == bridge_topics.CONNECTED
         if is_connected and not message.is_retained:
             self._settling.set()
@@ -152,6 +161,7 @@ class BridgeReconnect:
         self._state = message.payload
 
     def _record_copy(self, copy: str, original: str) -> None:
+        """Queue a central copy for the check, if this process deletes objects of its kind."""
         parsed = topics.parse(original)
         role = None if parsed is None else _DELETED_BY.get(parsed.kind, parsed.kind.writer)
         if role in self._identity.roles and len(self._copies) < PENDING_MAX:

@@ -10,6 +10,9 @@ which messages came from the center, a second connection delivers each of them a
 
 All of this is retained on the node's broker, so the bridge may connect before the workers start.
 A message made on the node has no matching receipt, and is never deleted.
+
+"The center" is the broker that serves many nodes. A Mosquitto bridge connects the node's own broker
+to it. A `path` is a topic without the prefix `evictd/v1/NODE/`.
 """
 
 import asyncio
@@ -55,8 +58,11 @@ class CentralInputs:
         self._copies: set[str] = set()
         """The messages whose copy has not been replaced with its receipt."""
         self._deleted: dict[str, bytes] = {}
+        """By path, the receipts of messages that the center has deleted but the node still has."""
         self._is_checked = False
+        """Whether the latest listing has been compared with the receipts."""
         self._has_marker = False
+        """Whether a listing has ended and awaits that comparison."""
         self._is_running = False
         self._has_deletions = asyncio.Event()
 
@@ -89,6 +95,7 @@ class CentralInputs:
                     self._drop(path, self._deleted.pop(path))
 
     def _record(self, path: str, payload: bytes) -> None:
+        """Track the copy, receipt or deletion (an empty payload) of one central message."""
         previous = self._receipts.pop(path, None)
         self._copies.discard(path)
         if not payload:
@@ -103,6 +110,7 @@ class CentralInputs:
                 self._copies.add(path)
 
     def _check(self) -> None:
+        """Delete the messages that a finished listing lacks, then replace copies with receipts."""
         if self._has_marker:
             self._has_marker, self._is_checked = False, True
             self._put(bridge_topics.LISTING_END, b"")
@@ -119,6 +127,7 @@ class CentralInputs:
         return _build_receipt(self._read(bridge_topics.build(self._node, path))) == receipt
 
     def _drop(self, path: str, receipt: bytes) -> None:
+        """Delete the node's request or command, if it still has the payload of the receipt."""
         topic = bridge_topics.build(self._node, path)
         parsed = topics.parse(topic)
         if (

@@ -6,6 +6,10 @@ publishes a unique status message (the marker) and waits for the broker to send 
 brokers deliver retained messages asynchronously, so it then waits until they stop arriving.
 
 `retained_message_sync` handles received messages and the send queue.
+
+A link with a `Presence` belongs to a worker process, and publishes its status. A link without one
+is a reader, such as a command's. Peers are other processes with the same node and role, of which
+the one with the highest epoch (a number that grows with each start) replaces the others.
 """
 
 import asyncio
@@ -57,7 +61,7 @@ from evictd_schemas import WorkerStatus
 from evictd_schemas.topics import ALL, OBSERVATION, REQUEST, ROOT, WORKERS, Role, matches
 
 MARKER_QUIET_SECONDS = 0.15
-"""The same after the marker, which can overtake retained messages on EMQX and HiveMQ."""
+"""The pause to await after the marker, which can overtake retained messages on EMQX and HiveMQ."""
 MARKER_RETRY_SECONDS = 1.0
 """A broker drops the marker if the retained messages have filled its queue for this client."""
 REFETCH_TOPICS_MAX = 16
@@ -140,7 +144,7 @@ class MqttLink:
         self._fatal_error: EvictdError | None = None
         self._received_at = 0.0
         self.read_pause = ReadPause(None)
-        """Of the current connection."""
+        """Pauses reading from the current connection."""
         self.on_synced: Callable[[str], None] = lambda _connection: None
         self.outbox = Outbox(is_urgent)
         self.ledger = RevisionLedger(known)
@@ -174,6 +178,7 @@ class MqttLink:
         self.outbox.put(topic, payload, retain=retain)
 
     def interested(self, filters: Sequence[str]) -> None:
+        """Add topic filters, and have the connection subscribe to them."""
         # The link already subscribes to its own status. Doing so again would set that
         # subscription's No Local option (MQTT 5, section 3.8.4), and the marker would not return.
         own_status = None if self._presence is None else self._presence.identity.topic
@@ -350,6 +355,7 @@ class MqttLink:
         self._stop.set()
 
     async def _run_session(self, client: Client, tasks: anyio.abc.TaskGroup) -> None:
+        """Load the snapshot, start sending, and load a new snapshot whenever filters are added."""
         if self._presence is not None:
             await subscribe(client, self._presence.identity.peer_topics[:1], no_local=False)
             await self._wait_for_own_status()

@@ -2,6 +2,10 @@
 
 Of two processes with the same node and role, the one with the higher epoch wins. This module does
 no I/O.
+
+The epoch is a number that grows with each start of a process. The will is the status that the
+broker publishes for a process whose connection is lost. An echo is the process's own status, as the
+broker delivers it back.
 """
 
 from collections import deque
@@ -88,7 +92,7 @@ class ProcessIdentity:
 
 @dataclass(frozen=True, kw_only=True)
 class WorkloadReports:
-    """What the responder lists in the status of its process."""
+    """The workload problems that the responder worker lists in its process's status."""
 
     unready_restarts: tuple[UnreadyRestart, ...] = ()
     outages: tuple[Outage, ...] = ()

@@ -86,6 +86,8 @@ class PublishReader:
             except IndexError:
                 return acknowledgements
             if data[0] & _TYPE == PUBLISH:  # MQTT 5, section 3.3
+                # The body has a two-byte length and the topic, a packet ID if the QoS is 1, the
+                # properties, and then the payload.
                 offset = start + 2 + (data[start] << 8 | data[start + 1])
                 topic = data[start + 2 : offset].decode(errors="replace")
                 if data[0] & _QOS:

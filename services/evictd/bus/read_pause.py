@@ -1,7 +1,8 @@
-"""Keep a connection that takes no part in evictions from competing with one for the CPU.
+"""Briefly pause reading from a connection, so that it does not take CPU time from an eviction.
 
-An observation of a breach is followed by a dozen messages before the victim is signalled. Each
-would wake every subscriber, on a host where the cause may already occupy a core.
+A dozen messages pass between the observation of a threshold breach and the signal to the victim.
+Each would wake every subscriber, on a host where the workload that causes the pressure may already
+occupy a core.
 """
 
 import asyncio
@@ -28,6 +29,7 @@ class ReadPause:
         self._earliest_seconds = 0.0
 
     def begin(self) -> None:
+        """Pause for `PAUSE_SECONDS`, unless a pause began recently or there is no connection."""
         loop = asyncio.get_running_loop()
         if self._connection is not None and loop.time() >= self._earliest_seconds:
             self._earliest_seconds = loop.time() + SPACING_SECONDS

@@ -39,6 +39,7 @@ class ReceiveQueue:
     def __init__(self, node: str | None = None) -> None:
         self._prefix = None if node is None else f"{topics.ROOT}/{node}/"
         self._flows: dict[str, deque[tuple[int, Delivery]]] = {}
+        """Each flow's messages with their arrival numbers. The first flow has the next turn."""
         self._length = 0
         self._bytes = 0
         self._received = 0
@@ -62,16 +63,12 @@ class ReceiveQueue:
 
     def take(self) -> Delivery:
         """Remove the next message. The queue must not be empty."""
-        name = next(iter(self._flows))
-        if not self._is_congested():
-            name = self._find_oldest(self._flows)
-        elif name == _REQUESTS_AND_REPORTS:
-            name = self._find_oldest(self._flows.keys() & {name, *_OVERTAKING})
+        name = self._select_flow()
 
         flow = self._flows.pop(name)
         _, delivery = flow.popleft()
         if flow:
-            self._flows[name] = flow
+            self._flows[name] = flow  # Reinserting it gives it the last turn.
         self._count(delivery, -1)
         return delivery
 
@@ -91,16 +88,30 @@ class ReceiveQueue:
             if self._length:
                 await asyncio.sleep(SLICE_SECONDS if is_flooded else 0)
 
+    def _select_flow(self) -> str:
+        """Return the flow to serve: in order of arrival, or in turn if the queue is congested."""
+        next_in_turn = next(iter(self._flows))
+        if not self._is_congested():
+            return self._find_oldest(self._flows)
+        if next_in_turn == _REQUESTS_AND_REPORTS:
+            # These must not overtake the messages of the evictor or the built-in responder.
+            return self._find_oldest(self._flows.keys() & {next_in_turn, *_OVERTAKING})
+        return next_in_turn
+
     def _find_oldest(self, names: Iterable[str]) -> str:
         """Return the flow whose next message arrived first."""
         return min(names, key=lambda name: self._flows[name][0][0])
 
     def _is_congested(self) -> bool:
-        """Return whether to reorder. Nothing may overtake a snapshot, least of all its marker."""
+        """Return whether to serve the flows in turn.
+
+        Never during a snapshot of retained messages, whose end marker must not overtake them.
+        """
         is_long = self._length > CONGESTED_LENGTH or self.is_full
         return is_long and self._prefix is not None and not self._retained_count
 
     def _count(self, delivery: Delivery, sign: int) -> None:
+        """Add a message to the totals (`sign` is 1), or subtract it (`sign` is -1)."""
         self._length += sign
         self._bytes += sign * (ENTRY_BYTES + len(delivery.topic) + len(delivery.payload))
         self._retained_count += sign * delivery.is_retained

@@ -1,4 +1,10 @@
-"""Read message revisions, and use them to detect that a broker has lost retained messages."""
+"""Read message revisions, and use them to detect that a broker has lost retained messages.
+
+A broker that crashes returns to its last saved database. `RevisionLedger` remembers what the broker
+has acknowledged, and compares that with the retained messages after a reconnect. If nothing is
+missing, they are authoritative: a topic that the broker lacks was really deleted. To clear a topic
+is to delete its retained message.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
@@ -71,7 +77,7 @@ class RevisionLedger:
     def __init__(self, known: Mapping[str, Revision] | None = None) -> None:
         self._confirmed: dict[str, Revision] = dict(known or {})
         self._cleared: Tombstones[Revision | None] = Tombstones()
-        """Reveals a broker restored from an old database. Values are from `_received`."""
+        """The topics that this process has cleared, each with its entry in `_received` then."""
         self._changes: dict[str, Revision | None] = {}
         self._received: dict[str, Revision | None] = {}
 
@@ -128,7 +134,8 @@ class RevisionLedger:
         """
         if any(map(self._is_request_lost, owned)):
             return False
-        return self._received.keys().isdisjoint(self._cleared) and all(
+        has_kept_deletions = self._received.keys().isdisjoint(self._cleared)
+        return has_kept_deletions and all(
             self._has(topic, revision)
             for topic, revision in self._confirmed.items()
             if any(topics.matches(topic_filter, topic) for topic_filter in filters)
@@ -161,7 +168,8 @@ class RevisionLedger:
 
     def _clear(self, topic: str) -> None:
         self._confirmed.pop(topic, None)
-        # The broker does not echo this process's deletion of another client's message.
+        # The broker does not echo this process's deletion of another client's message, so that
+        # message stays in `_received`. Drop it with its tombstone, unless a newer one has arrived.
         for expired, revision in self._cleared.add(topic, self._received.get(topic)).items():
             if self._received.get(expired) is revision:
                 self._received.pop(expired, None)

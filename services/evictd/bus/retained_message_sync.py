@@ -3,6 +3,11 @@
 `Outbox` queues messages until the broker acknowledges them. `Intake` passes received messages to
 the router, repairs owned topics that another client overwrote, and reconciles both sides after a
 reconnect.
+
+A topic is owned if this process has published or cleared its retained message. The snapshot is the
+set of retained messages that the broker sends after a subscription, and every other message is
+live. A snapshot is authoritative if the broker has lost nothing that it acknowledged. An outside
+request is an EvictionRequest from any requester but the evictor.
 """
 
 import asyncio
@@ -170,7 +175,12 @@ class Outbox:
 
 
 class Intake:
-    """Passes the broker's messages to subscribers and repairs overwritten retained topics."""
+    """Passes the broker's messages to subscribers and repairs overwritten retained topics.
+
+    The link calls `connect` before each connection, `take` for each message, and `finish_snapshot`
+    at the end of each snapshot. `presence` builds this process's status, and is None for a client
+    that only reads.
+    """
 
     def __init__(
         self,
@@ -191,15 +201,21 @@ class Intake:
         self._validate = validate
         self._report_edit = report_edit
         self._unconfirmed: set[str] = set()
+        """Other writers' topics that the broker lacks, and may have lost rather than deleted."""
         self._superseded: dict[str, bytes] = {}
+        """The snapshot's payloads on owned topics, where they differ from this process's."""
         self._republish_at: dict[str, float] = {}
+        """By topic, the event loop time of its last or next repair."""
         self._authoritative: bool | None = None
+        """None until the connection's first snapshot has ended."""
         self.marker: bytes | None = None
+        """The status that the link has published to detect the end of the snapshot, if any."""
         self.complete = asyncio.Event()
         """Set when the broker echoes the marker that ends the retained message snapshot."""
         self.own_status_seen = asyncio.Event()
         """Set when the broker delivers a status that this process wrote."""
         self.replaced = asyncio.Event()
+        """Set when a newer process has taken over this one's role."""
         self.status_outdated = asyncio.Event()
         """Set when this process's status needs to be republished."""
         self.listed_at = 0.0
@@ -229,13 +245,15 @@ class Intake:
             self._handle_status(self._presence, topic, payload, is_retained=is_retained)
             return
         self._ledger.record_received(topic, payload)
+
+        # 1. Give up an owned topic if another client has the right to change it.
         if parsed.kind is topics.REPORT and not payload:
             self._router.disown(topic)  # The controller may clear a responder's report.
             self._ledger.confirm(topic, payload)
         elif (
             parsed.kind is topics.REPORT and not is_retained and topic not in self._router.retained
         ):
-            # Eviction names are reused, so clearing a responder's report does not claim its topic.
+            # This process may have cleared the report of an earlier Eviction with the same name.
             self._router.disown(topic)
         elif (
             _is_cli_request(parsed)
@@ -243,6 +261,8 @@ class Intake:
             and payload != self._router.retained.get(topic, b"")
         ):
             self._router.disown(topic)  # Repairing it would undo another command's withdrawal.
+
+        # 2. Repair an owned topic, delete a message that only this process may write, or forward.
         if payload and not is_retained and self._is_edit(parsed, topic, payload):
             self._report_edit(topic)
         if topic in self._router.own:
@@ -262,10 +282,14 @@ class Intake:
         if self._authoritative is None:
             owned = (topic for topic in self._router.own if topic in self._router.retained)
             self._authoritative = self._ledger.is_authoritative((*own_status, *filters), owned)
+
+        # A topic that is missing from the snapshot has been deleted, unless the broker has lost
+        # data. It then stays unconfirmed, except for a request whose status proves the deletion.
         missing = [
-            topic for topic in self._unowned_topics(filters) if topic not in self._ledger.received
+            topic
+            for topic in self._unowned_topics(filters)
+            if topic not in self._ledger.received and topic not in own_status
         ]
-        missing = [topic for topic in missing if topic not in own_status]
         if not self._authoritative:
             self._unconfirmed.update(missing)
         self._unconfirmed -= {topic for topic in missing if self._ledger.is_request_deleted(topic)}
@@ -288,13 +312,15 @@ class Intake:
             )
         )
 
-        # A status without its request means a deletion, so the controller's copy must go first.
-        early = {f"{topic}/status" for topic in unconfirmed if self._awaits_copy(topic)}
-        for topic in self._router.own - early:
+        # On the broker, a status without its request means that the request was deleted. So the
+        # status of a lost request must wait until the controller has republished the request.
+        postponed = {f"{topic}/status" for topic in unconfirmed if self._awaits_copy(topic)}
+        for topic in self._router.own - postponed:
             if topic in self._router.retained or topic in self._ledger.received:
                 self._republish(topic)
 
     def _awaits_copy(self, topic: str) -> bool:
+        """Return whether a lost topic is an outside request that is not queued for sending."""
         return is_outside_request(topic) and topic not in self._outbox
 
     def _handle_external(self, topic: str, payload: bytes, *, is_retained: bool) -> None:
@@ -314,13 +340,13 @@ class Intake:
     def _is_edit(self, parsed: ParsedTopic[Any], topic: str, payload: bytes) -> bool:
         """Return whether a message is a changed copy of this process's, or replaces its request.
 
-        Such a copy has this process's epoch. Messages of other workers have their own.
+        A copy still has this process's epoch, whereas another worker's message has that worker's.
         """
         if self._presence is None or payload == self._router.retained.get(topic):
             return False
         epochs = [self._presence.epoch.epoch]
         if parsed.kind is topics.REQUEST and topic in self._router.own:
-            epochs.append(0)
+            epochs.append(0)  # A hand-written request has no epoch.
         elif (
             parsed.kind not in OUTPUT_TOPICS
             or parsed.kind.writer not in self._presence.identity.roles
@@ -350,7 +376,10 @@ class Intake:
     def _handle_status(
         self, presence: Presence, topic: str, payload: bytes, *, is_retained: bool
     ) -> None:
-        if is_retained or topic != presence.identity.topic:  # Echoes cannot reveal data loss.
+        """Handle a message on the status topic of this process, or of one that may replace it."""
+        # The ledger needs the status that the broker had kept. The echo of a status that was just
+        # published would replace it there, and hide that the broker has lost data.
+        if is_retained or topic != presence.identity.topic:
             self._ledger.record_received(topic, payload)
         verdict = presence.classify(topic, payload)
         if verdict is StatusVerdict.REPLACED:
@@ -368,6 +397,7 @@ class Intake:
     def _handle_owned(
         self, parsed: ParsedTopic[Any], topic: str, payload: bytes, *, is_retained: bool
     ) -> None:
+        """Handle a message on an owned topic, normally by restoring this process's version."""
         current = self._router.retained.get(topic, b"")
         if payload == current:
             return

@@ -2,6 +2,9 @@
 
 The router is single-threaded and treats payloads as opaque bytes. It never blocks: listeners and
 the broker link queue what they receive.
+
+A snapshot is the set of retained messages that a subscriber receives first. Later messages are
+live. To clear a topic is to delete its retained message with an empty payload.
 """
 
 import re
@@ -214,6 +217,7 @@ class Router:
         self._listeners = [entry for entry in self._listeners if entry[0] is not listener]
 
     def _claim(self, topic: str, *, cleared: bool) -> None:
+        """Own a topic. A cleared one stays owned only until its tombstone expires."""
         self.own.add(topic)
         if cleared:
             self.own.difference_update(self._cleared.add(topic, None))
@@ -221,6 +225,7 @@ class Router:
             self._cleared.discard(topic)
 
     def _cache(self, topic: str, payload: bytes) -> None:
+        """Store a received message, or only its topic if the payload exceeds the cache's limit."""
         self._retain(topic, payload)
         if payload and topic not in self.own and not self._cached.reserve(topic, len(payload)):
             del self.retained[topic]

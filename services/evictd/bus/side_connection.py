@@ -29,7 +29,7 @@ async def run_side_connection(
 ) -> None:
     """Pass messages to `handle` until cancelled, calling `subscribe` on each new connection.
 
-    If they are advisory, each message begins a `ReadPause`.
+    Set `is_advisory` if no eviction needs the messages. Each then begins a `ReadPause`.
     """
     stopping = asyncio.Event()
 

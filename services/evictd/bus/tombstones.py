@@ -1,7 +1,11 @@
 """Remember cleared topics for as long as a broker may bring their messages back.
 
-Every eviction clears several topics that are never used again. A limit that is high enough for a
-drain would take hours to reach, so tombstones also expire.
+A tombstone records that a topic's retained message was deleted. A broker that crashes returns to
+its last saved database, which may still have the message.
+
+Every eviction clears several topics that are never used again. `TOMBSTONES_MAX` must suffice for
+draining a whole node, so memory would grow for hours before that limit applies. Tombstones
+therefore also expire.
 """
 
 import time

@@ -3,6 +3,9 @@
 Write permissions come from evictd's topic definitions, so the broker enforces which worker writes
 each topic. Workers and third-party clients may read all evictd topics, so that any decision can be
 traced.
+
+A topic responder prepares a stop by asking the workload itself: it publishes on a `question` topic,
+and the workload replies on an `answer` topic.
 """
 
 import hashlib

@@ -78,6 +78,7 @@ class BridgeSettings:
         secret = (address.password or "").encode() + files.get("bridge-key.pem", b"")
         suffix = hashlib.pbkdf2_hmac("sha256", secret, self.node.encode(), 1000, 8).hex()
         text = HEADER
+        # The main connection has a persistent session, and the listing connection a clean one.
         for name, purpose, clean, state, rules in (
             ("evictd-central", "bridge", "false", bridge_topics.STATE, self._topic_rules()),
             ("evictd-listing", "listing", "true", bridge_topics.LISTING, self._listing_rules()),
@@ -95,6 +96,10 @@ class BridgeSettings:
         return {**files, CONFIGURATION_FILE: text.encode()}
 
     def _topic_rules(self) -> Iterator[str]:
+        """Yield the main connection's rules: `topic PATTERN DIRECTION QOS [LOCAL REMOTE]`.
+
+        `LOCAL` and `REMOTE` are the prefixes that the pattern has on the two brokers.
+        """
         node, root = self.node, bridge_topics.build(self.node, "")
         states = (topics.OBSERVATION, topics.DISK, topics.PRESSURE, topics.DECISION, topics.WORKER)
         for kind in states:
@@ -110,6 +115,7 @@ class BridgeSettings:
         yield f"topic {topics.REPORT.everywhere(node)} both 0"
 
     def _listing_rules(self) -> Iterator[str]:
+        """Yield the rules that copy the central requests and commands, and then an end marker."""
         root = bridge_topics.build(self.node, "")
         for kind in (topics.REQUEST, topics.OPERATOR_COMMAND):
             pattern = kind.everywhere(self.node).removeprefix(root)

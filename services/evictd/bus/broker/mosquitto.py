@@ -136,6 +136,7 @@ class OwnedBroker:
         self._lock = ExitStack()
         self._logins: dict[str, str] = {}
         self._programs = ("", "")
+        """The paths of `mosquitto` and `setpriv`, once `_prepare` has found them."""
         self._is_on_disk = True
         """Whether the broker's files are in the state directory."""
         self._process: Process | None = None
