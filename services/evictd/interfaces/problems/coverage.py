@@ -1,4 +1,9 @@
-"""The problems of settings that no longer fit the services on a host in `act` mode."""
+"""The problems of settings that no longer fit the services on a host in `act` mode.
+
+The evictor publishes each such mismatch as a *concern*, with the time since when it has existed. A
+*candidate* is a workload that evictd may stop. A service is *unlisted* if neither a `workloads:`
+entry nor a label covers it, and a data store is *exposed* if `lastResort: evict` can stop it.
+"""
 
 from collections.abc import Collection, Iterator
 
@@ -21,7 +26,8 @@ def find_lack_of_candidates(state: NodeState) -> Iterator[Problem]:
     for concern in state.list_concerns(ConcernKind.NO_CANDIDATES, DEPLOYMENT_SECONDS):
         opened = add_seconds(concern.since, DEPLOYMENT_SECONDS)
         if any(outage.time < opened for outage in state.outages):
-            continue  # The candidate may be what is down, and then the settings are right.
+            # The workload that is down may be the only candidate. The settings are then correct.
+            continue
         yield Problem(
             code=Code.NO_CANDIDATES,
             subject=state.node,

@@ -1,4 +1,8 @@
-"""Sum up a node's open problems. Every view takes its word for the node's health from here."""
+"""Sum up a node's open problems as one health state and one headline, which all views share.
+
+A problem is *urgent* if it needs an operator. A node is *silent* if its retained messages no longer
+describe it.
+"""
 
 from collections.abc import Collection
 from enum import StrEnum
@@ -73,12 +77,15 @@ def assess_health(problems: Collection[Problem]) -> Assessment:
 
     urgent = [item for item in problems if item.is_urgent]
     codes = {item.code for item in problems}
+    # `leading` has the codes from which the headline is chosen.
     if Code.PRESSURE in codes:
         health, leading = Health.PRESSURE, codes
     elif urgent:
         health, leading = Health.DEGRADED, {item.code for item in urgent}
     else:
-        health, leading = Health.PRESSURE if Code.RECOVERING in codes else Health.HEALTHY, codes
+        # A recovering node still has its pressure condition.
+        health = Health.PRESSURE if Code.RECOVERING in codes else Health.HEALTHY
+        leading = codes
 
     headlines = (headline for code, headline in HEADLINES.items() if code in leading)
     return Assessment(

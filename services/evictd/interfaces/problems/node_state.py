@@ -1,4 +1,9 @@
-"""What is known about a node at one moment."""
+"""What is known about a node at one moment. All of its open problems are derived from this.
+
+A *concern* is a lasting state that the evictor reports in its Decision, such as a full disk. A
+*hold* is an operator's pause of evictions and restores. An *outage* is a workload that should run
+but is down, and a *stale proxy* may still use the old address of a restarted workload.
+"""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -63,5 +68,6 @@ class NodeState(Struct, frozen=True, kw_only=True):
                 yield concern
 
     def find_start(self, kind: ConcernKind, subject: str) -> datetime | None:
+        """Return since when the evictor has had this concern, or None if it does not have it."""
         starts = (item.since for item in self.list_concerns(kind) if item.subject == subject)
         return next(starts, None)

@@ -1,4 +1,8 @@
-"""The problems of a node's memory, disks and PIDs."""
+"""The problems of a node's memory, disks and PIDs.
+
+Most come from *concerns*: lasting states that the evictor reports in its Decision, usually with a
+signal as their subject. Pressure is *unrelieved* if no eviction can free enough.
+"""
 
 from collections.abc import Iterator
 
@@ -42,12 +46,13 @@ def find_unrelieved_pressure(state: NodeState) -> Iterator[Problem]:
         message = f"{name} is using up the {resource}" if name else f"running out of {resource}"
         rest = f"{_describe_rest(state, signal)}, and evictd cannot free enough"
         is_disk = resource_of(signal) in DISK_RESOURCES
+        disk_advice = concern.advice if is_disk else ""  # Other advice becomes the remedy.
         yield Problem(
             code=Code.UNRELIEVED,
             subject=resource,
             since=concern.since,
             message=f"{name} is starved of memory" if name and signal == PSI_STARVED else message,
-            detail="; ".join(filter(None, (concern.detail, rest, concern.advice * is_disk))),
+            detail="; ".join(filter(None, (concern.detail, rest, disk_advice))),
             remedy=FREE_SPACE if is_disk else f"act now: {concern.advice}",
             cause=name,
         )
@@ -155,6 +160,7 @@ def _list_conditions(state: NodeState) -> Iterator[tuple[NodeCondition, list[Thr
 
 
 def _describe_rest(state: NodeState, signal: str) -> str:
+    """Say how much of the resource is left or, for a stall signal, what the effect is."""
     if signal in STALL_SIGNALS:
         return "it runs very slowly" if signal == PSI_STARVED else "the host is thrashing"
     for threshold in state.pressure.thresholds if state.pressure else ():

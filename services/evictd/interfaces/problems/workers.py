@@ -1,4 +1,8 @@
-"""The problems of evictd itself: its workers, what they depend on, and its notifications."""
+"""The problems of evictd itself: its workers, what they depend on, and its notifications.
+
+A node is *silent* if its retained messages no longer describe it. In a fleet, the *bridge* connects
+the node's broker to the central one.
+"""
 
 from collections.abc import Iterator
 

@@ -1,7 +1,11 @@
 """The problems of workloads that evictd or the kernel has stopped, started or held back.
 
-What an operator stops, removes or deploys is no problem. The responder tells that apart, and lists
-only the rest as outages. A victim is listed for as long as it is stopped, whatever it waits for.
+An *outage* is a workload that should run but is down. The responder reports outages, and leaves out
+whatever an operator has stopped, removed or redeployed. A `Stopped` record describes a workload
+that evictd has stopped and not yet restored, and is a problem for as long as it exists.
+
+A *hold* is an operator's pause of evictions and restores. A problem is *urgent* if it needs an
+operator, and otherwise *routine*.
 """
 
 from collections.abc import Iterator
@@ -123,7 +127,8 @@ def find_stuck_workloads(state: NodeState) -> Iterator[Problem]:
 def find_stale_proxies(state: NodeState) -> Iterator[Problem]:
     for proxy in state.stale_proxies:
         name, upstreams = qualified_name(proxy.pod), format_names(proxy.upstreams)
-        failure = f", and its reloadCommand gave: {proxy.reload_error}" * bool(proxy.reload_error)
+        error = proxy.reload_error
+        failure = f", and its reloadCommand gave: {error}" if error else ""
         reload = f"run `{proxy.command}`" if proxy.command else "reload it"
         yield Problem(
             code=Code.RELOAD_FAILED if proxy.reload_error else Code.STALE_PROXY,
@@ -137,7 +142,7 @@ def find_stale_proxies(state: NodeState) -> Iterator[Problem]:
 
 
 def find_drain(state: NodeState) -> Iterator[Problem]:
-    """A drain is urgent once the reboot that it was presumably made for has happened."""
+    """Report a drained node. That becomes urgent after a reboot, the usual reason for a drain."""
     if times := [record.time for record in state.stopped.values() if record.drain]:
         uptime = state.uptime_seconds
         has_rebooted = uptime is not None and state.measure_seconds(min(times)) > uptime
@@ -153,7 +158,7 @@ def find_drain(state: NodeState) -> Iterator[Problem]:
 
 
 def find_stopped_workloads(state: NodeState) -> Iterator[Problem]:
-    """A stop is routine while it is what an operator has asked for, or is about to end."""
+    """Report each stopped workload: as routine if the stop was requested or will end soon."""
     for name, record in state.stopped.items():
         stop, needs_operator = _describe_stop(state, name, record)
         seconds = state.measure_seconds(record.wait_end_time or record.time)
@@ -172,7 +177,7 @@ def find_stopped_workloads(state: NodeState) -> Iterator[Problem]:
             yield _make_urgent(stop, StopCause.OVERDUE, "is still stopped")
         elif not is_requested and needs_operator:
             yield _make_urgent(stop, StopCause.NEEDS_OPERATOR, "stays stopped")
-        elif not record.drain:
+        elif not record.drain:  # `find_drain` reports those together.
             yield stop
 
 
@@ -258,7 +263,10 @@ def _make_urgent(stop: Problem, cause: StopCause, predicate: str) -> Problem:
 
 
 def _is_running_again(outage: Outage) -> bool:
-    """A crash loop stays urgent between its crashes, so that it is one problem."""
+    """Return whether the workload is ready again, and only has to stay so.
+
+    A crashing workload never counts. Otherwise each crash would open a new urgent problem.
+    """
     return outage.recovering and outage.failure != OutageFailure.CRASHING
 
 

@@ -1,6 +1,9 @@
 """The model behind `evictd status`, built from the retained messages on the bus.
 
 The field names of these structs are the keys of `evictd status -o json` and must not change.
+
+A *hold* is an operator's pause of evictions and restores. The *cause* of pressure is the workload
+whose growth led to it. A *demo node* exists only as messages on the bus.
 """
 
 from collections.abc import Iterable, Iterator

@@ -2,6 +2,9 @@
 
 Lists each setting with its origin, converts thresholds to absolute amounts, and warns about
 settings that do not fit an observation of the host. Samples nothing itself.
+
+A `Note` is a warning's text together with the key path of the setting that it concerns. The rest of
+the module builds the rows that `evictd config check` and `evictd config show` print.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -148,6 +151,7 @@ def _check_node_settings(
         for signal, text in configured.items():
             value = parse_host_threshold(text)
             minimum_reclaim = parse_minimum_reclaim(reclaim[signal]) if signal in reclaim else None
+            # A `Fault` is a parse error, which the validation of the file reports.
             if value is None or isinstance(value, Fault) or isinstance(minimum_reclaim, Fault):
                 continue
             warning = _check_threshold(signal, value, minimum_reclaim, readings, comparator)
@@ -191,6 +195,7 @@ def _check_threshold(
     amount, capacity = comparator.absolute(value, reading.capacity), reading.capacity
     total = format_reading(signal, capacity)
     shown = format_threshold_value(signal, value.text, amount)
+    # The validation of the file already warns about an implausibly large count.
     already_warned = is_count_signal(signal) and amount > PLAUSIBLE_COUNT_MAX
     if amount >= capacity and not already_warned and not isinstance(value, Share):
         return f"{shown} is at least the capacity of {total}, so the threshold is always met"
@@ -226,6 +231,7 @@ def _check_soft_thresholds(
         for other in rules.thresholds:
             if other.signal != soft.signal or not other.hard or other.all_of or other.any_of:
                 continue
+            # Static validation compares two values that the file gives in the same form.
             already_warned = soft.signal in hard and type(soft.value) is type(other.value)
             hard_amount = comparator.absolute(other.value, reading.capacity)
             is_above = comparator.absolute(soft.value, reading.capacity) > hard_amount
@@ -337,7 +343,7 @@ def list_settings(
     written = dict(_flatten((), msgspec.to_builtins(merge_settings(entry, loaded.configuration))))
     effective = dict(_flatten((), msgspec.to_builtins(settings)))
     for path, value in _list_node_values(settings):
-        if effective.get(path) != written.get(path):
+        if effective.get(path) != written.get(path):  # Only a demo node's defaults differ here.
             yield _build_row(path, value, "default for demo nodes")
         else:
             yield _build_row(path, value, _find_origin(loaded, entry, path) or default)

@@ -1,4 +1,8 @@
-"""Warn about configured responders that do not fit in a workload's responder chain."""
+"""Warn about configured responders that do not fit in a workload's responder chain.
+
+The chain lists the responders that run, in order, before a workload is stopped. Its length is
+limited, and the responders beyond the limit are omitted.
+"""
 
 from collections.abc import Iterator, Sequence
 
@@ -19,6 +23,7 @@ def warn_about_omitted_responders(
     registrations = {entry.name: build_registration(entry) for entry in configuration.responders}
     running = [(qualified_name(pod), pod) for pod in pods]
 
+    # Maps each set of omitted responders to the first workload that would omit it.
     subjects: dict[tuple[str, ...], str] = {}
     for subject, pod in (*running, *_list_stand_ins(configuration)):
         if omitted := preview_chain(EVICTD, pod, registrations).omitted:
@@ -30,7 +35,11 @@ def warn_about_omitted_responders(
 
 
 def _list_stand_ins(configuration: Configuration) -> Iterator[tuple[str, Pod]]:
-    """Describe and yield a minimal pod for each responder, and each entry that lists responders."""
+    """Yield made-up pods that stand for future workloads, each after a description of it.
+
+    There is one for each responder's selector and namespace, and one for each `workloads:` entry
+    that lists responders.
+    """
     for entry in configuration.responders:
         labels = {} if entry.selector is None else entry.selector.match_labels
         for namespace in entry.namespaces or ("",):

@@ -1,4 +1,8 @@
-"""Summarize what a configuration lets evictd stop and delete in act mode, and what it spares."""
+"""Summarize what a configuration lets evictd stop and delete in act mode, and what it spares.
+
+A workload is *unlisted* if neither a `workloads:` entry nor a label opts it in to evictions. "Only
+as the cause" means that it is stopped only if its own growth causes the pressure.
+"""
 
 import textwrap
 from collections.abc import Iterator
@@ -125,7 +129,9 @@ def _describe_last_resort(rules: Rules) -> Iterator[str]:
 def _describe_deletions(rules: Rules, reclaim: Reclaim) -> Iterator[str]:
     """Describe each enabled reclaim step."""
     steps, policy = rules.reclaim_steps, rules.image_gc
-    if steps is None:  # No engine has the kubelet's steps, which leaves image garbage collection.
+    if steps is None:
+        # None selects the kubelet's own reclaim steps, which no container engine implements. Data
+        # is then deleted only by image garbage collection, if that is enabled.
         switches = {
             DANGLING_IMAGES: reclaim.dangling_images.enabled,
             BUILD_CACHE: reclaim.build_cache.enabled,

@@ -1,4 +1,8 @@
-"""Say which running workloads `evictProcesses` covers, and whose own setting has no effect."""
+"""Say which running workloads `evictProcesses` covers, and whose own setting has no effect.
+
+With that setting, evictd ends a single runaway process instead of stopping its whole workload. A
+workload is *covered* if the setting is in effect for it.
+"""
 
 from collections.abc import Iterator
 
@@ -23,9 +27,10 @@ def list_covered(rules: Rules, observation: Observation) -> tuple[str, ...]:
 def warn_about_uncovered(
     configuration: Configuration, rules: Rules, observation: Observation
 ) -> Iterator[Note]:
-    """Warn about each workload that its entry or label covers in vain.
+    """Warn about each workload whose entry or label sets `evictProcesses` without effect.
 
-    A pattern is expected to match some exempt workloads, such as evictd itself.
+    An entry with wildcards gets no warning, because it is expected to match some exempt workloads,
+    such as evictd itself.
     """
     for pod in filter(is_active, observation.pods or ()):
         if not pod.evict_processes or find_scope(rules, pod) is not Scope.NONE:
@@ -40,6 +45,7 @@ def warn_about_uncovered(
 
 
 def _describe_exemption(pod: Pod) -> str:
+    """Return a clause that says why evictd never ends the workload's processes, or else ""."""
     if has_built_in_protection(pod):
         reason = pod.protected_reason or pod.managed_by
         return "which has built-in protection" + (f": {reason}" if reason else "")

@@ -1,4 +1,8 @@
-"""Compare a node's configuration file with what its workers run with."""
+"""Compare a node's configuration file with what its workers run with.
+
+The results are warnings for the operator. An *entry* is an item of the file's `workloads:` section,
+and a *reference* is another file that the configuration names.
+"""
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -54,10 +58,10 @@ def _describe_rejection(checked: RejectedConfig) -> str:
 def describe_missed_workloads(
     configuration: Configuration, observation: Observation | None, stopped: Sequence[Pod] = ()
 ) -> Iterator[str]:
-    """Yield a warning for each entry that protects nothing, or misses a workload meant by it.
+    """Yield a warning for each entry that protects nothing, or misses its intended workload.
 
-    The workloads that evictd has `stopped` count as matches. On Kubernetes, the protected pods may
-    run on other nodes.
+    The workloads that evictd has `stopped` count as matches. On Kubernetes, an entry without a
+    match is not reported, because its pods may run on other nodes.
     """
     if observation is None or (pods := observation.pods) is None:
         return
@@ -86,9 +90,10 @@ def describe_inactive_settings(
 def describe_unapplied_changes(
     cache: Cache, node: str, checked: AcceptedConfig | RejectedConfig
 ) -> Iterator[str]:
-    """Yield a warning for edits to the local node's file that are not in effect. Blocks.
+    """Yield a warning for edits to the local node's file that are not in effect.
 
-    A file that the workers have rejected is an open problem instead.
+    Does blocking I/O. A file that the workers have rejected gets no warning here, because
+    `evictd status` already lists it as a problem.
     """
     statuses = _list_configurations(cache, node)
     versions = {

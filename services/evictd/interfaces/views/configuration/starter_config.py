@@ -1,4 +1,9 @@
-"""Generate the commented configuration file that `evictd init` writes."""
+"""Generate the commented configuration file that `evictd init` writes.
+
+`base` is the configuration that exists before the command runs. An *entry* is an item of the
+`workloads:` section, where only the first match applies. An *auxiliary* entry sets options such as
+`restartAbove` without opting its workloads in, so a new entry must precede or extend it.
+"""
 
 import glob
 import math
@@ -134,7 +139,8 @@ def format_starter_config(
 
 def _format_setting(key: str, value: Any) -> list[str]:
     has_demo = key == "nodes" and any(entry.get("match") == DEMO_PATTERN for entry in value or ())
-    return [*[DEMO_COMMENT] * has_demo, format_yaml({key: value})]
+    comments = [DEMO_COMMENT] if has_demo else []
+    return [*comments, format_yaml({key: value})]
 
 
 def add_new_workloads(text: str, base: Loaded, entries: Sequence[SuggestedEntry]) -> str:
@@ -147,7 +153,11 @@ def add_new_workloads(text: str, base: Loaded, entries: Sequence[SuggestedEntry]
 
 
 def _add(text: str, entries: Sequence[SuggestedEntry]) -> str:
-    """Add entries as late as they can go, so that they hide none that the operator wrote."""
+    """Add entries as far down as possible, so that the operator's own entries still match first.
+
+    An auxiliary entry with exactly the same name is extended instead.
+    """
+    # The new lines, by the entry that they must precede. None means the end of the section.
     lines: dict[str | None, list[str]] = {}
     for entry in entries:
         if entry.keys and entry.auxiliary_entry == glob.escape(entry.name):

@@ -1,4 +1,10 @@
-"""Suggest the `workloads:` entries that `evictd init` adds, one for each service."""
+"""Suggest the `workloads:` entries that `evictd init` adds, one for each service.
+
+An entry opts the workloads that its pattern matches in to evictions, or protects them. Only the
+first match applies. An *auxiliary* entry does neither: it has only options such as `restartAbove`,
+and *hides* any later entry that also matches. A *carrier* is a proxy, DNS server or VPN, which
+carries the traffic of other workloads.
+"""
 
 import json
 import math
@@ -70,6 +76,7 @@ def suggest_entries(
         name for pod in running for name in pod.depends_on if name not in pod.inferred_dependencies
     }
     for service, replicas in sorted(services.items()):
+        # The replicas that need an entry, by the new entry's name and their auxiliary entry.
         unlisted: dict[tuple[str, str | None], list[Pod]] = {}
         for pod in replicas:
             entry = find_entry(configuration, pod)
@@ -113,16 +120,16 @@ def list_outdated_carriers(configuration: Configuration, pods: Sequence[Pod]) ->
 
 
 def list_partly_protected(configuration: Configuration, pods: Sequence[Pod]) -> Iterator[str]:
-    """Yield the services whose replicas are all protected by entries that a further one misses."""
+    """Yield the services whose current replicas are protected, but whose next one would not be."""
     for service, replicas in group_by_service(filter(is_active, pods)).items():
         entries = [find_entry(configuration, pod) for pod in replicas]
         namespace, _, name = service.partition("/")
-        further = Pod(namespace=namespace, name=f"{name}-0", uid="", service=name)
+        new_replica = Pod(namespace=namespace, name=f"{name}-0", uid="", service=name)
         if (
             name_entry(replicas[0]) == service
             and all(_protects(configuration, entry) for entry in entries)
             and not any(_is_for_service(entry or "", replicas[0]) for entry in entries)
-            and not _protects(configuration, find_entry(configuration, further))
+            and not _protects(configuration, find_entry(configuration, new_replica))
         ):
             yield service
 
@@ -138,7 +145,7 @@ def _is_for_service(pattern: str, pod: Pod) -> bool:
 
 
 def _describe_own_settings(pod: Pod) -> str | None:
-    """Say how labels or built-in protection already decide, which an entry would override."""
+    """Describe the labels or built-in protection that make an entry needless; None if none do."""
     if is_restarted_as_cause(pod):
         return "is restarted only if it causes the pressure, by its label"
     if pod.protected or is_critical(pod):
@@ -152,9 +159,10 @@ def _describe_own_settings(pod: Pod) -> str | None:
 def _copy_keys(
     configuration: Configuration, pods: Sequence[Pod], replicas: Sequence[Pod]
 ) -> tuple[Keys, str] | None:
-    """Return the keys of the entry that is hidden from `pods`, or else that of the other replicas.
+    """Copy the keys of an existing entry for `pods`. Return them with a reason, or else None.
 
-    If there are different ones, only protection is copied. Also returns the reason.
+    The source is the entry that an auxiliary one hides from `pods`, or else the entry of the
+    service's other `replicas`. If the possible sources differ, only a protecting one is copied.
     """
     entries = configuration.workloads
     sources = list(filter(None, (find_hidden_entry(configuration, pod) for pod in pods)))
@@ -192,7 +200,7 @@ def _guess_keys(
 
 
 def _suggest_reload(pod: Pod, keys: Keys) -> str:
-    """Return the end of a proxy's comment. It names a command that was not written."""
+    """Return a comment suffix that suggests a `reloadCommand` for a proxy that lacks one, or ""."""
     is_settled = "reloadCommand" in keys or keys.get("resolvesNames")
     command = None if is_settled else guess_reload_command(pod)
     return f"; without a DNS resolver, add reloadCommand: {command}" if command else ""

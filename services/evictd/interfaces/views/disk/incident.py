@@ -2,6 +2,10 @@
 
 The cause is an estimate from the latest inventory, for display. The evictor confirms a writer by
 its own measurements before it stops one.
+
+The *inventory* is the result of the periodic disk usage scan: each file system with its items, such
+as volumes and logs. A *data disk* is a further mount point that evictd watches. Several signals,
+such as `nodefs.available` and `imagefs.available`, can be *aliases* for the same disk.
 """
 
 from collections.abc import Mapping, Sequence
@@ -113,13 +117,14 @@ def find_disk_incident(
     stopped = next(filter(is_disk_signal, stop_signals), None)
     recovering = _find_tightest(disks.thresholds) if has_disk_pressure else None
     low_data_disk = next(iter(disks.list_low_data_disks()), None)
-    subject = low or forecast or stopped or recovering or low_data_disk
-    if subject is None or not (aliases := disks.list_aliases(subject)):
+    most_urgent = low or forecast or stopped or recovering or low_data_disk
+    if most_urgent is None or not (aliases := disks.list_aliases(most_urgent)):
         return None
     signal = aliases[0]
     system = disks.find_file_system(signal)
     return DiskIncident(
         signal=signal,
+        # If none of the other cases applies, the incident is that of a low data disk.
         is_low=bool(low) or not (forecast or stopped or recovering),
         is_forecast=forecast is not None,
         cause=None if system is None else find_cause(system.items, signal, disks.readings[signal]),
@@ -152,10 +157,11 @@ def find_cause(items: Sequence[DiskItem], signal: str, reading: SignalReading) -
 
 
 def choose_leading_signal(disks: NodeDisks, incident: DiskIncident | None, ranked: str) -> str:
-    """Return the signal by which to list the workloads, given the one that they are ranked by.
+    """Return the signal by which to list the workloads: the incident's, or else `ranked`.
 
-    A disk incident can precede the pressure. Its signal leads if the disk has a threshold, and so
-    can cause an eviction, and if nothing else is under pressure.
+    `ranked` is the signal that the evictor ranks them by. A disk incident can begin before any
+    threshold is met. Its signal is preferred if the disk has a threshold, and so can cause an
+    eviction, and if no other resource is under pressure.
     """
     thresholds = disks.thresholds
     if incident is None or any(one.met and not is_disk_signal(one.signal) for one in thresholds):

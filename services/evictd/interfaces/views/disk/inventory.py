@@ -1,4 +1,9 @@
-"""Present the disk inventory: in full for `evictd get disk`, and its top for `evictd status`."""
+"""Present the disk inventory: in full for `evictd get disk`, in excerpts for `evictd status`.
+
+The inventory is the result of the periodic disk usage scan. It lists each file system with the
+*items* that use its space, such as volumes, logs and images. A *data disk* is a further mount point
+that evictd watches, and need not have a threshold.
+"""
 
 from collections.abc import Iterable, Iterator
 from datetime import datetime
@@ -70,7 +75,10 @@ STATES: dict[str, str] = {
 
 
 class DiskExcerpt(Struct, frozen=True, kw_only=True, rename="camel"):
-    """A file system with only its largest and its fastest-growing item, in the unit of `signal`."""
+    """A file system with only its largest items and the fastest-growing one.
+
+    `signal` decides whether they are measured in bytes or in inodes.
+    """
 
     signal: str
     file_system: FileSystemInventory
@@ -79,7 +87,7 @@ class DiskExcerpt(Struct, frozen=True, kw_only=True, rename="camel"):
 def list_excerpts(
     inventory: DiskInventory | None, pressure: Pressure | None, decision: Decision | None
 ) -> Iterator[DiskExcerpt]:
-    """Yield the top of each file system that is low or forecast to be."""
+    """Yield an excerpt of each file system that is low, or is forecast to become low."""
     if inventory is None or pressure is None:
         return
     signals = [status.signal for status in pressure.thresholds if status.met]
@@ -88,13 +96,17 @@ def list_excerpts(
     if not signals and any(
         (one.type, one.status) == (ConditionType.DISK, ConditionStatus.TRUE)
         for one in pressure.conditions
-    ):  # The condition outlasts its thresholds.
+    ):
+        # DiskPressure stays True for a while after its thresholds have cleared. Which disk was low
+        # is then unknown, so show all except the data disks.
         names = (*one.names for one in inventory.file_systems)
         signals = [signals_of(name)[0] for name in names if not mount_point_of(name)]
     signals += list_unenforced_low_signals(inventory, pressure.thresholds)
     for system in inventory.file_systems:
         own = (signal for signal in signals if file_system_of(signal) in system.names)
-        for signal in {resource_of(signal): signal for signal in reversed([*own])}.values():
+        # One excerpt for bytes and one for inodes. Reversing lets the first signal of each win.
+        first_by_resource = {resource_of(signal): signal for signal in reversed([*own])}
+        for signal in first_by_resource.values():
             yield DiskExcerpt(signal=signal, file_system=_take_top(system, signal))
 
 
@@ -128,7 +140,7 @@ def format_excerpt(excerpt: DiskExcerpt, indent: int = 0) -> Iterator[str]:
         )
         for item in system.items
     ]
-    yield from list(format_table(("", "", ""), rows, indent))[1:]
+    yield from list(format_table(("", "", ""), rows, indent))[1:]  # without the blank header
 
 
 def describe_disks(cache: Cache, now: datetime) -> Iterator[str]:

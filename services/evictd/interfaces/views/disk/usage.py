@@ -1,6 +1,10 @@
 """Describe workload disk usage, write rates and reclaim results.
 
 All numbers come from observations and decisions, so the output matches what the evictor used.
+
+An `Explanation` is the eviction ranking for one signal, with its reasons. Its `decline` is the loss
+of free space between the last two disk usage scans. Its `spared` is true if a stop would free no
+space, so that evictd stops only a workload that is still filling the disk.
 """
 
 from collections import Counter
@@ -51,6 +55,7 @@ def _describe_pressure(snapshot: NodeSnapshot, explanation: Explanation) -> Iter
             affected = f"{count} of {len(explanation.entries)} workloads"
             yield f"disk usage is unknown or incomplete for {affected}: {error}"
     if explanation.spared:
+        # If errors have prevented every measurement, a second scan would not help either.
         if not errors or explanation.decline or any(row.usage for row in explanation.ranking):
             yield _describe_loss(explanation.signal, explanation.decline)
         yield ("stopping a workload frees no space, so only workloads filling the disk are stopped")

@@ -1,4 +1,8 @@
-"""Decide from a node's worker statuses whether its gateway works."""
+"""Decide from a node's worker statuses whether its gateway works.
+
+The gateway serves the dashboard and sends notifications. It runs in a process of its own, or in the
+one process that runs all workers. Each process publishes a retained `WorkerStatus`.
+"""
 
 from collections.abc import Collection
 
@@ -35,16 +39,17 @@ def explain_gateway_failure(
     """Say why a node's gateway does not work; empty if it works, is starting or is not used.
 
     `local` is the configuration if the node is this host. A gateway that exits before it connects
-    reports nothing, so the cause is then looked for in that configuration, which blocks.
+    reports nothing, so this function then checks `local` for the cause, with blocking I/O.
     """
     if any(map(is_gateway_working, workers)):
         return ""
     if running := [worker.gateway for worker in workers if runs_gateway(worker)]:
         error = next((state.error for state in running if state and state.error), "")
-        return error and f"the gateway does not work: {error}"
+        return f"the gateway does not work: {error}" if error else ""
     if local is not None and not local.gateway.enabled:
         return ""
-    for _, text in check_gateway(local) if local else ():
+    if local and (first_problem := next(iter(check_gateway(local)), None)):
+        _, text = first_problem
         return f"the gateway cannot start: {text}"
     exited = next((worker for worker in workers if worker.worker == Role.GATEWAY), None)
     if exited and exited.gateway and exited.gateway.error:

@@ -2,6 +2,10 @@
 
 A node that loses power or its network leaves its last state on the broker. Every view that shows
 that state asks `explain_unreachable` first.
+
+A node is *unreachable* if it is disconnected from the broker, or *silent*: its latest observation
+is too old. A *role* is one worker's job, such as collector. A process performs one role, or all of
+them under the name `ALL`. In a fleet, a *bridge* connects a node's broker to the central one.
 """
 
 import math
@@ -41,33 +45,38 @@ class BridgeState(StrEnum):
 def observation_age_seconds(cache: Cache, node: str, now: datetime) -> float | None:
     """Return the age of a node's observation, or None if it has none.
 
-    The node's clock matters only for a message that was already retained when the cache connected.
+    The age counts from the message's arrival. A message that the broker had retained may be older
+    than that, so in this case its timestamp, which comes from the node's clock, counts too.
     """
-    for entry in cache.objects(topics.OBSERVATION, node):
-        cached_seconds = time.monotonic() - entry.received_seconds
-        stamped_seconds = (now - entry.message.time).total_seconds() if entry.is_retained else 0.0
-        return max(cached_seconds, stamped_seconds)
-    return None
+    entry = next(iter(cache.objects(topics.OBSERVATION, node)), None)
+    if entry is None:
+        return None
+
+    cached_seconds = time.monotonic() - entry.received_seconds
+    stamped_seconds = (now - entry.message.time).total_seconds() if entry.is_retained else 0.0
+    return max(cached_seconds, stamped_seconds)
 
 
 def list_protecting_workers(cache: Cache, node: str) -> list[WorkerStatus]:
-    """Return the statuses of the workers on which a node's evictions depend.
+    """Return the statuses of the workers on which a node's evictions depend: all but the gateway.
 
-    A switch between one process and separate workers leaves the former's last statuses on the
-    broker. They are omitted while all roles are online.
+    After a node has switched between one process for all roles and one process per role, the broker
+    still retains the offline statuses of the old processes. Offline statuses are therefore omitted
+    whenever every role has an online worker.
     """
     cached = (entry.message for entry in cache.objects(topics.WORKER, node))
     statuses = [status for status in cached if status.worker != Role.GATEWAY]
     online = [status for status in statuses if status.status in ONLINE_STATUSES]
     workers = {status.worker for status in online}
-    return online if ALL in workers or workers.issuperset(REQUIRED_ROLES) else statuses
+    is_every_role_online = ALL in workers or workers.issuperset(REQUIRED_ROLES)
+    return online if is_every_role_online else statuses
 
 
 def find_offline_roles(cache: Cache, node: str) -> list[Role]:
     """Return the roles that once worked for a node and have no connected worker now.
 
-    For a role that a node has no worker for, it depends on those that serve it, as a demo node
-    does. Simulated workers never count as offline.
+    If the node has no worker of its own for a role, as with a demo node, the workers that other
+    nodes run for it are checked instead. Simulated workers never count as offline.
     """
     own = list_protecting_workers(cache, node)
     serving = [status for _, status in cache.list_serving_workers(node)]
@@ -143,9 +152,10 @@ def get_silence_limit_seconds(cache: Cache, node: str) -> float:
 
 
 async def rule_out_clock_skew(cache: Cache, node: str, seconds: float = math.inf) -> None:
-    """Wait up to `seconds` for a live observation if only its timestamp makes a node look silent.
+    """Wait up to `seconds` for a new observation if only a timestamp makes a node look silent.
 
-    The age of a live observation does not depend on the node's clock.
+    The node's clock may merely be behind. A newly published observation settles that, because its
+    age counts from its arrival.
     """
     with anyio.move_on_after(seconds):
         while _may_be_clock_skew(cache, node, datetime.now(UTC)):  # noqa: ASYNC110 - also ends by the passing of time

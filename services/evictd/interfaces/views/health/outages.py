@@ -1,4 +1,7 @@
-"""Name the workloads that are down after a stop, a start or a kernel kill."""
+"""Read and describe a node's outages: workloads that should run, but are down.
+
+The responder records an outage after a stop or a start by evictd, or after a kill by the kernel.
+"""
 
 from collections.abc import Iterable
 from contextlib import suppress
@@ -34,7 +37,7 @@ def find_responder(cache: Cache, node: str) -> WorkerStatus | None:
 
 
 def read_outage_state(state_directory: Path) -> outages.OutageState:
-    """Return what the local responder last stored, which is nothing if it is unreadable."""
+    """Return the outages that the local responder last stored; none if the file is unreadable."""
     path = find_journal(state_directory, Role.RESPONDER).with_name(outages.FILE_NAME)
     with suppress(OSError, ValueError, msgspec.DecodeError):
         return outages.decode_state(read_limited(path, FILE_BYTES_MAX))

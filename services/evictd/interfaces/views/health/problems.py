@@ -1,4 +1,8 @@
-"""Gather a node's state from the bus for `problems`, and list its problems as a table."""
+"""Build a node's `NodeState` from the bus, and list its open problems as a table.
+
+The package `interfaces.problems` derives the problems from that state. A *role* is one worker's
+job, such as evaluator. A node is *silent* if its retained messages no longer describe it.
+"""
 
 from collections.abc import Iterable, Iterator
 from datetime import datetime
@@ -33,9 +37,10 @@ from evictd_schemas.topics import Role
 def read_node_state(
     cache: Cache, node: str, now: datetime, local: Configuration | None = None
 ) -> NodeState:
-    """Return what a node's retained messages say. It needs no list of workloads.
+    """Gather a node's retained messages. The observation need not include its workloads.
 
-    `local` is as for `explain_gateway_failure`, and makes the call block.
+    `local` is the configuration if the node is this host. It is checked, with blocking I/O, for the
+    reason why a gateway cannot start.
     """
     observation, pressure = cache.get(topics.OBSERVATION, node), cache.get(topics.PRESSURE, node)
     workers = [entry.message for entry in cache.objects(topics.WORKER, node)]
@@ -47,7 +52,8 @@ def read_node_state(
     silence = _explain_silence(cache, node, now)
     faults = [explain_gateway_failure(workers, local)]
 
-    # A gateway reads files that no other worker does. They report a file that all of them share.
+    # If no other worker reports a file error, any such error is in a file that only the gateway
+    # reads, and so counts as the gateway's fault.
     if not silence and not any(describe_file_error(item.configuration) for item in protecting):
         faults += list_file_errors(cache, node)
 
@@ -79,7 +85,10 @@ def _filter_online(workers: Iterable[WorkerStatus]) -> tuple[WorkerStatus, ...]:
 
 
 def _list_missing_roles(cache: Cache, node: str) -> list[Role]:
-    """Return the roles that have never connected. A node without an evaluator uses another's."""
+    """Return the roles that a node needs, but that have never connected.
+
+    A node without an evaluator leaves its decisions to another node, and needs only a responder.
+    """
     names = {status.worker for status in list_protecting_workers(cache, node)}
     if topics.ALL in names or names.isdisjoint((Role.COLLECTOR, Role.EVALUATOR)):
         return []
@@ -88,6 +97,7 @@ def _list_missing_roles(cache: Cache, node: str) -> list[Role]:
 
 
 def _explain_silence(cache: Cache, node: str, now: datetime) -> str:
+    """Say why a node's state is unknown. Empty if it is known, or the host runs only a gateway."""
     pressure, reason = cache.get(topics.PRESSURE, node), explain_unreachable(cache, node, now)
     if not reason and pressure and pressure.conditions:
         is_unknown = all_conditions_unknown(pressure)

@@ -1,4 +1,8 @@
-"""Say in plain words what will follow an operator's action, before it is confirmed."""
+"""Say in plain words what will follow an operator's action, before it is confirmed.
+
+A *hold* is an operator's pause of evictions and restores, for one workload or service (its
+`target`) or for the whole node. A *restore* starts a workload that evictd has stopped.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,4 +1,9 @@
-"""Decide which of an operator's actions a node would accept, and which a forecast offers."""
+"""Decide which of an operator's actions a node would accept, and which a forecast offers.
+
+A *forecast* predicts that a growing workload will reach a threshold or a limit, and the dashboard
+shows buttons for actions beside it. A *hold* pauses evictions and restores, and a *restore* starts
+a workload that evictd has stopped.
+"""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -51,9 +56,9 @@ def explain_missing_restart_support(cache: Cache, node: str) -> str:
 def explain_restart_obstacle(cache: Cache, node: str, now: datetime) -> str:
     """Say why no restart may be sent to a node now; empty if one may."""
     unreachable = explain_unreachable(cache, node, now)
-    return explain_missing_restart_support(cache, node) or (
-        unreachable and f"{node} is unreachable: {unreachable}"
-    )
+    if unsupported := explain_missing_restart_support(cache, node):
+        return unsupported
+    return f"{node} is unreachable: {unreachable}" if unreachable else ""
 
 
 def explain_passive_mode(cache: Cache, node: str) -> str:
@@ -88,8 +93,9 @@ def list_accepted_requests(cache: Cache, node: str, pod: Pod, now: datetime) -> 
 def list_forecast_actions(cache: Cache, node: str, now: datetime) -> Iterator[ForecastActions]:
     """Yield the actions for each forecast about a workload.
 
-    A leak gets only a restart, since an eviction or a hold would prolong its outage. Those two are
-    left for a workload that evictd cannot restart, and for a disk, which a restart does not free.
+    For a leak, offer only a restart, since an eviction or a hold would keep the workload down for
+    longer. Offer an eviction and a hold if evictd cannot restart the workload, or if the workload
+    fills a disk, since a restart frees no disk space.
     """
     observation = cache.get(topics.OBSERVATION, node)
     pods = {pod.uid: pod for pod in (observation and observation.pods) or () if is_active(pod)}

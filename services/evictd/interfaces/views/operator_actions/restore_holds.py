@@ -1,4 +1,7 @@
-"""Say which holds keep a stopped workload from being restored, and how to end them."""
+"""Say which holds keep a stopped workload from being restored, and how to end them.
+
+A hold is an operator's pause of evictions and restores, for one workload or for the whole node.
+"""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -14,7 +17,10 @@ from evictd_schemas import OperatorCommand, topics
 def explain_restore_holds(
     cache: Cache, node: str, name: str | None, now: datetime
 ) -> Iterator[str]:
-    """Yield a sentence for each hold on the stopped `namespace/name`, or with None on any."""
+    """Yield a sentence for each hold that covers the stopped workload `name` (`namespace/name`).
+
+    If `name` is None, include the holds that cover any stopped workload.
+    """
     stopped = [
         identify_stopped(entry.parsed_topic.namespaced_name, entry.message)
         for entry in cache.objects(topics.STOPPED, node)

@@ -1,4 +1,8 @@
-"""Say whether a workload may be evicted or restarted, and which of its settings are ignored."""
+"""Say whether a workload may be evicted or restarted, and which of its settings are ignored.
+
+"Only as the cause" means that evictd stops the workload only if its own growth causes the pressure.
+`restartAbove` is a memory level at which evictd restarts it, even without pressure.
+"""
 
 from collections.abc import Iterator
 
@@ -18,7 +22,10 @@ YES, NO, AS_CAUSE = "Yes", "No", "Only as the cause"
 
 
 def describe_eligibility(rules: Rules, pod: Pod, row: RankedPod, signal: str) -> tuple[str, str]:
-    """Return whether pressure on `signal` may evict a workload, and any reason."""
+    """Return whether pressure on `signal` may evict a workload, and a possibly empty reason.
+
+    The answer is `YES`, `NO` or `AS_CAUSE`. `row` is the workload's row in the eviction ranking.
+    """
     reason = row.obstacle
     if row.verdict in (Verdict.VICTIM, Verdict.CANDIDATE):
         return YES, f"skipped now: {row.unhelpful}" if row.unhelpful else ""
@@ -28,9 +35,9 @@ def describe_eligibility(rules: Rules, pod: Pod, row: RankedPod, signal: str) ->
         return AS_CAUSE, reason
     if row.code in (VerdictCode.AUTOMATIC, VerdictCode.NOT_OPTED_IN):
         why = explain_only_as_cause(rules, pod, row, signal)
-        return (
-            (AS_CAUSE, why) if why else (NO, describe_auto_coverage(rules, pod) or "not opted in")
-        )
+        if why:
+            return AS_CAUSE, why
+        return NO, describe_auto_coverage(rules, pod) or "not opted in"
     if pod.protected and pod.managed_by in OWN_COMPONENTS:
         return NO, "part of evictd"
     if (
@@ -43,7 +50,7 @@ def describe_eligibility(rules: Rules, pod: Pod, row: RankedPod, signal: str) ->
 
 
 def _explain_ignored_restart(pod: Pod, decision: Decision | None) -> str:
-    """Explain why a workload's `restartAbove` has no effect; empty if it has, or is unset."""
+    """Explain why a workload's `restartAbove` is ignored; empty if it is in effect or not set."""
     raised = None if decision is None else decision.raised_restart_levels.get(pod.uid)
     if raised is not None:
         level = format_rounded(MEMORY_AVAILABLE, raised)

@@ -1,4 +1,8 @@
-"""Preview a workload's eviction: its responder chain, deadlines and disruption budgets."""
+"""Preview a workload's eviction: its responder chain, deadlines and disruption budgets.
+
+The *chain* lists the responders that run one after another, and ends with the built-in one that
+stops the workload. A *disruption budget* limits how many workloads of a set may be down at once.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -62,7 +66,10 @@ def build_plan(cache: Cache, node: str, pod: Pod, budgets: Sequence[Budget]) -> 
 
 
 def describe_shared_budgets(budgets: Iterable[Budget], pods: Sequence[Pod]) -> Iterator[str]:
-    """Name the projects of each budget that covers several, which only one of them may mean."""
+    """Yield a warning for each budget that counts the workloads of several projects together.
+
+    Such a budget lacks a namespace, and the operator may have meant it for only one project.
+    """
     for budget in budgets:
         projects = sorted({pod.namespace for pod in pods if budget.covers(pod)})
         if len(projects) > 1:
@@ -112,7 +119,8 @@ def format_plan(plan: EvictionPlan) -> Iterator[str]:
     wait = format_duration(RECONNECT_TIMEOUT_SECONDS)
     for name in lost:
         yield f"{name} has lost its connection, and is skipped once it has been away for {wait}."
-    if len(chain.responders) > len(lost) + 1:
+    has_reachable_custom_responder = len(chain.responders) > len(lost) + 1  # 1 for the built-in
+    if has_reachable_custom_responder:
         unanswered, worst = chain.unanswered_seconds, chain.handover_seconds_max
         yield f"If no responder starts, the stop begins after {format_duration(unanswered)}."
         yield (

@@ -1,4 +1,7 @@
-"""List the evictor's current forecasts, for `evictd status` and the dashboard."""
+"""List the evictor's current forecasts, for `evictd status` and the dashboard.
+
+A forecast predicts when a growing workload will reach a threshold or a limit.
+"""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -15,7 +18,10 @@ __all__ = ["DescribedForecast", "describe_forecast", "describe_forecasts", "list
 
 
 def list_current_forecasts(cache: Cache, node: str, now: datetime) -> list[GrowthForecast]:
-    """Return a node's forecasts, unless the node is silent or their eviction has begun."""
+    """Return a node's forecasts, except those about workloads that are stopped or being evicted.
+
+    An unreachable node has none, since its last Decision is outdated.
+    """
     decision = cache.get(topics.DECISION, node)
     if decision is None or not decision.forecasts or explain_unreachable(cache, node, now):
         return []

@@ -1,6 +1,10 @@
 """Show how much of a resource evictions must free, and how much recent evictions freed.
 
 Used by `evictd status`, `evictd rank` and `evictd explain`.
+
+A `Shortfall` is the amount that must be freed to end a threshold breach, with the rule that selects
+the victim. A `Relief` compares what one eviction was expected to free with what it freed. The
+*cause* is the growth behind the pressure. It is *held* if an operator has paused its eviction.
 """
 
 from collections.abc import Iterator, Sequence

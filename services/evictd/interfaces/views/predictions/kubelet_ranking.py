@@ -1,4 +1,9 @@
-"""Predict a kubelet's next eviction from one sample, and present it."""
+"""Predict a kubelet's next eviction from one sample, and present it.
+
+A threshold is *met* while its signal is below it, and *due* once it has been met for its grace
+period. The `Decision` says what one eviction pass would do, and the `Explanation` ranks all pods
+for one signal.
+"""
 
 from collections.abc import Iterator
 
@@ -31,7 +36,11 @@ HEADINGS: dict[str, str] = {
 
 
 def predict_decision(snapshot: NodeSnapshot, signal: str | None) -> tuple[Decision, Explanation]:
-    """Run one eviction pass. Its Decision gets the whole ranking, even without pressure."""
+    """Run one eviction pass, and return its Decision with the ranking for `signal`.
+
+    `signal` is the one that the operator asked about, or None for the default. The Decision is
+    adjusted to describe that signal, and gets the whole ranking even without pressure.
+    """
     # A kubelet always acts. The effects of the pass are discarded.
     rules = structs.replace(snapshot.rules, mode=Mode.ACT)
     state, _ = decide(rules, snapshot.state, snapshot.update, snapshot.now)
@@ -39,6 +48,7 @@ def predict_decision(snapshot: NodeSnapshot, signal: str | None) -> tuple[Decisi
     assert decision is not None  # noqa: S101 - every pass decides
     decision = structs.replace(decision, mode=Mode.OBSERVE, eviction_requests=(), order=None)
 
+    # Pods that exceed their own storage limit are evicted before any threshold is considered.
     if _is_for_storage_limits(decision):
         if signal is None:
             names = ", ".join(qualified_name(row.pod) for row in decision.ranking)
@@ -48,6 +58,7 @@ def predict_decision(snapshot: NodeSnapshot, signal: str | None) -> tuple[Decisi
     if decision.action not in HEADINGS and (soft := _find_soft_breach(snapshot, explanation)):
         decision = structs.replace(decision, reason=_describe_soft_breach(soft))
 
+    # Without a threshold for the ranked signal, no pod is next.
     if all(item.signal != explanation.signal for item in _list_thresholds(snapshot)):
         explanation = structs.replace(explanation, chosen_uid=None)
         if signal is not None or decision.signal is None:
@@ -58,6 +69,7 @@ def predict_decision(snapshot: NodeSnapshot, signal: str | None) -> tuple[Decisi
             decision = structs.replace(
                 decision, signal=None, action=action, hard=None, reason=reason
             )
+    # The kubelet acts on one signal per pass, and this pass chose another.
     if decision.signal not in (None, explanation.signal):
         reason = f"{decision.signal} takes precedence: {decision.reason}"
         decision = structs.replace(decision, action=Action.WAIT, hard=None, reason=reason)
@@ -68,7 +80,10 @@ def predict_decision(snapshot: NodeSnapshot, signal: str | None) -> tuple[Decisi
 
 
 def _is_for_storage_limits(decision: Decision) -> bool:
-    """Its ranking then has only the pods that exceed a limit, all of which are evicted."""
+    """Return whether the pass evicts pods for exceeding their own storage limits.
+
+    The Decision's ranking then contains only those pods.
+    """
     return decision.signal is not None and resource_of(decision.signal) is None
 
 
@@ -127,7 +142,7 @@ def _choose_heading(decision: Decision, explanation: Explanation) -> str:
 
 
 def _measure_deficit(snapshot: NodeSnapshot, status: ThresholdStatus) -> float:
-    """Return what must be freed to end a pressure, which lasts until the minimum reclaim."""
+    """Return the amount to free: the distance to the threshold, plus its minimum reclaim."""
     threshold = next(item for item in _list_thresholds(snapshot) if is_status_of(item, status))
     comparator = comparator_for(snapshot.rules)
     reclaim = threshold.minimum_reclaim
@@ -159,7 +174,11 @@ def _describe_deficit(snapshot: NodeSnapshot, explanation: Explanation) -> Itera
 
 
 def _describe_unfinished_reclaims(snapshot: NodeSnapshot) -> Iterator[str]:
-    """One sample cannot show whether a threshold was met before it."""
+    """Note each signal that is above its threshold, but by less than the minimum reclaim.
+
+    The kubelet keeps evicting in that range if the threshold was met earlier, which one sample
+    cannot show.
+    """
     for status in snapshot.update.pressure.thresholds:
         is_derived = status.signal in CONTAINERFS_SIGNALS
         if status.met_with_minimum_reclaim and not (status.met or is_derived):

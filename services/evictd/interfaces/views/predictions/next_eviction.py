@@ -1,6 +1,8 @@
-"""Name the workload that a node will evict next, given its evictions, forecasts and disks.
+"""Name the workload that a node will evict next, for display.
 
-`NodeStatus.next` follows only the ranking, which the other three can overrule.
+`NodeStatus.next` is simply the first workload in the ranking. Three things overrule the ranking
+here: an eviction that is already running, a forecast that a growing workload will cause one, and a
+workload that is filling a low disk (the *writer*).
 """
 
 from collections.abc import Sequence
@@ -84,7 +86,8 @@ def _find_decisive_forecast(
 ) -> GrowthForecast | None:
     """Return the soonest forecast with victims, or else one that overrules the ranking.
 
-    A forecast without victims does so only if it is about the same pressure or the same workload.
+    A forecast without victims predicts that nothing will be evicted. It overrules the ranking only
+    if it is about the same pressure or the same workload, or if no workload is ranked first.
     """
 
     def concerns_ranking(forecast: GrowthForecast) -> bool:

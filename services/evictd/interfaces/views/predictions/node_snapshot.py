@@ -38,7 +38,10 @@ def parse_signal(signal: str | None) -> str | None:
 
 
 def with_published_candidates(cache: Cache, rules: Rules) -> Rules:
-    """Apply the node's own `candidates` and `evictProcesses`, which a remote client lacks."""
+    """Copy the settings `candidates` and `evictProcesses` from the node's Decision into `rules`.
+
+    A client on another host does not have the node's configuration file.
+    """
     decision = cache.get(topics.DECISION, rules.node)
     published = None if decision is None else decision.candidates
     candidates = next((value for value in Candidates if value == published), rules.candidates)

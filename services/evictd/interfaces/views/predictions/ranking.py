@@ -1,4 +1,12 @@
-"""Present the eviction order as a table, a JSON document or a configuration block."""
+"""Present the eviction order as a table, a JSON document or a configuration block.
+
+This is the output of `evictd rank` and `evictd explain`. An `Explanation` ranks all workloads for
+one signal. A *candidate* may be evicted, an *exempt* workload may not, and some are evicted *only
+as the cause*, that is, if their own growth causes the pressure.
+
+A row's `unhelpful` says why its candidate is skipped for now. `Explanation.spared` is true if a
+stop frees no disk space, so that only a workload that is filling the disk can be evicted.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice, pairwise
@@ -39,7 +47,7 @@ from evictd_schemas import Pod, RankedPod
 
 CANDIDATE_COLUMNS = ("", "WORKLOAD", "STATUS", "PRIORITY", "USAGE", "REQUEST")
 EXEMPT_COLUMNS = ("WORKLOAD", "STATUS", "USAGE", "REASON")
-SHIELDED_COLUMNS = ("WORKLOAD", "USAGE", "REASON")
+ONLY_AS_CAUSE_COLUMNS = ("WORKLOAD", "USAGE", "REASON")
 UNKNOWN = "unknown"
 
 EXEMPT_NAMES_MAX = 3
@@ -55,6 +63,7 @@ def list_candidates(explanation: Explanation) -> list[RankedPod]:
     rows = (
         row for row in explanation.ranking if row.verdict in (Verdict.VICTIM, *ELIGIBLE_VERDICTS)
     )
+    # The selected workload comes first and the skipped ones last. The rest keep their order.
     return sorted(
         rows, key=lambda row: (row.pod.uid != explanation.chosen_uid, bool(row.unhelpful))
     )
@@ -80,7 +89,7 @@ def format_rank_status(explanation: Explanation, pod: Pod, row: RankedPod) -> st
 def _describe_unit(explanation: Explanation, pod: Pod) -> str:
     """Name the other workloads that stop if this one is evicted; empty if there are none."""
     relations = explanation.relations
-    members = relations.members.get(pod.uid, 0)
+    members = relations.members.get(pod.uid, 0)  # a bit set, which includes `pod` itself
     others = (other for other in relations.select(members) if other.uid != pod.uid)
     names = [qualified_name(other) for other in islice(others, SMALL_UNIT_MAX)]
     return abbreviate(names, SMALL_UNIT_MAX, members.bit_count() - 1)
@@ -93,7 +102,7 @@ def explain_order(
     if second.unhelpful:
         return f"{qualified_name(second.pod)} is skipped: {second.unhelpful}"
     earlier, later = (explanation.index_of(row.pod.uid) for row in (first, second))
-    if earlier > later:
+    if earlier > later:  # `first` ranks lower, so something other than its rank selected it.
         reason = (
             "its growth accounts for the drop in free space" if explanation.spared else first.why
         )
@@ -245,7 +254,7 @@ def _format_only_as_cause(explanation: Explanation, reasons: Mapping[str, str]) 
     ]
     if cells:
         yield from ("", "Evicted only if they cause the pressure:")
-        yield from format_table(SHIELDED_COLUMNS, cells, indent=4)
+        yield from format_table(ONLY_AS_CAUSE_COLUMNS, cells, indent=4)
 
 
 def format_candidates(
@@ -368,7 +377,7 @@ def format_workloads_block(
     yield "workloads:"
     pods = _index_pods(explanation)
     guessed = {entry.name: entry for entry in suggested if entry.keys}
-    entries = {}
+    entries = {}  # The formatted settings and the comment of each workload, by UID.
     for row in rows:
         pod = pods[row.pod.uid]
         has_settings = pod.labelled or pod.protected or bool(pod.priority)

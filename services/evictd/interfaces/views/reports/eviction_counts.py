@@ -1,4 +1,4 @@
-"""Count finished evictions alike for `evictd status`, `evictd report` and the dashboard."""
+"""Count finished evictions, so that `evictd status`, `evictd report` and the dashboard agree."""
 
 from collections import Counter
 from collections.abc import Iterable
@@ -23,6 +23,7 @@ class EvictionKind(StrEnum):
     AUTOMATIC = "Automatic"
     """A workload was stopped or restarted for a signal: pressure, `restartAbove` or a limit."""
     PROCESS = "Process"
+    """One process was ended, and the rest of its workload kept running."""
     REQUESTED_STOP = "RequestedStop"
     """This includes the stops of a drain."""
     REQUESTED_RESTART = "RequestedRestart"

@@ -1,6 +1,9 @@
 """Read past evictions and events from the local journals and event log.
 
 Needs neither a broker nor a running worker.
+
+A *journal* is the file in which a worker stores its state. The controller's journal also has the
+finished Evictions, and the event log is in the same directory.
 """
 
 import os
@@ -140,7 +143,10 @@ def try_read_evictions(journal: Path) -> list[Eviction]:
 
 
 def read_restarts(journal: Path, evictions: Sequence[Eviction]) -> dict[str, str]:
-    """Return what `attribute_starts` does, as far as the event log reaches back."""
+    """Return how each restart ended, by Eviction UID: the failure, or "" after a success.
+
+    Restarts that are older than the event log are missing.
+    """
     failures: dict[str, str] = {}
     with suppress(HostError):
         reports: dict[str, list[StartReport]] = defaultdict(list)
@@ -230,9 +236,10 @@ def build_history_item(eviction: Eviction, restart_failure: str | None = None) -
     status, metadata = eviction.status, eviction.metadata
     ended, seconds = end_time(status), duration_seconds(eviction)
     is_simulated = any(item.simulated for item in status.responders)
-    outcome = describe_outcome(eviction) if restart_failure is None else RESTARTED
-    if restart_failure:
-        outcome = f"Restart failed: {restart_failure}"
+    if restart_failure is None:
+        outcome = describe_outcome(eviction)
+    else:
+        outcome = f"Restart failed: {restart_failure}" if restart_failure else RESTARTED
 
     return Item(
         name=f"{metadata.namespace}/{metadata.name}",

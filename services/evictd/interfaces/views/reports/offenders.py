@@ -1,4 +1,8 @@
-"""Total the incidents of each offender, for the opening lines of `evictd report`."""
+"""Total the incidents of each offender, for the opening lines of `evictd report`.
+
+An *offender* is the workload that a logged event blames, for example for an eviction or an OOM
+kill. Each such event is one *incident*. An *episode* is a period of resource pressure.
+"""
 
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Sequence
@@ -15,7 +19,10 @@ from evictd.messages.events.definition import find_definition
 
 
 class OffenderSummary(Struct, frozen=True, kw_only=True, rename="camel"):
-    """The `incidents` that a service caused, by event reason, and the statistics of the latest."""
+    """The `incidents` that a service caused, by event reason, and the statistics of the latest.
+
+    `excess` is what it used too much of. `normal` and `peak` are its usage, or None if unknown.
+    """
 
     node: str
     workload: str
@@ -34,8 +41,10 @@ class OffenderSummary(Struct, frozen=True, kw_only=True, rename="camel"):
 def summarize_offenders(episodes: Iterable[Sequence[Activity]]) -> list[OffenderSummary]:
     """Summarize the events of each episode by offender and resource, most incidents first.
 
-    A finding, such as "would evict", counts once per episode, however many thresholds led to it.
+    An informational event (a `finding`), such as "would evict", counts once per episode, however
+    many thresholds led to it.
     """
+    # Keyed by offender and then by incident, so that a repeated finding replaces the earlier one.
     found: dict[Hashable, dict[Hashable, tuple[Activity, Offender]]] = defaultdict(dict)
     for number, events in enumerate(episodes):
         for event in events:

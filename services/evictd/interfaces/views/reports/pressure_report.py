@@ -1,4 +1,9 @@
-"""Group logged evictions and OOM kills by period of resource pressure, for `evictd report`."""
+"""Group logged evictions and OOM kills by period of resource pressure, for `evictd report`.
+
+The input is evictd's pressure log, which has two kinds of record. A `ConditionChange` says that a
+node condition such as MemoryPressure has changed, and two of them delimit an *episode*. An
+`Activity` is an event, such as an eviction, a restore or an OOM kill.
+"""
 
 from bisect import bisect_right
 from collections import defaultdict
@@ -102,7 +107,7 @@ def build_report(
     episodes = [
         episode
         for episode in episodes
-        if (episode.end or episode.unknown_since or since) >= since
+        if not _has_ended_before(episode, since)
         or any(event.time >= since for event in episode.events)
     ]
     groups = [outside, *(episode.events for episode in episodes)]
@@ -126,7 +131,14 @@ def build_report(
     )
 
 
+def _has_ended_before(episode: Episode, time: datetime) -> bool:
+    """Return whether the condition cleared, or the node stopped reporting it, before `time`."""
+    last_known = episode.end or episode.unknown_since
+    return last_known is not None and last_known < time
+
+
 def _count_would_evict(events: Iterable[Activity]) -> int:
+    """Count the distinct workloads that only the mode kept from being evicted."""
     spared = (item.workloads for item in events if item.definition is WouldEvict)
     return len({*workloads for workloads in spared})
 
@@ -141,8 +153,9 @@ def _find_episodes(changes: Iterable[ConditionChange]) -> list[Episode]:
     for change in changes:
         key = change.node, change.condition
         if (episode := active.get(key)) is not None:
-            episode.interrupted |= change.initial or change.status == ConditionStatus.UNKNOWN
             is_unknown = change.status == ConditionStatus.UNKNOWN
+            # `initial` marks the first status after a start of evictd.
+            episode.interrupted |= change.initial or is_unknown
             episode.unknown_since = (episode.unknown_since or change.time) if is_unknown else None
             if change.status in (ConditionStatus.FALSE, REMOVED):
                 episode.removed = change.status == REMOVED
@@ -161,22 +174,23 @@ def _find_episodes(changes: Iterable[ConditionChange]) -> list[Episode]:
 def _assign_events(episodes: Sequence[Episode], events: Iterable[Activity]) -> list[Activity]:
     """Attach each logged event to its episode, and return the unmatched events.
 
-    An eviction's outcome and restore belong to the episode that caused the eviction. A diagnosis
-    that was logged again after a restart is listed once.
+    An eviction's outcome and restore belong to the episode in which the eviction was requested,
+    even if that has ended. A `finding` is an informational event such as "would evict". evictd logs
+    it again after its own restart, so each finding is listed only once per episode.
     """
     timelines: dict[Hashable, list[Episode]] = defaultdict(list)
     for item in episodes:
         timelines[item.node, item.condition].append(item)
-    causes: dict[Hashable, Episode | None] = {}
+    requested_in: dict[Hashable, Episode | None] = {}
     findings: set[Hashable] = set()
     outside = []
     for event in sorted(events, key=lambda event: event.time):
         episode = _episode_at(timelines[event.node, event.condition], event.time)
         target = event.node, event.condition, event.workloads
         if event.definition is EvictionRequested:
-            causes[target] = episode
+            requested_in[target] = episode
         elif event.definition.report_role is ReportRole.OUTCOME:
-            episode = causes.get(target, episode)
+            episode = requested_in.get(target, episode)
         if episode is None:
             outside.append(event)
         elif event.finding is None or (id(episode), event.finding) not in findings:
@@ -186,8 +200,12 @@ def _assign_events(episodes: Sequence[Episode], events: Iterable[Activity]) -> l
 
 
 def _episode_at(timeline: Sequence[Episode], time: datetime) -> Episode | None:
+    """Return the episode that was ongoing at `time`, if any. `timeline` is sorted by start."""
     index = bisect_right(timeline, time, key=lambda episode: episode.start) - 1
-    return timeline[index] if index >= 0 and time <= (timeline[index].end or time) else None
+    if index < 0:
+        return None
+    episode = timeline[index]
+    return episode if episode.end is None or time <= episode.end else None
 
 
 def format_report(report: PressureReport) -> Iterator[str]:
@@ -241,11 +259,15 @@ def _format_episode(episode: Episode) -> Iterator[str]:
 
 
 def _format_events(events: Iterable[Activity]) -> Iterator[str]:
-    """Yield a table in which a workload's OOM kills share one row, and so do its loops."""
+    """Yield a table of events, in which a workload's OOM kills share one row.
+
+    An `EvictionLoop` event reports how often a workload has been evicted again. Only its latest is
+    shown, since that has the total.
+    """
     groups: dict[Hashable, list[Activity]] = defaultdict(list)
     for event in events:
-        if event.definition is EvictionLoop:  # Each one updates the count in the one before.
-            groups.pop(event.workloads, None)
+        if event.definition is EvictionLoop:
+            groups.pop(event.workloads, None)  # moves the row to the end
             groups[event.workloads] = [event]
         else:
             groups[event.message if event.killed else event].append(event)

@@ -1,4 +1,7 @@
-"""Find how the restarts in a node's history have ended. An Eviction records only the stop."""
+"""Find how the restarts in a node's history have ended. An Eviction records only the stop.
+
+The result of the start comes from later events, which this module matches to the Evictions.
+"""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime
@@ -28,7 +31,8 @@ class PastStop(NamedTuple):
 class StartReport(NamedTuple):
     """An event which shows how a start has ended. `failure` is empty if it has succeeded.
 
-    Unless it `follows_start`, it does so only if the workload's last stop was for a restart.
+    `follows_start` is false for an event which only says that the workload is still stopped. Such
+    an event counts as a failure only if the workload's last stop was part of a restart.
     """
 
     workload: str
@@ -53,7 +57,11 @@ def read_start(event: Event) -> StartReport | None:
 
 
 def attribute_starts(stops: Sequence[PastStop], reports: Iterable[StartReport]) -> dict[str, str]:
-    """Return the restarts that have a report by Eviction UID, each with its first failure."""
+    """Assign each report to the latest stop of its workload before it.
+
+    Returns the first failure for each Eviction UID, or "" if all of its reports are successes. An
+    Eviction without a report is omitted.
+    """
     failures: dict[str, str] = {}
     for report in reports:
         earlier = (item for item in stops if item.workload == report.workload)

@@ -32,5 +32,6 @@ def read_stopped_records(state_directory: Path) -> dict[str, Stopped] | None:
             if (parsed := topics.parse(topic)) is not None and parsed.kind is topics.STOPPED:
                 with suppress(msgspec.DecodeError, UnicodeDecodeError):
                     records[parsed.namespaced_name] = msgspec.json.decode(message, type=Stopped)
+        # If the journal is damaged, an empty result does not prove that nothing is stopped.
         return records if records or not damage else None
     return None

@@ -34,7 +34,8 @@ def find_simulated_stops(cache: Cache, node: str) -> frozenset[str]:
         and any(item.simulated for item in entry.message.status.responders)
     }
 
-    # A Decision outlasts the Eviction of its victim.
+    # A finished Eviction is soon deleted, but the retained Decision still names its victim. That
+    # victim has been stopped if the evictor has no request pending.
     decision, requests = cache.get(topics.DECISION, node), cache.objects(topics.REQUEST, node)
     is_pending = any(entry.parsed_topic.participant in PRESSURE_REQUESTERS for entry in requests)
     if (

@@ -103,7 +103,8 @@ def describe_eviction(eviction: CacheEntry[Eviction], now: datetime) -> Iterator
 def describe_responder(cache: Cache, item: Item, now: datetime) -> Iterator[str]:
     """Yield a responder's settings and each Eviction in which it is Active."""
     yield from map(format_field, RESPONDER_LABELS, (*item.cells, *item.wide), strict=False)
-    for eviction in cache.objects(topics.EVICTION, item.cells[0]):
+    node = item.cells[0]
+    for eviction in cache.objects(topics.EVICTION, node):
         active = active_responder(eviction.message.status.target_responders)
         if active is not None and active.name == item.name:
             yield ""
@@ -228,7 +229,8 @@ def format_protection(pod: Pod) -> str:
         return "protected, unless it causes the pressure"
     if pod.managed_by is not None and pod.protected:
         return f"protected, managed by {pod.managed_by}"
-    words = ("critical",) * pod.critical + ("protected",) * pod.protected
+    flags = {"critical": pod.critical, "protected": pod.protected}
+    words = [word for word, is_set in flags.items() if is_set]
     through = "" if pod.managed_by is None else f", stopped through {pod.managed_by}"
     return (" and ".join(words) or "no") + through
 

@@ -1,4 +1,8 @@
-"""Table rows and status summaries for Evictions and eviction requests."""
+"""Table rows and status summaries for Evictions and eviction requests.
+
+A request asks for a workload's eviction. The controller merges all requests for one workload into
+an *Eviction*, whose conditions record the result.
+"""
 
 from collections.abc import Iterable, Iterator
 from datetime import datetime

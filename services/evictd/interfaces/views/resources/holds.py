@@ -1,7 +1,10 @@
-"""List a node's holds from its Decision, the commands on this broker and its hold file.
+"""List a node's holds. A hold is an operator's pause of evictions and restores.
 
-None is complete: a central broker lacks the commands made on the node, the Decision lacks
-those that have not reached it, and only the responder reads the hold file.
+Three sources are merged, because each can miss some holds:
+
+- The evictor's Decision lists the holds *in force*, but not those that have yet to reach it.
+- This broker retains the hold commands, but a central broker lacks those that were made on a node.
+- The node's *hold file* works without a broker. Only the responder reads it, and reports it.
 """
 
 import shlex
@@ -84,7 +87,7 @@ def explain_how_to_end(hold: Hold, node: str) -> str:
 
 
 def get_file_holds(cache: Cache, node: str) -> tuple[OperatorCommand, ...] | None:
-    """Return the holds that the responder last saw in the hold file, or None if it has not said."""
+    """Return the holds that the responder last saw in the hold file, or None without a report."""
     statuses = (entry.message for entry in cache.objects(topics.WORKER, node))
     reports = [status for status in statuses if status.file_holds is not None]
     return max(reports, key=lambda status: status.epoch).file_holds if reports else None
@@ -146,6 +149,6 @@ def describe_file_holds(
 def _omit_copies(
     in_file: Iterable[OperatorCommand], commands: Iterable[OperatorCommand]
 ) -> Iterator[OperatorCommand]:
-    """`evictd hold` both publishes a command and writes the hold file."""
+    """Omit the file's holds that are also among `commands`, since `evictd hold` creates both."""
     known = {(command.target, command.until) for command in commands}
     return (hold for hold in in_file if (hold.target, hold.until) not in known)

@@ -1,4 +1,9 @@
-"""Table rows for responders and responder chains, and warnings about missing responders."""
+"""Table rows for responders and responder chains, and warnings about missing responders.
+
+An Eviction's *chain* lists the responders that run one after another before the stop. A responder
+joins it through a *registration*, a retained message that selects workloads, or because the
+workload *declares* it.
+"""
 
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
@@ -113,7 +118,8 @@ def responder_warnings(
     for entry in cache.objects(topics.REGISTRATION, node):
         name, status = entry.parsed_topic.participant, entry.message.status
         evictions = format_active_evictions(cache, node, name)
-        if status == PresenceStatus.DISCONNECTED and evictions != format_list(()):
+        is_awaited = evictions != EMPTY_CELL
+        if status == PresenceStatus.DISCONNECTED and is_awaited:
             warnings[name] = Diagnosis(
                 f"responder {name} has shut down, and the eviction {evictions} waits for it until "
                 "its deadline",

@@ -30,11 +30,14 @@ def find_usage_trend(
     step_seconds: int,
     started: datetime | None,
 ) -> UsageTrend:
-    """Compare the latest usage with the median since the last start, which a start-up cannot move.
+    """Compare the latest usage with the median since the last start.
+
+    Unlike a mean, the median is not distorted by the workload's start-up.
 
     `values` has the bytes per step from the Unix time `start_seconds`: 0 while the workload was
     stopped, and None without a record. A quick restart leaves no 0, so only `started` reveals it.
     """
+    # The index of the first step that belongs to the running instance.
     first = max((index + 1 for index, value in enumerate(values) if value == 0), default=0)
     if started is not None:
         settled_seconds = started.timestamp() + START_MARGIN_SECONDS

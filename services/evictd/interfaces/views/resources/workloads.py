@@ -1,4 +1,8 @@
-"""Table rows for running and stopped workloads, and descriptions of restores and holds."""
+"""Table rows for running and stopped workloads, and descriptions of restores and holds.
+
+A *restore* starts a workload that evictd has stopped, and a *hold* is an operator's pause of
+evictions and restores. A `Stopped` record describes each workload that awaits a restore.
+"""
 
 from collections.abc import Container, Iterator
 from dataclasses import replace
