@@ -22,7 +22,10 @@ from evictd_schemas.integrations import Gateway
 
 HOST_HEADER = re.compile(r"(?:\[([0-9a-f:.]+)\]|([a-z0-9_.-]+))(?::[0-9]{1,5})?")
 ORIGIN_HEADERS = ("Origin", "X-Dashboard-Origin")
-"""Browsers omit `Origin` from most reads, so the dashboard names its own to detect a bad proxy."""
+"""Browsers omit `Origin` from most reads, so the dashboard sends its origin in a second header.
+
+A proxy that rewrites `Host` is then detected on the first read, and not only on a write.
+"""
 SERVICE_NAMES = ("gateway", "evictd")
 """The names under which other containers reach the gateway in the shipped Compose files."""
 WRONG_TOKEN = (
@@ -61,6 +64,7 @@ class AccessPolicy:
 
         if access is Access.PUBLIC or self._has_token(request):
             return
+        # Without the token, a login needs an unused sign-in code, and any other route a session.
         if access is Access.LOGIN:
             code = _get_bearer(request)
             if not (is_code_valid(self.token, code) and self.sessions.use_code(code)):

@@ -1,7 +1,8 @@
-"""A client cache that stays out of the way of evictions.
+"""A cache of retained messages that defers its work, so that it does not delay evictions.
 
-Under `evictd up` the bus calls its listeners from inside the other workers. This one only queues
-each message, and decodes it after the burst of messages that an eviction causes has ended.
+Under `evictd up`, all workers share one process, and a worker that publishes calls the listeners
+directly. This cache therefore only queues each message, and decodes it after the burst of messages
+that an eviction causes has ended.
 
 Decoded workloads would take most of a central gateway's memory, and are rarely read. Cached
 observations therefore have no `pods`, and `select` decodes them from the payload on request. The
@@ -30,7 +31,10 @@ from evictd_schemas import DiskInventory, Eviction, Observation, topics
 from evictd_schemas.topics import ParsedTopic
 
 QUIET_SECONDS = 0.065
-"""Outlasts a `ReadPause`, which would otherwise look like the end of a burst."""
+"""A burst has ended after this long without a message.
+
+It is longer than the bus client's `ReadPause`, which would otherwise look like such an end.
+"""
 QUIET_WAITS_MAX = 3
 SLICE_SECONDS = 0.001
 """How long to process messages before letting other tasks run."""
@@ -55,6 +59,7 @@ class DeferredCache(Cache):
         self._listings: dict[str, bytes] = {}
         """By node, the payload of the latest observation that listed pods."""
         self._former_evictions: dict[tuple[str, datetime | None], None] = {}
+        """An ordered set of the finished Evictions of removed nodes, which stay hidden."""
 
     @property
     def filters(self) -> Sequence[str]:
@@ -75,6 +80,7 @@ class DeferredCache(Cache):
         return self._complete.is_set()
 
     def deliver(self, delivery: Delivery) -> None:
+        # If this process has just encoded the message, keep its object to avoid decoding it again.
         payload, decoded = SHARED_DECODER.published
         if delivery.payload is payload:
             self._local[type(decoded.message)] = delivery.payload, decoded
@@ -171,9 +177,10 @@ class DeferredCache(Cache):
             self._abridge(found, structs.replace(found.message, pods=None))
 
     def _abridge(self, entry: CacheEntry[Any], summary: object) -> None:
+        """Replace a cached message with a smaller `summary`. The entry keeps the full payload."""
         self._nodes[entry.parsed_topic.node][entry.topic] = replace(entry, message=summary)
 
 
 def _identify(eviction: Eviction) -> tuple[str, datetime | None]:
-    """A canceled Eviction keeps its UID if it is requested again."""
+    """Return an Eviction's UID and end time. The UID alone is reused after a cancellation."""
     return eviction.metadata.uid, end_time(eviction.status)

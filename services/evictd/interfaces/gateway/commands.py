@@ -1,4 +1,8 @@
-"""Publish and clean up the gateway's requests and operator commands, as `evictd.io/gateway`."""
+"""Publish and clean up the gateway's requests and operator commands, as `evictd.io/gateway`.
+
+An operator command is a retained message that pauses evictions (a *hold*), or that restores or
+forgets a stopped workload.
+"""
 
 from datetime import UTC, datetime, timedelta
 

@@ -1,4 +1,8 @@
-"""Remember what the broker does not retain: past signals, evictions, reliefs and events."""
+"""Remember what the broker does not retain: past signals, evictions, reliefs and events.
+
+A *relief* records how much memory or how many PIDs an eviction has freed. The *local* node is the
+gateway's own, and only its history survives a restart of the gateway.
+"""
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from datetime import datetime
@@ -108,7 +112,8 @@ class NodeHistory:
             is_process=find_process_workload(eviction) is not None,
             kind=classify_eviction(eviction),
         )
-        # Later revisions lose their requesters as the finished requests are cleared.
+        # Keep the first version with this outcome. Later ones list fewer requesters, because each
+        # requester clears its finished request.
         if row.uid not in self._evictions or self._evictions[row.uid].outcome != row.outcome:
             self._store(self._evictions, row.uid, row)
             is_evicted = is_condition_true(
@@ -126,7 +131,7 @@ class NodeHistory:
             self._store(self._reliefs, relief.pod.uid, relief)
 
     def encode_reliefs(self) -> bytes | None:
-        """Return None while there are none, which needs no file."""
+        """Return the reliefs as JSON, or None if there are none, so that no file is written."""
         return msgspec.json.encode(list(self._reliefs.values())) if self._reliefs else None
 
     def restore_signals(self, signals: SignalHistory) -> None:
@@ -144,10 +149,12 @@ class NodeHistory:
         return True
 
     def list_evictions(self, limit: int) -> tuple[FinishedEviction, ...]:
+        """Return the newest finished evictions, oldest first, with relief and restart result."""
         rows = self._evictions.values()
         stops = [
             PastStop(row.uid, row.workload, row.time, row.restarted) for row in rows if row.kind
         ]
+        # By Eviction UID, how each restart failed. A successful one maps to "".
         failures = attribute_starts(stops, self._starts.values())
         return tuple(
             structs.replace(

@@ -1,4 +1,8 @@
-"""The endpoints that read node state, and the health checks."""
+"""The endpoints that read node state, and the health checks.
+
+A `view` is a copy of one node's retained messages. Unlike the gateway's shared cache, it has the
+node's workloads decoded. Each handler's docstring is published in the OpenAPI document.
+"""
 
 from datetime import UTC, datetime
 from http import HTTPStatus
@@ -189,7 +193,10 @@ async def list_events(call: Call) -> EventList:
 
 
 def _get_evicted_uids(state: GatewayState, node: str) -> set[str]:
-    """Return the victims that a real host's next sample will no longer list."""
+    """Return the workloads that have been evicted, but that the latest observation still lists.
+
+    It is empty for a demo node, whose simulated stops are filtered out elsewhere.
+    """
     return set() if state.get_rules(node).simulated else state.nodes[node].evicted_uids
 
 

@@ -68,6 +68,7 @@ async def serve(
                 item for item in transports if item.get_extra_info("socket").fileno() >= 0
             ]
             if len(transports) >= CONNECTIONS_MAX:
+                # `min` returns the oldest connection that is no stream, or else the oldest stream.
                 min(transports, key=is_streaming).abort()
             transport, _ = await loop.connect_accepted_socket(runner.server, connection)
             transports.append(transport)

@@ -98,12 +98,15 @@ class Gateway:
 
     async def run(self) -> None:
         await self._load_history()
-        exits = self._standalone and not self.state.configuration.gateway.published
+        # `gateway.published` is set if the gateway runs in a container.
+        exits_on_error = self._standalone and not self.state.configuration.gateway.published
         async with anyio.create_task_group() as tasks:
             for task in self._tasks:
                 tasks.start_soon(supervise, task)
             tasks.start_soon(
-                self._serve if exits else partial(supervise, self._serve, SERVE_RETRY_SECONDS_MAX)
+                self._serve
+                if exits_on_error
+                else partial(supervise, self._serve, SERVE_RETRY_SECONDS_MAX)
             )
             async for _ in self._context.inbox:  # The inbox is closed at shutdown.
                 pass

@@ -14,7 +14,11 @@ PATH = "/api/v1/session"
 
 
 class SessionApi:
-    """Handlers build their own responses, which keeps them out of the cache that clients share."""
+    """The session routes.
+
+    The handlers return finished HTTP responses. A returned model would be cached by its path, and
+    then be served to other clients.
+    """
 
     def __init__(self, policy: AccessPolicy) -> None:
         self._policy = policy

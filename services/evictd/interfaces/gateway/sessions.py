@@ -37,6 +37,7 @@ class Sessions:
         self._key = token.encode()
         self._file = StateFile(file, in_thread)
         self._expiry_times: dict[str, float] = {}
+        """The Unix time at which each session or used sign-in code expires, by its digest."""
 
     async def load(self) -> None:
         """Read the sessions of an earlier process."""

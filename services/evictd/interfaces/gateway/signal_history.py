@@ -1,7 +1,7 @@
 """Keep 24 hours of a node's signals in about 4 KiB per signal.
 
-Each time step keeps its lowest value, so that a brief dip stays visible. Every signal measures what
-is left of a resource, so the lowest value is the worst.
+Each time step keeps its lowest value, so that a brief drop stays visible. Every signal measures
+what is left of a resource, so the lowest value is the worst.
 """
 
 import math

@@ -120,13 +120,15 @@ class GatewayState:
         return f"the gateway is not connected to the broker{address}"
 
     def read_node(self, node: str) -> NodeState:
+        """Return the state from which a node's open problems are derived."""
         present = read_node_state(self.cache, node, self.clock.now().utc)
         if node == self.local_node:
             present = structs.replace(present, is_demo=False)
         if self._is_connected():
             return present
 
-        # The workers in the gateway's own process still reach it without the broker.
+        # Workers in the gateway's own process reach the gateway even without the broker, so the
+        # node's state can still be current. The lost connection is then only a gateway fault.
         fault = self.describe_disconnection()
         if present.silence:
             return structs.replace(present, silence=fault)
@@ -211,6 +213,7 @@ class GatewayState:
                 log.exception("a gateway listener failed", topic=change.topic)
 
     def _update_membership(self, node: str) -> None:
+        """Add the node to `nodes` or remove it, depending on whether it has retained messages."""
         if not list_node_names(self.cache.select(node, with_workloads=False)):
             if self.nodes.pop(node, None) is not None:
                 self.cache.forget_evictions(node)

@@ -95,10 +95,11 @@ class Stream:
         return response
 
     def _free_slot(self) -> None:
-        """At the limit, close the oldest stream. Raises `ApiError` if its slot is still reserved.
+        """At the limit of streams, close the oldest one. Raises `ApiError` if even that is new.
 
-        A client that has stopped reading looks like any other until its receive buffer is full,
-        which takes an hour or more on a quiet node. A client that does read reconnects.
+        The oldest is closed without knowing whether it is still read: a client that has stopped
+        reading is noticed only when its receive buffer is full, which takes an hour or more on a
+        quiet node. A client that was still reading simply reconnects.
         """
         if len(self._clients) < STREAMS_MAX:
             return

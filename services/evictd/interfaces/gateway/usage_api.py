@@ -41,7 +41,7 @@ from evictd.system.concurrency import in_thread
 from evictd_schemas import topics
 
 PERIOD_SECONDS_MIN = 3600
-"""A longer period begins with the oldest record."""
+"""A requested period is shortened to the time on record, but not to less than this."""
 STEPS_MAX = 240
 VALUES_MAX = 24_000
 """Bounds a response. With more than 100 workloads, each has fewer and longer steps."""
@@ -121,7 +121,11 @@ def _resolve_workload(cache: Cache, text: str, recorded: Collection[str]) -> str
 
 
 def _find_former_stack(ended: Collection[str]) -> set[str]:
-    """Return the ended workloads of a Compose project that ran evictd, as before a move."""
+    """Return those of the `ended` workloads that were part of evictd's own Compose project.
+
+    They remain in the history after evictd has moved, for example to the single container. The
+    project is recognized by the names of its services.
+    """
     projects = {name.partition("/")[0] for name in ended if name.endswith(("/evictor", "/evictd"))}
     stacks = {project for project in projects if f"{project}/bus" in ended}
     return {name for name in ended if name.partition("/")[0] in stacks}

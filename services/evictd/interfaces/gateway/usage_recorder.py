@@ -41,13 +41,15 @@ class _NodeRecord:
         self._latest: datetime | None = None
 
     def add(self, now: datetime, pods: Iterable[Pod]) -> None:
+        """Add a sample to the open interval. Calling `read` closes that interval."""
         if self._latest is not None and _is_new_interval(self._latest, now):
             self.read()
         for pod in filter(is_active, pods):
             if (usage := usage_of(pod, MEMORY_AVAILABLE)) is not None:
                 name = qualified_name(pod)
                 self._peaks[name] = min(max(usage, self._peaks.get(name, 0)), USAGE_MAX)
-        self._latest, closed = now, self._history.moment
+        self._latest = now
+        closed = self._history.moment  # when the previous interval was closed
         if closed is None or _is_new_interval(closed.time, now) or len(self._peaks) > WORKLOADS_MAX:
             self.read()
 
@@ -58,6 +60,7 @@ class _NodeRecord:
         moment, earlier = Moment(time=self._latest), self._history.series
         names = heapq.nlargest(WORKLOADS_MAX, self._peaks, key=self._peaks.__getitem__)
         peaks = {name: self._peaks[name] for name in names}
+        # A series without a UID counts as stopped. The name stands in for a running workload's UID.
         series = {name: structs.replace(item, uid=None) for name, item in earlier.items()}
         for name in peaks:
             usage = earlier[name].usage if name in earlier else array("f")
@@ -90,7 +93,10 @@ class UsageRecorder:
             self._others.setdefault(node, _NodeRecord()).add(now, pods)
 
     def read(self, node: str) -> UsageHistory:
-        """Return a node's history, and record it from now on instead of the least recently read."""
+        """Return a node's history, and record that node from now on.
+
+        If too many nodes are recorded, the one that was read least recently is dropped.
+        """
         if node == self._local_node:
             return self._local.read()
         self._others[node] = self._others.pop(node, _NodeRecord())

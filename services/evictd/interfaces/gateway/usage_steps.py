@@ -1,4 +1,9 @@
-"""Convert usage histories, whose intervals grow with age, to equal steps of wall clock time."""
+"""Convert usage histories, whose intervals grow with age, to equal steps of wall clock time.
+
+A history stores each workload's peak usage per *interval*, and merges old intervals to save space.
+A chart needs equal *steps* instead. Each step gets the highest value of the intervals that overlap
+it.
+"""
 
 import math
 from bisect import bisect_left, bisect_right
@@ -28,11 +33,14 @@ class SteppedHistory:
     def __init__(self, history: UsageHistory, grid: range, until: float = math.inf) -> None:
         self.series = history.series
         ends = list_end_times(history)
+        # An interval starts where the previous one ends. If that would make it implausibly long,
+        # evictd was not running for part of it, and that part has no record.
         starts = [
             max(previous, end - _find_longest_span(ends[-1] - end))
             for previous, end in zip([*ends[:1], *ends], ends, strict=False)
         ]
         self._count = len(ends)
+        # For each step, the first index and the end index of the intervals that overlap it.
         self._spans = [
             (bisect_left(ends, time), bisect_right(starts, min(time + grid.step, until)))
             if time < until
@@ -43,7 +51,7 @@ class SteppedHistory:
     def read(self, name: str) -> list[int | None]:
         """Return a workload's highest usage in each step, or None where it has no record."""
         usage = self.series[name].usage if name in self.series else ()
-        missing = self._count - len(usage)
+        missing = self._count - len(usage)  # the intervals before the workload first appeared
         return [
             int(max(usage[max(first - missing, 0) : end - missing]))
             if end > max(first, missing)
@@ -64,10 +72,5 @@ def build_grid(now: float, seconds: int, steps_max: int) -> range:
 
 def read_peaks(histories: Sequence[SteppedHistory], name: str) -> list[int | None]:
     """Return a workload's highest usage in each step according to any of the histories."""
-    first, *others = (history.read(name) for history in histories)
-    for values in others:
-        first = [
-            a if b is None else b if a is None else max(a, b)
-            for a, b in zip(first, values, strict=True)
-        ]
-    return first
+    steps = zip(*(history.read(name) for history in histories), strict=True)
+    return [max((value for value in values if value is not None), default=None) for values in steps]

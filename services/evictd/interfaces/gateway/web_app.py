@@ -71,7 +71,7 @@ class _Dispatcher:
         version = (self._state.revision, self._state.is_ready, int(time.monotonic()))
         if version != self._cached_version or len(self._cached) >= CACHED_RESPONSES_MAX:
             self._cached, self._cached_version = {}, version
-        cached = self._cached if route.method == "GET" else {}
+        cached = self._cached if route.method == "GET" else {}  # A write's response is not kept.
         if request.raw_path not in cached:
             result = await route.handler(await parse_call(route, request, self._state))
             if isinstance(result, web.StreamResponse):

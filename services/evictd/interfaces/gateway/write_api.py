@@ -1,4 +1,9 @@
-"""The endpoints for request, withdraw, hold and restore."""
+"""The endpoints for request, withdraw, hold and restore.
+
+A *request* asks for a workload's eviction, and a withdrawal takes it back. A *hold* pauses
+evictions and restores. A *restore* starts a workload that evictd has stopped. Each handler's
+docstring is published in the OpenAPI document.
+"""
 
 from datetime import UTC, datetime
 from functools import partial

@@ -1,5 +1,7 @@
 """Keep the Home Assistant devices up to date, and carry out their hold switches.
 
+Each node is one device. Its *hold* switch pauses evictions and restores on that node.
+
 A device whose node leaves the bus becomes unavailable. Only `evictd home-assistant remove` deletes
 it, because that also deletes the operator's customizations.
 """
@@ -69,7 +71,7 @@ class Publisher:
                 async with anyio.create_task_group() as tasks:
                     tasks.start_soon(self._receive, client)
                     await self._publish_changes(client)
-            finally:  # A clean disconnection discards the will.
+            finally:  # The broker sends no will after a clean disconnection, so publish it here.
                 with anyio.move_on_after(1, shield=True), suppress(MqttError):
                     await client.publish(status, b"offline", qos=1, retain=True)
 
@@ -95,6 +97,8 @@ class Publisher:
                 if not message.retain:  # A retained command would renew the hold on every connect.
                     self._switch_hold(self._topics.parse_node(topic), message.payload)
             elif message.retain and len(self._published) < NODES_MAX:
+                # A state from an earlier connection. Track its node, so that the device is marked
+                # as unavailable if the node has left the bus since.
                 self._published.setdefault(self._topics.parse_node(topic), _Published())
             self._changed.set()
 

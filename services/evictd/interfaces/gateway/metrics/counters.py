@@ -23,7 +23,11 @@ OOM_KILLED = "oom_killed"
 
 
 class EventCounts:
-    """Every series exists from the start, because `increase` cannot see a series' first value."""
+    """One node's event counters.
+
+    Every series is exported from the start, even at 0, because Prometheus's `increase` would
+    otherwise miss its first event.
+    """
 
     def __init__(self) -> None:
         self._evictions: Counter[tuple[str, str]] = Counter()

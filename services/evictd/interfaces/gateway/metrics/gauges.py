@@ -50,7 +50,8 @@ def read_gauges(state: GatewayState, node: str) -> Iterator[Sample]:
     if summary.age_seconds is not None:
         yield "observation_age_seconds", {}, summary.age_seconds
 
-    # A node that is cut off, or whose broker crashed, leaves its connections marked as up.
+    # If a node is cut off or its broker has crashed, its retained statuses still say "up". For an
+    # Unknown node, report only the connections that are down.
     is_known = summary.health is not Health.UNKNOWN
     for name, labels, is_up in _read_connections(state, node, is_demo=summary.demo):
         if is_known or not is_up:
@@ -104,7 +105,8 @@ def _read_pressure(pressure: Pressure) -> Iterator[Sample]:
     for name, status in {item.type: item.status for item in pressure.conditions}.items():
         if status != ConditionStatus.UNKNOWN:
             yield "condition_active", {"condition": name}, status == ConditionStatus.TRUE
-    # Prometheus rejects repeated label sets. Of two such thresholds, the higher is met first.
+    # Prometheus rejects repeated label sets. Of two thresholds with the same labels, keep the
+    # higher one, which is met first.
     thresholds = {
         (item.signal, threshold_kind(item), item.name or ""): item
         for item in sorted(pressure.thresholds, key=lambda item: item.quantity or 0)

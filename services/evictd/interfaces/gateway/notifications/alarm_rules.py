@@ -1,4 +1,9 @@
-"""How each kind of urgent problem is notified. Routine problems are left to their events."""
+"""How each kind of urgent problem is notified. Routine problems are left to their events.
+
+A problem is *urgent* if it needs an operator. Its notification is an *alarm*, and the one that says
+that it has ended is the *all-clear*. A *topic* (not an MQTT topic) is what an alarm concerns, such
+as one workload. Problems with the same topic share one all-clear.
+"""
 
 from typing import NamedTuple
 
@@ -7,9 +12,10 @@ from evictd_schemas.integrations import NotificationKind
 
 
 class Topic(NamedTuple):
-    """Problems that end together. In the `key` and the `resolution` title, `{}` is the subject.
+    """A group of problems that end together. `resolution` is the title of their all-clear.
 
-    The key is also the topic of the related events, so that they can share a message.
+    In `key` and `resolution`, `{}` stands for the problem's subject. The notices of related events
+    use the same key, so that they can share a message with the alarm.
     """
 
     key: str
@@ -22,7 +28,7 @@ PROXY = Topic("reload of {}", "{} no longer needs a reload")
 DRAIN = Topic("drain", "host is back from a drain")
 RESOURCE = Topic("lack of {}", "no longer running out of {}")
 FORECAST = Topic("forecast of {}", "")
-"""It has no all-clear, since nothing has broken, and a growth that ends may only have paused."""
+"""A forecast has no all-clear: nothing has broken, and growth that ends may only have paused."""
 CANDIDATES = Topic("candidates", "evictd no longer lacks a service to stop")
 STORE = Topic("protection of {}", "{} is no longer exposed")
 PROTECTION = Topic("protection", "protection works again")
@@ -31,11 +37,15 @@ BRIDGE = Topic("bridge", "the bridge is connected again")
 DELIVERY = Topic("delivery to {}", "deliveries to {} no longer fail")
 
 RESTART_SECONDS = 20.0
-"""Restarting a worker, the broker or the engine takes less, and so notifies no one."""
+"""Longer than a restart of a worker, the broker or the engine, which thus causes no alarm."""
 
 
 class Rule(NamedTuple):
-    """A problem is sent once it has been urgent for `delay_seconds`, if its `kind` is wanted."""
+    """A problem is sent once it has been urgent for `delay_seconds`.
+
+    `kind` must be enabled in `notifications.events`, and so must `resolution_kind` for the
+    all-clear.
+    """
 
     kind: NotificationKind
     topic: Topic
@@ -64,7 +74,7 @@ RULES = {
     Code.WORKER_OFFLINE: Rule("degraded", WORKER, RESTART_SECONDS),
     Code.GATEWAY_FAULT: Rule("degraded", WORKER, RESTART_SECONDS),
     Code.BRIDGE_DOWN: Rule("degraded", BRIDGE, RESTART_SECONDS),
-    # These wait for the event that usually announces them, and that knows more about the cause.
+    # An event usually reports these with more detail. The delay lets it replace the alarm.
     Code.STOPPED: Rule("evicted", WORKLOAD, 4),
     Code.DISK_FILLING: Rule("disk", FORECAST, 4),
     Code.DRAINED: Rule("evicted", DRAIN, 60),

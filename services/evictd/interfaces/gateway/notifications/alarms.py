@@ -1,11 +1,14 @@
-"""Keep the notifications in step with a node's urgent problems. Does no I/O.
+"""Decide when to notify the operator that an urgent problem has begun or ended. Does no I/O.
 
-An *alarm* is the operator's knowledge that something is wrong with one topic, such as a workload or
-the memory. Each review compares the alarms with the open problems, and sends the difference. No
-notice is dropped for good, since what one review holds back, the next one finds again.
+A *notice* is one item for a notification, and its *topic* is what it concerns, such as a workload
+or the memory. An *alarm* records that the operator has been told of a topic's problem. The
+*all-clear* is the notice that the topic has no problem any more.
 
-A problem that returns after its all-clear is sent at once, because the last message is then false.
-Flapping is bounded at the other end: the next all-clear waits for `repeatInterval`.
+`NodeAlarms.review` compares the alarms with the open problems, and returns a notice for each
+difference. A notice that is not due yet is simply found again by a later review.
+
+A problem that returns after its all-clear is a *relapse*. It is sent at once, because the last
+message is then false. To limit flapping, its next all-clear waits for `repeatInterval`.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -39,9 +42,9 @@ class Alarm(Struct, kw_only=True, rename="camel"):
     """What has been sent about one topic. It is stored, so keep its field names."""
 
     problem: Problem
-    """The one that was sent last, or an earlier one that has since returned in its place."""
+    """The problem that was sent last. If that has ended, another sent one that is open again."""
     time: datetime
-    """When that was sent, or the all-clear."""
+    """When the latest alarm or all-clear was sent."""
     sent: dict[str, datetime] = {}
     """When each code and cause was sent."""
     is_cleared: bool = False
@@ -49,7 +52,10 @@ class Alarm(Struct, kw_only=True, rename="camel"):
 
 
 class AlarmRecord(Struct, kw_only=True, rename="camel"):
-    """One node's alarms by topic, and the unlisted services that have been mentioned."""
+    """One node's alarms by topic, and the unlisted services that have been mentioned.
+
+    A service is unlisted if neither a `workloads:` entry nor a label covers it.
+    """
 
     alarms: dict[str, Alarm] = {}
     unlisted: list[str] = []
@@ -65,9 +71,13 @@ class NodeAlarms:
         self._node = node
         self._situation = situation
         self._last_unknown = situation.now
+        """The latest time at which the list of problems may have been incomplete."""
         self._opened: dict[tuple[str, str], datetime] = {}
+        """When each open urgent problem was first seen, by the key from `_identify`."""
         self._closed: dict[str, datetime] = {}
+        """Since when each topic with an alarm has had no open problem."""
         self._announced: dict[tuple[str, Code], Notice] = {}
+        """The recent urgent events that already report a problem, by its topic and code."""
 
     def find(self, topic: str) -> Problem | None:
         """Return the problem that has been sent for a topic, unless its all-clear has followed."""
@@ -125,7 +135,10 @@ class NodeAlarms:
             self._opened = {key: at for key, at in self._opened.items() if key[0] != topic}
 
     def _is_superseded(self, topic: str, words: Wording) -> bool:
-        """Whether a stop or a restore is the last word, since it leaves no urgent problem open."""
+        """Whether a notice of a stop or a restore makes the topic's all-clear unnecessary.
+
+        It does if no urgent problem stays open, apart from the stop that a restore ends.
+        """
         ended = (Code.STOPPED, Code.DRAINED) if words.role is Role.END else ()
         codes = (cause.partition(" ")[0] for other, cause in self._opened if other == topic)
         return words.role in (Role.STOP, Role.END) and all(code in ended for code in codes)
@@ -151,7 +164,10 @@ class NodeAlarms:
                 yield self._build_notice(rule.kind, topic, wording.describe_alarm(problem))
 
     def _follow_returns(self, urgent: Iterable[Problem]) -> None:
-        """A known cause is not sent again, but a message that still waits must name it."""
+        """Point an alarm at a problem that has returned, if the alarm's own problem has ended.
+
+        The returned problem is not sent again, but a message that is still queued must name it.
+        """
         for problem in urgent:
             topic, cause = _identify(problem)
             alarm = self.record.alarms.get(topic)
@@ -159,7 +175,7 @@ class NodeAlarms:
                 alarm.problem = problem
 
     def _is_news(self, problem: Problem) -> bool:
-        """Another code or cause is news, but a cause that is no longer known is not."""
+        """Whether a problem has yet to be sent, and the limits on topics and causes allow that."""
         topic, cause = _identify(problem)
         if (alarm := self.record.alarms.get(topic)) is None:
             return len(self.record.alarms) < TOPICS_MAX
@@ -183,7 +199,7 @@ class NodeAlarms:
                 yield self._build_notice("restored", topic, words)
 
     def _forget_ended(self, interval: float) -> None:
-        """After the interval, the return of a problem that has ended is no repeat any more."""
+        """Forget ended problems `interval` seconds after they were sent. A return is then news."""
         for topic, alarm in tuple(self.record.alarms.items()):
             causes = [cause for other, cause in self._opened if other == topic]
             alarm.sent = {
@@ -198,7 +214,7 @@ class NodeAlarms:
         return bool(stopped) and self._situation.is_running_again(self._node, stopped)
 
     def _has_passed(self, since: datetime, seconds: float) -> bool:
-        """A clock that is set back ends a wait instead of prolonging it."""
+        """Whether `seconds` have passed. `abs` ends the wait if the clock is set far back."""
         return abs((self._situation.now - since).total_seconds()) >= seconds
 
     def _build_notice(self, kind: NotificationKind, topic: str, words: Wording) -> Notice:
@@ -213,4 +229,8 @@ def _identify(problem: Problem) -> tuple[str, str]:
 
 
 def _covers(sent: str, cause: str) -> bool:
+    """Whether the `sent` key makes `cause` a repeat. Both are "CODE CAUSE" or only "CODE".
+
+    A bare code repeats any sent key with that code: the problem has only lost its known cause.
+    """
     return cause in (sent, sent.partition(" ")[0])

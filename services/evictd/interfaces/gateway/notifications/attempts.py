@@ -1,8 +1,10 @@
-"""Choose what to send, so that a message which a service refuses blocks no other. Does no I/O.
+"""Choose what to send, so that one refused message does not block the others. Does no I/O.
 
-Apprise does not say whether a service is down or refuses one message. After repeated failures, each
-retry is therefore followed by a *probe*: one incident alone, and later a substitute for it. If the
-service is down, the probe fails too, and nothing changes.
+An *incident* is a group of related notices, and one message combines several incidents.
+
+Apprise does not say whether a service is down or has refused one message. After repeated failures,
+each retry is therefore followed by a *probe*: one incident alone, and later a short *substitute*
+text for it. If the service is down, the probe fails too, and nothing changes.
 """
 
 from collections.abc import Sequence
@@ -29,6 +31,9 @@ def fill_message(incidents: Sequence[Incident], situation: Situation) -> Sequenc
 
 
 def build_substitute(message: Message, node: str, probes: int) -> Message:
-    """Return a short message. Every other one omits the title, which may be what is refused."""
+    """Return a short replacement for a message whose incident has been probed `probes` times.
+
+    Every second substitute also replaces the title, which may be what the service refuses.
+    """
     title = f"A notification was refused ({node})" if (probes - FULL_PROBES) % 2 else message.title
     return replace(message, title=title[:SUBSTITUTE_TITLE_LENGTH_MAX], body=SUBSTITUTE_BODY)

@@ -1,7 +1,10 @@
 """Keep one outbox for each configured URL, across reloads and restarts.
 
-A token is part of its URL, so correcting it replaces the URL. The new one therefore inherits the
-messages that wait for the old one.
+A *notice* is one item to report. An *outbox* queues and sends the notices for one URL, and its
+*backlog* is what it has not delivered yet.
+
+A service's token is part of its URL, so correcting the token replaces the URL. A new URL therefore
+inherits the backlog of a removed one.
 """
 
 import asyncio
@@ -28,7 +31,7 @@ log = structlog.get_logger(__name__)
 
 
 class Deliveries:
-    """Sends each notice to every URL. It is false while there is no URL.
+    """Sends each notice to every URL. The object is falsy while no URL is configured.
 
     `list_unfinished` returns notices that have not been added yet, but must outlast a restart.
     """
@@ -43,7 +46,7 @@ class Deliveries:
         self._list_unfinished = list_unfinished
         self.saved = SavedNotices(directory, self._list_backlogs)
         self._sending = {True: anyio.Lock(), False: anyio.Lock()}
-        """One urgent and one routine child process at a time, since memory may be scarce."""
+        """By `is_urgent`. Only one child process of each kind runs, as memory may be scarce."""
         self._outboxes: dict[str, Outbox] = {}
         self._reconfigured = asyncio.Event()
         self.problem = ""
@@ -53,7 +56,11 @@ class Deliveries:
         return bool(self._outboxes)
 
     def add(self, notice: Notice) -> None:
-        """The alarm about a URL's failure skips that URL, where it would be false on arrival."""
+        """Queue a notice for every URL.
+
+        An alarm about a failing URL is not queued for that URL. It could arrive only once the URL
+        works again, and would then be false.
+        """
         for outbox in self._outboxes.values():
             if not (notice.wording.is_alarm and notice.topic == DELIVERY.key.format(outbox.name)):
                 outbox.add(notice)

@@ -1,4 +1,8 @@
-"""Combine the evictions of a drain into one notice, and its restores into another."""
+"""Combine the evictions of a drain into one notice, and its restores into another.
+
+A drain stops all of a node's eligible workloads, and restores end it. A *notice* is one item for a
+notification. Without this module, each workload would cause two notices.
+"""
 
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
@@ -27,11 +31,11 @@ DRAIN_TOPIC = DRAIN.key
 QUIET_SECONDS = 3.0
 """A drain has ended once none of its evictions has run for this long. A reboot may follow soon."""
 RESTORE_SECONDS = 45.0
-"""Restores are reported once none of the drained workloads is left, or none follows this soon."""
+"""While drained workloads remain stopped, wait this long for a further restore before reporting."""
 NODES_MAX = 1_000
 WORKLOADS_MAX = 1_000
 WATCHED_MAX = 50
-"""So many of a drain's workloads are checked to see whether it has ended."""
+"""At most this many of a drain's workloads are checked to see whether they run again."""
 ENDED_TITLE = "Host is back from a drain"
 ENDED_STATE = "Its workloads are running again."
 
@@ -55,7 +59,7 @@ class DrainSummaries:
 
     def __init__(self) -> None:
         self._drains: dict[tuple[str, bool], _Drain] = {}
-        """By node, and whether it has restores."""
+        """By node, and by whether the entry collects the restores (True) or the stops (False)."""
 
     def __bool__(self) -> bool:
         return bool(self._drains)
@@ -151,7 +155,7 @@ def _describe_stops(node: str, drain: _Drain) -> Wording:
             f"evictd could not stop {join_sorted(running)}" if running else "",
         ),
         loss=join_sentences(f"Check {join_sorted(warned)}" if warned else ""),
-        state=join_sentences(_advise(node) * drain.is_restorable),
+        state=join_sentences(_advise(node) if drain.is_restorable else ""),
         advice=f"The drain stopped {join_sorted(drain.stopped)}.",
         past_title=ENDED_TITLE,
         past_state=ENDED_STATE,

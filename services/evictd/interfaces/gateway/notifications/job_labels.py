@@ -1,4 +1,8 @@
-"""Identify an unnamed job by its image, since its name changes with each run."""
+"""Identify an unnamed job by its image, since its name changes with each run.
+
+An unnamed job is a container whose name the engine has generated. Its image lets notifications
+treat all of its runs as the same workload.
+"""
 
 from collections.abc import Iterable
 

@@ -1,4 +1,8 @@
-"""Report a permanent limitation of a host once, although its collector does so at every start."""
+"""Report a permanent limitation of a host once, although its collector does so at every start.
+
+A limitation is something about the host that permanently weakens evictd's protection. The collector
+reports it as a `ProtectionDegraded` event.
+"""
 
 import asyncio
 from collections.abc import Callable

@@ -1,4 +1,9 @@
-"""Read the present situation from the gateway's view of the bus."""
+"""Read the present situation from the gateway's view of the bus.
+
+Before a notification is sent, these queries check whether what it says is still true. The
+`Situation` protocol documents each of them. A `stopped` argument maps the names of workloads to the
+UIDs of their stopped instances.
+"""
 
 from datetime import datetime
 
@@ -16,7 +21,7 @@ from evictd_schemas import topics
 
 
 class LiveSituation:
-    """The gateway's `Situation`. Without the broker it knows nothing, so nothing seems to end."""
+    """The gateway's `Situation`. While the broker is disconnected, it reports nothing as ended."""
 
     def __init__(self, state: GatewayState) -> None:
         self._state = state
@@ -63,6 +68,7 @@ class LiveSituation:
     def has_pressure_ended(self, node: str, signal: str) -> bool:
         pressure = self._state.cache.get(topics.PRESSURE, node)
         resource = resource_of(signal)
+        # A disk signal stands alone, since another signal of that resource may be another disk's.
         related = [
             item
             for item in (pressure.thresholds if pressure and self._state.is_ready else ())

@@ -17,7 +17,12 @@ FACTS_MAX = 20
 
 @dataclass
 class _Reported:
-    """What has been sent about one workload."""
+    """What has been sent about one workload.
+
+    - `quiet_until_seconds`: the end of the day during which repeated evictions are dropped.
+    - `facts`: an ordered set of the hashes from `_list_facts` that have been reported.
+    - `is_stop_known`: whether the latest stop was reported.
+    """
 
     quiet_until_seconds: float = 0.0
     facts: dict[int, None] = field(default_factory=dict)
@@ -38,10 +43,13 @@ class LoopFilter:
     def accept(
         self, node: str, data: EventData, name: str, now_seconds: float, *, is_repeat: bool = False
     ) -> bool:
-        """`is_repeat` means that the event's cause has had the same effect before."""
+        """Record an event about the workload `name`, and return whether to report it.
+
+        `is_repeat` means that the event's cause has had the same effect before.
+        """
         if not isinstance(data, Evicted | ProcessEvicted | EvictionLoop | Restored):
             return True
-        # Only events about single processes have a loop of their own, which hides no stop.
+        # Ended processes are tracked apart from stops, so that their loop hides no workload's stop.
         service = data.service if isinstance(data, ProcessEvicted | EvictionLoop) else None
         reported = self._find(node, service or name, is_process=service is not None)
         is_quiet = now_seconds < reported.quiet_until_seconds
@@ -59,7 +67,7 @@ class LoopFilter:
         return reported.is_stop_known
 
     def hide_restore(self, node: str, name: str) -> None:
-        """Note that a stop is not reported for another reason, and so neither is its restore."""
+        """Suppress the workload's next restore, because another filter has suppressed its stop."""
         self._find(node, name, is_process=False).is_stop_known = False
 
     def _find(self, node: str, name: str, *, is_process: bool) -> _Reported:
@@ -83,10 +91,12 @@ def _is_routine_stop(data: EventData) -> bool:
 
 
 def _list_facts(data: Evicted | ProcessEvicted) -> set[int]:
+    """Return hashes of what an eviction tells the operator: its causes, warnings and back-off."""
     facts = [
         "evicted",
         *(f"{item.image or item.workload} {item.excess}" for item in data.offenders),
     ]
     if isinstance(data, Evicted):
-        facts += ("; ".join(data.warnings), Outlook.BACK_OFF * (data.restore is Outlook.BACK_OFF))
+        back_off = Outlook.BACK_OFF.value if data.restore is Outlook.BACK_OFF else ""
+        facts += ("; ".join(data.warnings), back_off)
     return {hash(fact) for fact in facts if fact}

@@ -1,4 +1,13 @@
-"""Combine notices into incidents, and incidents into one message. Does no I/O."""
+"""Combine notices into incidents, and incidents into one message. Does no I/O.
+
+A *notice* is one occurrence, such as a stop or a restore, with its `Wording`. An *incident*
+consists of the queued notices with the same node and *topic*, which is usually a workload. An
+*alarm* is a notice about an open problem, and a *silent* notice only updates others. A stop's
+*followers* are the workloads that are about to stop with it.
+
+A message may be sent long after its notices were queued. The `Situation` says what is true by then,
+so that outdated statements are replaced.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -42,7 +51,7 @@ class Message:
 
 @dataclass(frozen=True)
 class Incident:
-    """The notices about one stop of a workload, from its forecast to its end, or a single one."""
+    """The notices about one stop of a workload, from its forecast to its end, or a lone notice."""
 
     notices: list[Notice]
 
@@ -52,19 +61,22 @@ class Incident:
 
     @property
     def current(self) -> list[Notice]:
-        """The notices that still have something to say."""
+        """The notices without any forecast that a stop has made obsolete."""
         is_stopped = bool(self.find(Role.STOP))
         return [n for n in self.notices if not (is_stopped and n.wording.role is Role.FORECAST)]
 
     @property
     def leader(self) -> Notice:
-        """The notice that gives the title."""
+        """The notice that gives the title: by urgency, then by role, then the latest."""
         audible = (notice for notice in reversed(self.current) if not notice.is_silent)
         return max(audible, key=lambda notice: (notice.wording.is_urgent, notice.wording.role))
 
     @property
     def status(self) -> Wording:
-        """The wording that has the best knowledge of the present state."""
+        """The wording that describes the present state best.
+
+        One with a `state` text is preferred, then the highest role, then the latest.
+        """
         wordings = (notice.wording for notice in reversed(self.current))
         return max(wordings, key=lambda wording: (bool(wording.state), wording.role))
 
@@ -76,7 +88,7 @@ class Incident:
         return next((n.wording for n in self.notices if n.wording.role is role), None)
 
     def has_ended(self, situation: Situation) -> bool:
-        """Whether what the `state` of its wordings says no longer holds."""
+        """Whether the alarm, stop or pressure that the incident reports is over."""
         node = self.leader.node
         status = self.status
         if status.is_alarm:
@@ -93,7 +105,7 @@ class Incident:
         return bool(self.status.stopped) and situation.is_unready(leader.node, leader.topic)
 
     def list_advice(self) -> Iterator[str]:
-        """A loop's advice is about the stop before it, so a later stop makes it outdated."""
+        """Yield each notice's advice. A later stop makes the advice about a loop outdated."""
         wordings = [notice.wording for notice in self.current]
         for index, wording in enumerate(wordings):
             has_later_stop = any(item.role is Role.STOP for item in wordings[index:])
@@ -110,12 +122,13 @@ class Incident:
 def is_worth_waiting(incidents: Sequence[Incident], situation: Situation) -> bool:
     """Whether the incidents of one message would probably be more complete after a short wait.
 
-    Urgent ones wait only for workloads that stop with them, and only if all of them do.
+    Urgent incidents wait only for their followers' stops. They do so only if each of them is
+    itself a follower or still awaits one, so that no unrelated urgent news is delayed.
     """
     stops = [incident for incident in incidents if incident.find(Role.STOP)]
     stopped = {(incident.leader.node, incident.leader.topic) for incident in stops}
 
-    def has_followers(incident: Incident) -> bool:
+    def awaits_followers(incident: Incident) -> bool:
         stop = incident.find(Role.STOP)
         names = stop.followers if stop else ()
         return any((incident.leader.node, name) not in stopped for name in names)
@@ -123,12 +136,12 @@ def is_worth_waiting(incidents: Sequence[Incident], situation: Situation) -> boo
     if any(incident.is_urgent for incident in incidents):
         followers = {*item.status.followers for item in stops}
         others = (item for item in incidents if item.leader.topic not in followers)
-        return all(map(has_followers, others)) and any(map(has_followers, incidents))
-    return any(has_followers(item) or item.is_unsettled(situation) for item in incidents)
+        return all(map(awaits_followers, others)) and any(map(awaits_followers, incidents))
+    return any(awaits_followers(item) or item.is_unsettled(situation) for item in incidents)
 
 
 def group_notices(notices: Iterable[Notice]) -> list[Incident]:
-    """Return the incidents in the order of their first notices, without silent ones alone."""
+    """Group notices into incidents, in order. Omit incidents that have only silent notices."""
     incidents: list[Incident] = []
     latest: dict[tuple[str, str], Incident] = {}
     for notice in notices:
@@ -141,9 +154,11 @@ def group_notices(notices: Iterable[Notice]) -> list[Incident]:
 
 
 def _continues(incident: Incident, wording: Wording) -> bool:
-    """A forecast or a second stop begins a new incident, as does a state after the end.
+    """Return whether a notice with this `wording` belongs to `incident`, or begins a new one.
 
-    An alarm joins even one that has ended, whose good news must not arrive after it.
+    A forecast or a second stop begins a new incident, and so does a new state after the incident's
+    end. An alarm joins even an incident that has ended. Otherwise that incident's good news could
+    be delivered after the alarm.
     """
     if wording.role is Role.STOP:
         return not (incident.find(Role.STOP) or incident.find(Role.END) or incident.status.is_alarm)
@@ -196,7 +211,12 @@ def compose(incidents: Sequence[Incident], situation: Situation, omitted: int = 
 
 
 def _rank(entry: _Entry) -> tuple[int, ...]:
-    """An urgent message leads with the first incident that lasts, to put it on the lock screen."""
+    """Return the sort key that decides which incidents the title names, the lowest first.
+
+    Among urgent incidents, one that has not ended comes first, so that it is on the lock screen.
+    Routine ones are ordered by lost work, then by kind, with eviction loops before others and ended
+    incidents last.
+    """
     incident = entry.incident
     if incident.is_urgent:
         return (entry.has_ended,)
@@ -218,6 +238,7 @@ def _label(entry: _Entry, main_node: str) -> str:
 
 
 def _describe(incident: Incident, situation: Situation) -> _Entry:
+    """Put an incident into words, and replace what the present situation has made untrue."""
     leader = incident.leader.wording
     status = incident.status
     end = incident.find(Role.END)
@@ -243,9 +264,12 @@ def _describe(incident: Incident, situation: Situation) -> _Entry:
         has_ended = False
     elif has_ended:
         state = leader.state if leader is end else (end or status).past_state
-        if end is None or end.stopped or not status.stopped:  # A removed workload stays stopped.
+        # An end without `stopped` means that the workload was forgotten or removed. It does not run
+        # again, so the title of its stop remains true.
+        if end is None or end.stopped or not status.stopped:
             title = leader.past_title or title
-            if end and not leader.past_title and leader is not end:  # The title does not say so.
+            if end and not leader.past_title and leader is not end:
+                # The title does not say that the workload runs again, so the text must.
                 state = RUNNING_AGAIN
         state = f"{state} {status.past_note}".strip()
     # What makes it urgent must be on the lock screen. Otherwise the stop's cause comes first.

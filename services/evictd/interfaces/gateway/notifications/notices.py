@@ -1,4 +1,9 @@
-"""One occurrence to report, in parts that a later occurrence can replace or add to."""
+"""The `Notice`: one occurrence to report, such as a stop, a restore or an open problem.
+
+Queued notices about the same workload or problem form an *incident*, and are sent as one text. A
+notice's `Wording` therefore comes in parts, which a later notice can replace or add to. An *alarm*
+is a notice about an open problem.
+"""
 
 from datetime import datetime
 from enum import IntEnum
@@ -16,12 +21,13 @@ class Role(IntEnum):
     """The part of a notice in its incident. Of equally urgent ones, the highest gives the title."""
 
     FORECAST = 0
-    """A warning that the workload's stop makes pointless."""
+    """A prediction. It is left out once the workload has been stopped."""
     END = 1
     """The workload runs again, or will not be restored."""
     DETAIL = 2
     STOP = 3
     LOOP = 4
+    """The workload is evicted again and again."""
     REMINDER = 5
     """The stop lasts, or a problem is open."""
 
@@ -48,7 +54,7 @@ class Wording(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=T
     past_title: str = ""
     past_state: str = ""
     past_note: str = ""
-    """Follows the past state, with what remains worth knowing of `state`."""
+    """Appended to `past_state`. It keeps any part of `state` that is still worth knowing."""
     role: Role = Role.DETAIL
     is_urgent: bool = False
     may_return: bool = False
@@ -59,7 +65,7 @@ class Wording(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=T
     signal: str = ""
     is_alarm: bool = field(default=False, name="isUnhealthy")
     announces: tuple[Code, str] | None = None
-    """If it is urgent, the code and subject of the problem that then needs no message."""
+    """The code and subject of the problem that this reports. If urgent, it replaces that alarm."""
 
 
 class Notice(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -75,7 +81,7 @@ class Notice(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=Tr
     wording: Wording
     topic: str = ""
     note: str = ""
-    """Says which further events will not be reported, which is not true of urgent ones."""
+    """Says which further events will not be reported. It is left out of urgent incidents."""
     is_silent: bool = False
     """It is no news of its own, and only brings a waiting notice up to date."""
     was_saved: bool = False

@@ -1,4 +1,9 @@
-"""Follow the gateway's events and open problems, and pass notices to `Deliveries`."""
+"""Follow the gateway's events and open problems, and pass notices to `Deliveries`.
+
+A *notice* is one item for a notification. This module connects their four sources: the
+`NoticeSelector` for single events, `DrainSummaries` for the many events of a drain, `Limitations`
+for permanent limitations of a host, and `ProblemWatch` for open problems.
+"""
 
 import asyncio
 from pathlib import Path
@@ -24,9 +29,9 @@ DRAIN_CHECK_SECONDS = 0.5
 
 
 class Notifier:
-    """Create it before the gateway's state receives messages, so that it misses no event.
+    """Create this before the gateway's state receives messages, so that it misses no event.
 
-    Without a URL it ignores everything, so that nothing counts as reported.
+    While no URL is configured, it ignores all events, so that none counts as already reported.
     """
 
     def __init__(self, state: GatewayState, directory: Path) -> None:
@@ -48,7 +53,8 @@ class Notifier:
         return self.deliveries.configure(settings.urls)
 
     async def run(self) -> None:
-        await self._problems.load()  # Saved notices are brought up to date with the alarms.
+        # Load the alarms first, because saved notices are checked against them before being sent.
+        await self._problems.load()
         try:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._limitations.run)
@@ -83,6 +89,7 @@ class Notifier:
             return
 
         data, is_demo = read_data(event), self._state.is_demo(node)
+        # `ProblemWatch` reports the problem behind such an event, but a demo node has no problems.
         if data.mirrors_problem and not is_demo:
             return
         notice = self._selector.select(node, event, now_seconds, is_demo=is_demo)

@@ -1,7 +1,11 @@
 """Batch, rate-limit and retry the notifications for one URL.
 
-Urgent and routine incidents have a sender each, with its own allowance, its own limit on waiting
-notices and its own retries. Routine ones therefore never delay or displace urgent ones.
+A *notice* is one occurrence to report. Related notices, such as a stop and its restore, form an
+*incident*, and one message combines several incidents. A *silent* notice only updates others.
+
+Urgent and routine incidents have a sender each, with its own rate limit, its own queue limit and
+its own retries. Routine ones therefore never delay or displace urgent ones. If a retry fails, the
+sender *probes* with a single incident, in case the service refuses only that one message.
 """
 
 import asyncio
@@ -36,9 +40,9 @@ BATCH_SECONDS = 2.0
 RESTORE_SECONDS = 45.0
 """A routine stop waits this long for its restore, so that a short outage is one message."""
 FOLLOWER_SECONDS = 12.0
-"""An urgent stop waits this long for those that belong to it, which have 10 s to exit."""
+"""An urgent stop waits this long for the workloads that stop with it, which have 10 s to exit."""
 CHECK_SECONDS = 1.0
-"""While it waits, the situation is checked this often, since not every start has an event."""
+"""A waiting sender checks the nodes' state this often, since not every start has an event."""
 INTERVAL_SECONDS = 60.0
 BURST = 3
 """Messages that may follow each other closely. After that, one is sent per `INTERVAL_SECONDS`."""
@@ -82,6 +86,7 @@ class Outbox:
         self._on_change = on_change
         self._notices: dict[str, Notice] = {}
         self._sending: set[str] = set()
+        # The next two are keyed by `is_urgent`. `_omitted` counts the displaced incidents.
         self._omitted = {True: 0, False: 0}
         self._added = {True: asyncio.Event(), False: asyncio.Event()}
         self._probes: dict[str, int] = {}
@@ -128,13 +133,15 @@ class Outbox:
         back_off = BackOff(RETRY_SECONDS_MIN, RETRY_SECONDS_MAX)
         batch_max = INCIDENTS_MAX
         is_retry = False
+
         while True:
             while not self._list_waiting(is_urgent=is_urgent):
                 batch_max = INCIDENTS_MAX
                 is_retry = False
                 added.clear()
                 await added.wait()
-            # A whole burst is allowed again at `refilled_seconds`.
+            # A token bucket of `BURST` messages, which is full again at `refilled_seconds`. Wait
+            # until it holds at least one.
             await anyio.sleep_until(refilled_seconds - (BURST - 1) * INTERVAL_SECONDS)
             await self._wait_for_more(is_urgent=is_urgent)
             added.clear()
@@ -143,6 +150,7 @@ class Outbox:
             batch = fill_message(incidents[:batch_max], self._situation)
             is_sent = await self._send(batch, is_urgent=is_urgent)
             if not is_sent and is_retry and await self._probe(batch, is_urgent=is_urgent):
+                # The service works, so it has refused this batch. Continue with smaller ones.
                 batch_max = max(1, len(batch) // 2)
                 is_sent = True
             if is_sent:
@@ -186,7 +194,9 @@ class Outbox:
         node = waiting[key].leader.node
         if not await self._attempt(build_substitute(compose(alone, self._situation), node, probes)):
             return False
-        if not await self._send(alone, is_urgent=is_urgent):  # An outage may have only just ended.
+        # The substitute was accepted. Try the full text once more, in case an outage has only just
+        # ended. If it is refused again, drop it.
+        if not await self._send(alone, is_urgent=is_urgent):
             self.failure = None
             self._remove(_list_keys(alone))
         return True
@@ -235,8 +245,10 @@ class Outbox:
             incidents = self._list_waiting(is_urgent=is_urgent)
             excess = max(0, len(incidents) - INCIDENTS_MAX)
             self._omitted[is_urgent] += excess
+            # Drop the oldest incidents, but those that report lost work last.
             displaced = _list_keys(sorted(incidents, key=lambda item: item.has_loss)[:excess])
-            for incident in incidents:  # Its stop and its latest notices say the most.
+            # Within an incident, keep the first notice, the latest ones, and all about lost work.
+            for incident in incidents:
                 later = (item for item in incident.notices if not item.wording.loss)
                 displaced.update(list(map(_identify, later))[1:-NOTICES_MAX])
             self._remove(displaced)

@@ -1,4 +1,9 @@
-"""Review each node's open problems as they change, and keep the alarms across a restart."""
+"""Review each node's open problems as they change, and keep the alarms across a restart.
+
+An *alarm* records that the operator has been notified of an urgent problem. A *review* compares a
+node's alarms with its open problems, and produces a *notice* for each difference. `NodeAlarms`
+decides that, and this module schedules the reviews and stores the alarms.
+"""
 
 import asyncio
 from collections.abc import Callable
@@ -52,7 +57,7 @@ class ProblemWatch:
             self._has_changes.set()
 
     def overhear(self, notice: Notice) -> None:
-        """Take account of an event's notice."""
+        """Pass on the notice about an event, which can make an alarm or its all-clear needless."""
         alarms = self._get_alarms(notice.node)
         if alarms.find(notice.topic):
             self._is_unsaved.set()

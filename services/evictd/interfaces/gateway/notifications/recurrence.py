@@ -1,4 +1,8 @@
-"""Recognize an offender that has had the same effect on a workload before."""
+"""Recognize an offender that has had the same effect on a workload before.
+
+An *offender* is the workload that an event blames, and its `excess` is what it used too much of.
+The effect is the type of the event, such as an eviction or an OOM kill.
+"""
 
 from evictd.core.bounded import store_recent
 from evictd.core.protocol.offender import Excess, Offender

@@ -1,4 +1,7 @@
-"""Report the same event at most once per `repeatInterval`."""
+"""Report the same event at most once per `repeatInterval`.
+
+Two notifications count as the same if they share their node, their kind and their *keys*.
+"""
 
 from math import inf
 
@@ -21,9 +24,12 @@ type Keys = tuple[str, ...]
 
 
 def build_keys(data: EventData, subject: str, event_id: str) -> Keys:
-    """Return an event's keys. The cases are exceptions to its definition."""
+    """Return the keys that an event shares with its repeats.
+
+    By default that is its reason and subject. The other cases choose what makes an event news.
+    """
     match data:
-        case CleanupEvent():  # News is another kind of data, or another workload's log.
+        case CleanupEvent():  # Deleting another kind of data, or another workload's log, is news.
             return tuple(
                 f"{step.step} {name}" if step.step == TRUNCATE_LOGS else step.step
                 for step in data.steps
@@ -38,11 +44,13 @@ def build_keys(data: EventData, subject: str, event_id: str) -> Keys:
         case ProtectionDegraded():
             key = data.message
         case WouldEvict(offender=cause) | EvictionRequested(offender=cause):
-            is_process = cause and cause.program and not cause.is_pool  # The subject has its PID.
+            # The subject of a process contains its PID, which differs each time.
+            is_process = cause and cause.program and not cause.is_pool
             key = f"process of {cause.workload}" if cause and is_process else subject
-        case DiskFilling(urgent=True) if data.victims:  # A further writer will be stopped too.
+        case DiskFilling(urgent=True) if data.victims:
+            # Once per disk is enough, since evictd will stop any further writer too.
             key = str(data.signal)
-        case AddressChanged() if data.proxies:  # It needs no operator.
+        case AddressChanged() if data.proxies:  # evictd reloads them, so no operator is needed.
             key = subject
         case _:
             key = event_id if data.is_always_news else f"{data.reason} {subject}"

@@ -1,5 +1,7 @@
 """Keep undelivered notices in a file, so that a restart or a reboot loses none.
 
+A *notice* is one item for a notification, and a URL's *backlog* has its undelivered notices.
+
 A URL is a secret, so the file identifies it by a short digest. Notices are sent from memory, and a
 disk that is full or hangs does not hold them up.
 """
@@ -69,10 +71,10 @@ class SavedNotices:
 
 
 def find_successors(before: Mapping[str, Backlog], after: Sequence[str]) -> dict[str, str]:
-    """Return the URL that takes over each earlier one's backlog. All may be given as digests.
+    """Map each earlier URL to the one that takes over its backlog. URLs may be given as digests.
 
-    A URL that stays keeps its own. The new ones replace the removed ones in order. If they are too
-    few, those with waiting messages come first.
+    A URL that stays keeps its own backlog. The new URLs replace the removed ones in order. If there
+    are too few new ones, the removed URLs that have waiting notices are served first.
     """
     added = [url for url in dict.fromkeys(after) if url not in before]
     removed = [url for url in before if url not in after]

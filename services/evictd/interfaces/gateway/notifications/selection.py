@@ -1,7 +1,11 @@
-"""Decide which events become notices, given those before them. Does no I/O.
+"""Decide which events become notices, that is, items for a notification. Does no I/O.
 
 `NoticeSelector.select` shows the steps. An event is dropped if earlier ones make it expected
-(`loops`, `restarts`, `recurrence`), if its kind is not wanted, or it was sent lately (`repeats`).
+(`loops`, `restarts`, `recurrence`), if its kind is not enabled, or if it was sent recently
+(`repeats`).
+
+Notices with the same *topic*, usually a workload, form one *incident* and share a message. An
+*offender* is the workload that an event blames.
 """
 
 from collections.abc import Iterable
@@ -84,7 +88,8 @@ class NoticeSelector:
     ) -> Notice | None:
         """Return the notice for an event, or None if it reports nothing new.
 
-        The end of a stop always has one, if only a silent one, since that stop may still wait.
+        An event that ends a stop always yields a notice, because the notice of that stop may still
+        be queued and must be updated. If the event is no news itself, its notice is silent.
         """
         data = read_data(event)
         kind = "restored" if isinstance(data, Forgotten) else data.notification_kind
@@ -111,7 +116,9 @@ class NoticeSelector:
             advised = None if data.has_advice else offender
             if advised is not None:
                 news = self._add_advice(news, advised)
-            if subject.label != name:  # The first repeat of a job passes, for its advice.
+            if subject.label != name:
+                # An unnamed job has a new name on each run, so use the title, which has its image.
+                # The flag lets the first repeat through, since that one carries advice.
                 keys = (f"{wording.title} {advised is not None}",)
             if self.accept(news, DEMO_KEYS if is_demo else keys, now_seconds):
                 return _add_names(news, subject)

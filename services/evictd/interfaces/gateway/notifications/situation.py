@@ -1,4 +1,8 @@
-"""What holds on the nodes now, so that a message does not say what is no longer true."""
+"""The queries that check a queued notification against the nodes' present state.
+
+A message may be sent long after its event, and must not say what is no longer true. A `stopped`
+argument maps the names of workloads to the UIDs of their stopped instances.
+"""
 
 from datetime import datetime
 from typing import Protocol
@@ -29,7 +33,10 @@ class Situation(Protocol):
         """Whether the signal has a threshold, and none for its resource is met."""
 
     def find_alarm(self, node: str, topic: str) -> Problem | None:
-        """Return the urgent problem of a topic, from its notice until its all-clear."""
+        """Return the problem that has been notified for a topic, or None once its end has been.
+
+        A topic is what a notification concerns, such as a workload.
+        """
 
 
 def format_time(time: datetime, now: datetime) -> str:

@@ -1,4 +1,8 @@
-"""Word the events about disks that fill, and about the data that evictd deletes from them."""
+"""Word the events about disks that fill, and about the data that evictd deletes from them.
+
+`describe` returns the parts of a notification, or None for any other event. The `subject` is the
+workload that the event is about, and has no name if the writer is unknown.
+"""
 
 from evictd.core.protocol.orders import TRUNCATE_LOGS
 from evictd.core.signals.data_disks import describe_mount_point
@@ -43,7 +47,7 @@ def _describe_forecast(data: DiskFilling, subject: Subject) -> Wording:
         title = (
             f"{subject} is {'using up the inodes' if is_inodes else 'filling the disk'}{location}"
         )
-        cause = f"it adds {data.rate}{' to its log' * data.logging}"
+        cause = f"it adds {data.rate}{' to its log' if data.logging else ''}"
     end = ""
     if data.full_time is not None and data.boundary == Boundary.THRESHOLD:
         seconds = (data.full_time - subject.time).total_seconds()

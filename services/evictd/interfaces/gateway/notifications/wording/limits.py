@@ -1,4 +1,9 @@
-"""Word the events about a workload that approaches or reaches a limit, its own or the host's."""
+"""Word the events about a workload that approaches or reaches a limit, its own or the host's.
+
+`describe` returns the parts of a notification, or None for any other event. The `subject` is the
+workload that the event is about. The title names it, so the other parts call it "it".
+`quote_message` falls back to the event's own message if its second argument is empty.
+"""
 
 from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE

@@ -1,4 +1,9 @@
-"""Word the events about pressure that evictd does not relieve, and about its own faults."""
+"""Word the events about pressure that evictd does not relieve, and about its own faults.
+
+`describe` returns the parts of a notification, or None for any other event. The `subject` is the
+workload that the event is about. The `past_*` parts replace the others if the pressure or the stop
+has ended before the notification is sent.
+"""
 
 from evictd.core.signals.names import PID_AVAILABLE, resource_of
 from evictd.core.text.formatting import format_period
@@ -55,6 +60,7 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
 
 
 def _describe_preview(data: WouldEvict | EvictionRequested, subject: Subject) -> Wording:
+    """Word an eviction that did not happen, because the mode is `observe` or `dry-run`."""
     growth = data.growth
     title = f"{subject} would have been stopped"
     if growth and growth.restart_above is not None:
@@ -72,7 +78,7 @@ def _describe_preview(data: WouldEvict | EvictionRequested, subject: Subject) ->
         cause=quote_message(data, cause),
         state=state + (" Check the host." if is_pressure else ""),
         past_state=f"{state} {PRESSURE_ENDED}",
-        signal=(data.signal or "") * is_pressure,
+        signal=(data.signal or "") if is_pressure else "",
     )
 
 

@@ -1,4 +1,8 @@
-"""Word the beginning and the end of an open problem."""
+"""Word the beginning and the end of an open problem.
+
+The notification of the beginning is the *alarm*, and that of the end is the *all-clear*. The
+`past_*` parts are used instead if the problem has ended before its alarm is sent.
+"""
 
 from collections.abc import Collection
 
@@ -27,7 +31,11 @@ def describe_alarm(problem: Problem) -> Wording:
 
 
 def describe_all_clear(problem: Problem, *, is_running: bool) -> Wording:
-    """A workload's problem also ends if an operator gives the workload up."""
+    """Word the end of a problem.
+
+    `is_running` says whether its workload runs again. If not, the problem has ended because an
+    operator has given the workload up.
+    """
     topic = RULES[problem.code].topic
     name = problem.subject
     title = topic.resolution.format(name)

@@ -1,4 +1,9 @@
-"""Word the events about a stopped workload's return, and the address that it returns with."""
+"""Word the events about a stopped workload's return, and the address that it returns with.
+
+`describe` returns the parts of a notification, or None for any other event. The `subject` is the
+workload that the event is about. `past_state` is the text to use if the event shares a message with
+the stop that it ends.
+"""
 
 from evictd.core.text.formatting import format_period
 from evictd.interfaces.gateway.notifications.notices import Role, Wording
@@ -33,6 +38,7 @@ def describe(data: EventData, subject: Subject) -> Wording | None:
 
 
 def _describe_address(data: AddressChanged, subject: Subject) -> Wording:
+    # Proxies may still use the workload's old address, or the one that it has taken from another.
     moved = ("it" for change in data.address_changes if change.former)
     owners = (change.taken_from for change in data.address_changes)
     targets = " or ".join(dict.fromkeys(filter(None, (*moved, *owners))))

@@ -1,4 +1,4 @@
-"""The phrases that the wordings of several events share."""
+"""The phrases that the notifications about several kinds of event share."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -20,9 +20,11 @@ PRESSURE_ENDED = "The pressure has ended since."
 
 @dataclass(frozen=True, kw_only=True)
 class Subject:
-    """What an event that happened at `time` is about. Both names are empty for the node.
+    """The workload that an event is about, and the event's `time`.
 
-    `label` is the `name` of the workload, or "a container of IMAGE" if that means nothing.
+    `name` is its `namespace/name`. `label` is what a notification calls it: the same, or "a
+    container of IMAGE" if the name was generated. Both are empty if the event is about the whole
+    node.
     """
 
     name: str

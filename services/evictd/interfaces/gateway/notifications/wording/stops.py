@@ -1,4 +1,9 @@
-"""Word the events about stopped workloads and ended processes."""
+"""Word the events about stopped workloads and ended processes.
+
+`describe` returns the parts of a notification, or None for any other event. The `subject` is the
+workload that the event is about. The `past_*` parts replace the others if it runs again before the
+notification is sent. Its *followers* are the workloads that are about to stop with it.
+"""
 
 from evictd.core import structs
 from evictd.core.protocol.constants import LOCAL_STORAGE, PRESSURE_REQUESTERS
@@ -58,14 +63,15 @@ def is_requested(data: Evicted) -> bool:
 
 
 def identify_instance(subject: Subject, pod: PodReference | None) -> dict[str, str]:
-    """Return the `stopped` of a wording about one instance."""
+    """Return a value for `Wording.stopped`: the workload's name and its UID, or "" if unknown."""
     return {subject.name: pod.uid[:NAME_LENGTH_MAX] if pod else ""}
 
 
 def _describe_stop(data: Evicted, subject: Subject) -> Wording:
     is_lasting = data.restore is Outlook.MANUAL or has_left_files(data)
     is_urgent = is_lasting and not is_requested(data)
-    verb = "is restarting" if data.restarting else "stays stopped" if is_urgent else "stopped"
+    stop_verb = "stays stopped" if is_urgent else "stopped"
+    verb = "is restarting" if data.restarting else stop_verb
     wording = Wording(
         title=f"{'Demo: ' * data.simulated}{subject} {verb}",
         loss=join_sentences(*data.warnings),
@@ -96,7 +102,7 @@ def _explain_stop(data: Evicted, subject: Subject) -> str:
         return f"requested {names}" + (f': "{reason}"' if reason else "")
     if LOCAL_STORAGE in data.requesters:
         return "it exceeded its storage limit"
-    if data.growth is None and data.note:  # It has only followed the workload that was chosen.
+    if data.growth is None and data.note:  # It was not chosen, but had to stop with the victim.
         return describe_low_resource(data.signal or "")
     return describe_cause(data.signal or "", data.growth, subject)
 
