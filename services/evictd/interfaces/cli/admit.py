@@ -131,7 +131,8 @@ async def _ask_evictd(
 def _measure_host(configuration: Configuration, node: str, request: int) -> Admission:
     """Decide from one sample of this host and the configured thresholds."""
     signals = {threshold.signal for threshold in rules_of(configuration, node).thresholds}
-    needs_workloads = ALLOCATABLE_MEMORY_AVAILABLE in signals  # They identify the parent cgroup.
+    # That signal is read from the workloads' parent cgroup, which is found by listing them.
+    needs_workloads = ALLOCATABLE_MEMORY_AVAILABLE in signals
     sample = sample_host(configuration, node, with_workloads=needs_workloads)
     snapshot = build_snapshot(configuration, sample.observation)
     admission = decide_admission(snapshot.rules, snapshot.update, request, "machine")

@@ -1,4 +1,9 @@
-"""`evictd client-config`: broker connection settings for MQTT clients."""
+"""`evictd client-config`: broker connection settings for MQTT clients.
+
+`mosquitto_pub` and `mosquitto_sub` read default arguments from *option files* in `XDG_CONFIG_HOME`.
+The command writes those files, prints the settings, or prints `SCRIPT`, which writes the files on
+the host when the command itself runs in a container.
+"""
 
 import os
 import shlex
@@ -116,6 +121,7 @@ def client_config_command(
     if output == "script":
         click.echo(format_script(published or address, chosen_directory, force=force))
         return
+    # Files that are written inside a container are of no use on the host, so print by default.
     if output or print_only or ((published or is_single_container()) and chosen_directory is None):
         click.echo(format_settings(published or address, output or "text"))
         return
@@ -133,7 +139,10 @@ def client_config_command(
 
 
 def remove_shared_files(directory: Path) -> None:
-    """Delete the login that earlier releases saved where the clients read it for every broker."""
+    """Delete the option files that earlier releases saved in the clients' default directory.
+
+    There, the Mosquitto clients would send evictd's login to every broker.
+    """
     shared = client_options_directory().parent
     for path in (shared / client for client in CLIENTS):
         with suppress(OSError):

@@ -161,7 +161,7 @@ def _split_leading_options(args: list[str]) -> tuple[list[str], list[str]]:
         if word in LEADING_OPTIONS:
             index += 2
         elif word in LEADING_FLAGS or {word[:2], word.partition("=")[0]} & {*LEADING_OPTIONS}:
-            index += 1
+            index += 1  # a flag, or an option with its value attached: `-ojson`, `--node=a`
         else:
             break
     return args[:index], args[index:]

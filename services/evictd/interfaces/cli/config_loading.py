@@ -1,4 +1,10 @@
-"""Load the configuration that a command's options select, and print its warnings."""
+"""Load the configuration that a command's options select, and print its warnings.
+
+evictd keeps a copy of the *last valid* content of its file, so that a typo does not disable the
+workers or the commands that operate them. The loaders differ in whether they fall back to that
+copy, and in whether they print warnings. A *reference* is another file that the configuration
+names, and `is_reference` means that only such a file is unusable.
+"""
 
 import os
 from pathlib import Path
@@ -25,7 +31,7 @@ def load_config(file: Path | None, *, kubelet: bool = False, **flags: str | None
 
 
 def load_config_quietly(file: Path | None, **flags: str | None) -> Configuration:
-    """Load the file as it is, without warnings or regard to its last valid content."""
+    """Load the file without printing warnings, and without falling back to its last valid copy."""
     if file is None:
         return load(None, variables=os.environ, flags=flags).configuration
     return config_files.read_config(file).parse(flags).configuration
@@ -85,8 +91,9 @@ def select_running_config(
 ) -> Configuration:
     """Return the checked configuration, or the last valid content in place of an unusable file.
 
-    If there is none, the defaults are used, provided that the broker is named elsewhere: the
-    command must not reach another one by mistake. A mistyped `--config` remains an error.
+    Without a last valid copy, use the defaults, but only if `--broker` or `EVICTD_BROKER` names the
+    broker. Otherwise the command could reach the wrong one. A `--config` path that does not exist
+    remains an error.
     """
     if isinstance(checked, RejectedConfig) and checked.fallback is None:
         is_known = checked.text is not None or (file is not None and config_files.is_default(file))

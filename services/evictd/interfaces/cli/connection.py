@@ -122,9 +122,11 @@ class BusOptions:
 async def warn_about_dropped_messages(cache: Cache, address: Address, scope: str) -> None:
     """Warn if the broker has dropped the retained messages that overflowed its queue.
 
-    MQTT does not report that. The loss is at the end, so this asks again for each node's small
-    Decision, and for the state of the node that arrived last, beginning with what it lacks.
-    After a loss, the cache is no longer `authoritative`.
+    MQTT does not report that, so a second connection asks again for a small sample. Any message
+    that only this connection receives was dropped. The broker drops from the end, so the sample is
+    each node's Decision, plus the state of the node that arrived last, its missing kinds first.
+
+    After a loss, `cache.authoritative` is false: a missing message no longer proves anything.
     """
     listed = [entry for entry in _list_node_state(cache) if entry.is_retained]
     last_node = (
@@ -139,7 +141,7 @@ async def warn_about_dropped_messages(cache: Cache, address: Address, scope: str
         async with link.running(CONNECT_SECONDS):
             pass
 
-    # Another cache ignores the same messages as the first, such as invalid ones.
+    # Filter the extra messages through a cache, so that invalid ones do not count as dropped.
     dropped = Cache(Router())
     for topic in router.retained.keys() - {entry.topic for entry in _list_node_state(cache)}:
         dropped.deliver(Delivery(topic=topic, payload=router.retained[topic]))

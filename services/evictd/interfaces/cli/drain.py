@@ -1,4 +1,9 @@
-"""`evictd drain`: evict every eligible workload of a node."""
+"""`evictd drain`: evict every eligible workload of a node.
+
+This module parses the options and prints. `operations.drain_plan` makes one *step* for each
+workload, and `operations.drain` carries the steps out. A *loss* is what the eviction of a
+Kubernetes pod would destroy, and must be accepted with a flag.
+"""
 
 import asyncio
 import math
@@ -56,7 +61,10 @@ from evictd_schemas import topics
 
 
 class _DrainCommand(click.Command):
-    """Answers a missing `--node` with the whole command. A default could drain the wrong host."""
+    """Requires `--node`, since a default could drain the wrong host.
+
+    The error shows the complete command to run, with the local node's name filled in.
+    """
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         typed = list(args)

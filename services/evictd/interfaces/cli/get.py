@@ -150,7 +150,7 @@ async def select(bus: BusOptions, cache: Cache, selection: ResourceSelection) ->
         if not any(name in selection.names_of(item) for item in items):
             if selection.kind == "workloads":
                 require_complete_list(name, list_incomplete_nodes(cache))
-            find_one(selection.singular, name, items, selection.names_of)
+            find_one(selection.singular, name, items, selection.names_of)  # raises with a hint
     return [item for item in items if selection.includes(item)]
 
 

@@ -1,6 +1,11 @@
 """`evictd hold DURATION [POD]`: pause evictions and restores on a node or for one workload.
 
-A hold is published on the bus and, for the local node, also written to the hold file.
+A hold can exist in three places, and `--end` must clear all of them:
+
+- It is a retained command on the broker.
+- The evictor stores its own copy, so that the hold survives a restart.
+- For the local node it is also written to the *hold file*, which the responder reads before each
+  stop, and which therefore works without a broker.
 """
 
 import sys
@@ -222,6 +227,7 @@ async def _remove_holds(bus: BusOptions, pod: str | None, output: str, *, only_f
             holds = await in_thread(lambda: hold_file.remove_holds(path, name, utc_now()))
             removal.removed.extend(holds)
 
+    # Each step first records what is true if the next one fails, and the `finally` prints that.
     try:
         await remove_from_file(pod)
         if path is not None and await in_thread(lambda: _is_stored(path.parent, local_node, pod)):
@@ -272,6 +278,8 @@ async def _end_on_bus(
     unretained = find_unretained_holds(cache, CLI_PARTICIPANT, node, pod)
     holds = [*find_retained_holds(cache, CLI_PARTICIPANT, bus.node, pod), *unretained]
     clear_holds(cache, holds)
+
+    # Mention the related holds that stay in force, such as those of other clients.
     ended = {hold.message.target for hold in holds}
     for other in list_holds(cache, node, utc_now()):
         is_ended = other.sender == CLI_PARTICIPANT and (
@@ -284,6 +292,7 @@ async def _end_on_bus(
             )
     removal.removed.extend(hold.message for hold in holds)
     removal.result = "removed from the broker, but not confirmed."
+    # This is printed after a Ctrl-C during the wait, and is replaced otherwise.
     removal.warnings = {hold.node: "the command was interrupted" for hold in holds}
     default_seconds = REPLY_TIMEOUT_SECONDS + find_sampling_seconds(cache, holds)
     seconds = default_seconds if bus.timeout is None else bus.timeout
@@ -298,7 +307,10 @@ async def _end_on_bus(
         removal.warnings.setdefault(
             node, f"the hold may also be in the hold file of {node}; run `evictd hold --end` there"
         )
-    for name in sorted({node, *(hold.node for hold in holds)} - ({node} if has_file else set())):
+    nodes_with_remote_file = {node, *(hold.node for hold in holds)}
+    if has_file:
+        nodes_with_remote_file.remove(node)
+    for name in sorted(nodes_with_remote_file):
         if in_file := find_file_holds(cache, name, pod):
             removal.still_held.append(name)
             removal.result = "removed from the broker, but still in force through the hold file."

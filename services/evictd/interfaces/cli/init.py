@@ -2,7 +2,8 @@
 
 The command either writes a starter file, or *continues* an existing file: it keeps that file's
 text, with its comments, and adds entries. The continued file is usually the target itself. A new
-`evictd.local.yaml` continues the `evictd.yaml` that it replaces.
+`evictd.local.yaml` continues the `evictd.yaml` that it replaces. The *shipped* file is the
+`evictd.yaml` that comes with the checkout, and has only settings for the demo nodes.
 """
 
 import asyncio

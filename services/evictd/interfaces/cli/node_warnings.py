@@ -1,4 +1,8 @@
-"""The warnings of `get`, `describe` and `watch` about nodes that are absent or Unknown."""
+"""The warnings of `get`, `describe` and `watch` about nodes that do not exist or are Unknown.
+
+A node is Unknown if it is disconnected or has stopped reporting. The broker still retains its last
+messages, so its rows look current although they are not.
+"""
 
 from collections.abc import Iterator, Sequence
 

@@ -2,6 +2,10 @@
 
 Uses the journals, the liveness files and one sample from the collector's sources, including the
 container engine. Pressure conditions therefore reflect only the current instant.
+
+A *journal* is a worker's state file, and a *liveness file* has the time of its last heartbeat. A
+*hold* is an operator's pause of evictions and restores. An *outage* is a workload that should run
+but is down.
 """
 
 import time
@@ -117,8 +121,9 @@ def build_offline_status(
     holds = [
         f"{describe_hold(hold)}, by {name.rpartition('/')[0]}" for name, hold in stored.items()
     ]
-    workers, followed = tuple(list_live_workers()), read_outage_state(directory)
-    problems = _list_problems(observation, outages.list_outages(followed), is_running=bool(workers))
+    workers = tuple(list_live_workers())
+    stored_outages = outages.list_outages(read_outage_state(directory))
+    problems = _list_problems(observation, stored_outages, is_running=bool(workers))
     return NodeStatus(
         node=observation.node,
         source="machine",
@@ -149,7 +154,7 @@ def build_offline_status(
 def _list_problems(
     observation: Observation, stored: Iterable[Outage], *, is_running: bool
 ) -> tuple[Problem, ...]:
-    """Return evictd's own absence, and the stored outages that the sample does not contradict."""
+    """Return the problem that evictd is unreachable, and each outage that the sample confirms."""
     pods = filter(is_active, observation.pods or ())
     ready = {qualified_name(pod) for pod in pods if pod.ready and not pod.restarting}
     unready = tuple(item for item in stored if qualified_name(item.pod) not in ready)

@@ -14,7 +14,7 @@ from evictd.interfaces.cli.parameter_types import Command
 
 
 def config_option(command: Command, *, is_active: bool = False) -> Command:
-    """Add `--config FILE`. With `is_active`, the last resort is the file that evictd uses."""
+    """Add `--config FILE`. With `is_active`, default to the file that this host's evictd uses."""
 
     def select(context: click.Context, option: click.Parameter, file: Path | None) -> Path | None:
         selected = _select_file(context, option, file)
@@ -24,7 +24,8 @@ def config_option(command: Command, *, is_active: bool = False) -> Command:
     return click.option(
         "--config",
         "file",
-        type=click.Path(readable=False, path_type=Path),  # It may have a copy.
+        # An unreadable file is accepted, because evictd may have a copy of its last valid content.
+        type=click.Path(readable=False, path_type=Path),
         metavar="FILE",
         envvar="EVICTD_CONFIG",
         callback=select,

@@ -130,7 +130,10 @@ def _explain_simulated_stop(
 
 
 def _find_process_obstacle(snapshot: NodeSnapshot, source: Mapping[str, Any]) -> str:
-    """Say why `evictProcesses` has no effect. The rights are known only for this host's workers."""
+    """Say which rights the workers lack for `evictProcesses`.
+
+    Empty if they lack none, or if that is unknown, as for another host or an observation file.
+    """
     if source["observation"] or not list_covered(snapshot.rules, snapshot.update.observation):
         return ""
     configuration = load_active_config(source["file"], source["broker"])

@@ -28,8 +28,9 @@ from evictd.interfaces.views.text.formatting import STRUCTURED, format_stream_do
 from evictd_schemas import EvictionRequest
 
 LIVE_OBSERVATION_SECONDS = 2.0
+"""How long to wait for a new observation from a node that looks silent only by its clock."""
 WORK_LOST = 7
-"""The exit code for `--strict`."""
+"""The exit code with `--strict` if a responder did not finish or the workload was killed."""
 CONTAINER_MARKERS = ("/.dockerenv", "/run/.containerenv")
 
 

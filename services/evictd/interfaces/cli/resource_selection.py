@@ -1,4 +1,8 @@
-"""The resource kinds of `get`, `describe` and `watch`, and how arguments select resources."""
+"""The resource kinds of `get`, `describe` and `watch`, and how arguments select resources.
+
+Each resource is an `Item`: a table row whose first cell is usually its node, with a `document` for
+JSON output. As in kubectl, a resource can be selected by any of several names.
+"""
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -82,7 +86,7 @@ class ResourceSelection:
         if self.kind not in NAMESPACED:
             return self
         items = KINDS[DISK].items(cache, utc_now()) if self.kind == DISK else ()
-        # A volume or a kind of item can have the name of a container.
+        # A disk item, such as a volume, can have the same name as a container, and then wins.
         taken = {*self.names_of(item) for item in items}
         names = (name if name in taken else resolve_name(cache, name) for name in self.names)
         return replace(self, names=tuple(names))
@@ -104,6 +108,7 @@ class ResourceSelection:
             yield from (document["id"], item.name, item.name.lower(), subject)
             yield from (subject.partition("/")[2], *compose_names(subject))
             return
+        # A request's full name starts with its requester, which is the third cell.
         full_name = f"{item.cells[2]}/{item.name}" if self.kind == "requests" else item.name
         yield full_name if self.kind == "nodes" else f"{item.cells[0]} {full_name}"
         yield from (full_name, item.name)
@@ -207,4 +212,6 @@ def _parse_label_term(text: str) -> Callable[[Mapping[str, str]], bool]:
         return lambda labels: term["absent"] not in labels
     if term["op"] is None:
         return lambda labels: term["key"] in labels
-    return lambda labels: has_labels(labels, {term["key"]: term["value"]}) != (term["op"] == "!=")
+    if term["op"] == "!=":
+        return lambda labels: not has_labels(labels, {term["key"]: term["value"]})
+    return lambda labels: has_labels(labels, {term["key"]: term["value"]})

@@ -1,4 +1,9 @@
-"""`evictd request --restart`: restart a workload, or a service one replica at a time."""
+"""`evictd request --restart`: restart a workload, or a service one replica at a time.
+
+The restart of each replica is an ordinary eviction request. A `Replacement` then follows the new
+instance until it is ready. The exit code `WORK_LOST` means that a replica has restarted, but may
+have lost work; with `--strict`, it ends the command.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,8 @@
-"""The `restore` and `forget` commands, which act on workloads that evictd stopped."""
+"""The `restore` and `forget` commands, which act on workloads that evictd stopped.
+
+`restore` starts such a workload again, and `forget` makes evictd drop its record of it. Both
+publish a retained operator command, wait for the evictor's reply, and then clear the command.
+"""
 
 import asyncio
 import sys
@@ -97,7 +101,8 @@ def restore_command(
     Starts it immediately, regardless of its restore policy, backoff and headroom. Waits while it
     is on hold, or while the resource that it was stopped for is below a hard threshold.
     """
-    if not end and (pod is None) is not restore_all:
+    has_one_target = (pod is not None) != restore_all  # either POD or --all
+    if not end and not has_one_target:
         raise click.UsageError("give one POD, or --all")
     if end and force:
         raise click.UsageError("give --force or --end, not both")

@@ -112,5 +112,9 @@ def _log_mode(application: Application) -> None:
 
 
 def _check_host(config: Loaded, node: str) -> None:
-    """Print startup warnings. Passing on the lazy name itself would import it in the parent."""
+    """Print startup warnings.
+
+    `print_host_warnings` is imported lazily. This wrapper defers that import to the child process,
+    whereas passing the name itself would trigger it in the parent.
+    """
     print_host_warnings(config, node)

@@ -1,6 +1,7 @@
-"""Say what keeps this host's evictd from acting on the settings that a command shows or writes.
+"""Warn if the evictd that runs on this host cannot act on the settings that a command uses.
 
-The rights that count are those of the running workers, and not those of the command.
+It may read another file than the command (the *service file*), lack a right, or miss a container
+engine. The checks concern the running workers, which may have other rights than the command.
 """
 
 import os

@@ -18,9 +18,11 @@ def print_host_warnings(loaded: Loaded, node: str) -> None:
         return  # a sample would list the pods twice, and an unreachable server would delay startup
     opt_in = requires_opt_in(rules_of(configuration, node))
     kept = configuration.reclaim.truncate_logs.keep
-    needed = bool(configuration.workloads or kept or configuration.last_resort_exclude) or opt_in
-    observation = sample_host(configuration, node, with_workloads=needed).observation
-    stopped = read_stopped_pods(configuration) if needed else []
+    # Listing the workloads is slow, so do it only for the warnings that concern them.
+    names_workloads = bool(configuration.workloads or kept or configuration.last_resort_exclude)
+    needs_workloads = names_workloads or opt_in
+    observation = sample_host(configuration, node, with_workloads=needs_workloads).observation
+    stopped = read_stopped_pods(configuration) if needs_workloads else []
     print_warnings(host_warnings(loaded, observation, stopped) + find_keep_warnings(loaded))
     if opt_in and not stopped:
         print_opt_in_block(configuration, observation)

@@ -1,4 +1,8 @@
-"""`evictd status`, the default command: summarize a node on one screen."""
+"""`evictd status`, the default command: summarize a node on one screen.
+
+`views.status` builds the model, and this module fetches the messages and prints it. `CENTRAL_NODE`
+is the name under which a command runs at a fleet's central broker, where it lists all nodes.
+"""
 
 import sys
 from collections.abc import Iterable, Iterator
@@ -174,7 +178,7 @@ def _format_running_eviction(entry: RunningEviction, now: datetime) -> str:
 
 
 def _format_problems(status: NodeStatus, now: datetime) -> Iterator[str]:
-    """A routine problem takes one line, if its statistics follow further down."""
+    """Yield each problem. A routine one gets one line, since its details follow further down."""
     if not status.problems:
         yield "problems:    none"
     for problem in status.problems:
@@ -353,10 +357,14 @@ def _read_present_state(
     configuration: Configuration,
     checked: AcceptedConfig | RejectedConfig | None,
 ) -> NodeState:
-    """Add what only this command can know. `checked` is None for another host's node."""
+    """Read the node's state, and add the faults that only this command can detect.
+
+    Those are dropped messages and stalled local workers. `checked` is None for another host's node.
+    """
     local = checked.loaded.configuration if isinstance(checked, AcceptedConfig) else None
     present = read_node_state(cache, node, utc_now(), local)
 
+    # The cache is `authoritative` unless the broker has dropped some retained messages.
     faults = [] if cache.authoritative else [DROPPED_MESSAGES]
     if checked is not None or _is_served_locally(cache, node, configuration):
         faults += describe_stalled_workers()

@@ -40,7 +40,7 @@ from evictd_schemas.integrations import Gateway
 from evictd_schemas.topics import ALL, Role
 
 WAIT_SECONDS = 180.0
-"""Six interpreters start slowly on a small board."""
+"""The Compose stack's six Python processes start slowly on a single-board computer."""
 POLL_SECONDS = 0.1
 GATEWAY_FAILURE_SECONDS = 2 * SERVE_RETRY_SECONDS_MAX
 """Lets the gateway try again, in case the cause has just been corrected."""
@@ -114,7 +114,7 @@ async def _describe_when_ready(bus: BusOptions, node: str, *, warns: bool) -> st
         while problem := _explain_delay(cache, node) or await in_thread(
             partial(_explain_unhealthy, bus)
         ):
-            # Waiting does not repair a mount.
+            # Fail at once if the engine's mount is missing, since waiting does not repair that.
             if anyio.current_time() >= deadline or problem == _explain_missing_mount(cache, node):
                 raise TimedOutError(f"node {node} is not protected: {problem}; see the logs")
             await anyio.sleep(POLL_SECONDS)
@@ -165,12 +165,13 @@ async def _wait_for_gateway(
 
 
 def _explain_delay(cache: Cache, node: str) -> str:
+    """Say why the node is not protected yet; empty once it is."""
     statuses = (entry.message for entry in cache.objects(topics.WORKER, node))
     online = {status.worker: status for status in statuses if status.status in ONLINE_STATUSES}
     if missing := [role.value for role in REQUIRED_ROLES if online.keys().isdisjoint((role, ALL))]:
         return f"not running: {format_list(missing)}"
     evictor, decision = online.get(Role.EVICTOR) or online[ALL], cache.get(topics.DECISION, node)
-    if decision is None or decision.epoch < evictor.epoch:
+    if decision is None or decision.epoch < evictor.epoch:  # Each start has a higher epoch.
         return "the evictor has made no decision since it started"
     return _explain_missing_mount(cache, node) or explain_unreachable(cache, node, utc_now())
 

@@ -1,4 +1,8 @@
-"""`evictd watch KIND`: print resources as they are created, changed and deleted."""
+"""`evictd watch KIND`: print resources as they are created, changed and deleted.
+
+Each resource is an `Item`: a table row with a `document` for JSON output. The document of a deleted
+resource has `"gone": true`.
+"""
 
 import asyncio
 import time

@@ -1,4 +1,8 @@
-"""Carry out a drain with ordinary eviction requests, so that the node applies its usual checks."""
+"""Carry out a drain with ordinary eviction requests, so that the node applies its usual checks.
+
+A drain stops all of a node's eligible workloads, for example before a reboot. `drain_plan` makes
+one *step* for each workload, and orders the steps.
+"""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -85,6 +89,7 @@ class Drain:
         return problem
 
     async def _monitor_node(self, finished: Sequence[asyncio.Event]) -> str:
+        """Wait for all steps and return "", or return why the node was unusable for too long."""
         healthy_seconds = anyio.current_time()
         for event in finished:
             while not event.is_set():
@@ -127,7 +132,11 @@ class Drain:
                 await watcher.close()
 
     def _find_running_instance(self, step: DrainStep) -> Pod | None:
-        """Look the workload up again, since it may have exited or restarted during the drain."""
+        """Look the workload up again, since it may have exited or restarted during the drain.
+
+        Returns None if it has exited. While the node's list is incomplete, assume that it still
+        runs.
+        """
         workloads = list_node_workloads(self.cache, self.node)
         matching = (pod for pod in workloads.pods if qualified_name(pod) == step.name)
         return next(filter(is_active, matching), step.pod if workloads.problem else None)
@@ -150,7 +159,7 @@ class Drain:
                 ):
                     return DrainState.BLOCKED, responder.message
                 self._release_slot(step)
-            # Reporting only what lasts keeps a quick eviction to one line.
+            # Report a state only if it lasts for a whole poll, so a quick eviction prints one line.
             if not await watcher.wait_for_change(POLL_SECONDS) and text != step.message:
                 step.message = text
                 self.on_progress(step)

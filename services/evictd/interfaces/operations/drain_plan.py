@@ -1,4 +1,9 @@
-"""Decide which workloads a drain evicts, and in which order."""
+"""Decide which workloads a drain evicts, and in which order.
+
+A drain stops all of a node's eligible workloads, for example before a reboot. A step is *blocked*
+if its workload should be evicted but cannot be, for example because of a *hold*, which is an
+operator's pause of evictions.
+"""
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
@@ -80,7 +85,8 @@ def plan_drain(
 
 def _explain_exemption(rules: Rules, pod: Pod) -> str | None:
     if is_critical(pod) and not is_never_evicted(pod):
-        pod = structs.replace(pod, priority=None)  # it exempts the pod only from node pressure
+        # A critical priority exempts a pod from pressure evictions, but not from a drain.
+        pod = structs.replace(pod, priority=None)
     exemption = find_exemption(rules, pod)
     return None if exemption is None else exemption[1]
 
@@ -116,7 +122,10 @@ def block_unaccepted_losses(steps: Sequence[DrainStep], accepted: Collection[Dra
 
 
 def _keep_needed_workloads(steps: Sequence[DrainStep], state: DrainState) -> None:
-    """Extend `state` to the dependencies and group members of the workloads that have it."""
+    """Keep running whatever a workload that stays needs: its dependencies and its group.
+
+    Starts from the steps in `state`, and gives the same state to each planned step that they need.
+    """
     remaining = [step for step in steps if step.state is state]
     while remaining:
         kept = remaining.pop()

@@ -1,6 +1,10 @@
 """Create and follow eviction requests on behalf of an operator.
 
 Interprets the controller's replies as progress messages and outcomes. The caller prints them.
+
+A request is a retained message. The controller answers it with a `RequestStatus`, and creates an
+*Eviction*, which records the progress of the responders. The requester must *clear* the retained
+request once it has finished. Clearing it earlier withdraws it.
 """
 
 import asyncio
@@ -163,6 +167,7 @@ class RequestWatcher(ChangeWatcher):
             return RequestOutcome(text=self._rejection, exit_code=1)
         status = self._request.status(self._cache)
         if status is None:
+            # A status that has disappeared means that another client has cleared the request.
             return _WITHDRAWN if self._answered else self._find_unreported_expiry()
         self._answered = True
         outcome = determine_outcome(self._request, status, self._request.eviction(self._cache))
@@ -338,8 +343,8 @@ def build_handle(
 ) -> RequestHandle:
     """Build the object that identifies the eviction request for `target` on the broker.
 
-    A `prefix` of the name keeps a pending plain request for the same workload intact. A restart
-    always has one.
+    `prefix` changes the request's name and thus its topic, so that it does not overwrite a pending
+    request for the same workload. A restart always gets the prefix `restart-`.
     """
     prefix = "restart-" if options.restart else prefix
     return RequestHandle(
@@ -414,9 +419,8 @@ async def wait_for_outcome(
     """Call `on_progress` on each change until the request finishes. Raises `TimedOutError`."""
     loop = asyncio.get_running_loop()
     deadline = loop.time() + (float("inf") if seconds is None else seconds)
-    reported: object = summarize_progress(
-        None, None
-    )  # Report a missing status only if it persists.
+    # Treat "no status yet" as already reported, so that it is shown only if it persists.
+    reported: object = summarize_progress(None, None)
     next_report = loop.time() + FIRST_STATUS_TIMEOUT_SECONDS
     while (outcome := watcher.outcome()) is None:
         progress = summarize_progress(request.status(cache), request.eviction(cache))

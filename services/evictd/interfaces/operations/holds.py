@@ -1,4 +1,9 @@
-"""End holds, and wait for their nodes to confirm it."""
+"""End holds, and wait for their nodes to confirm it.
+
+A hold is an operator's pause of evictions and restores. It is a retained command, which ends when
+its sender clears it. It is *in force* while the evictor lists it in its Decision. A node can also
+have holds in its *hold file*, which the responder reads and reports.
+"""
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -96,7 +101,7 @@ async def wait_until_ended(
 
 
 def is_related(cache: Cache, node: str, hold: OperatorCommand, name: str | None) -> bool:
-    """Whether a hold covers a running workload that `name` refers to. None stands for all."""
+    """Whether a hold covers `name` or a running workload of that name. True if `name` is None."""
     if name is None or is_covered(hold, name):
         return True
     observation = cache.get(topics.OBSERVATION, node)

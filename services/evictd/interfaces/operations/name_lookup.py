@@ -1,4 +1,8 @@
-"""Resolve the names that an operator types to workloads, Evictions and requests."""
+"""Resolve the names that an operator types to workloads, Evictions and requests.
+
+The `cache` holds the retained messages of all nodes. A *demo node* exists only as messages on the
+bus, so a real host's workload wins if both have the same name.
+"""
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -96,7 +100,7 @@ def resolve_container(text: str, workloads: Iterable[tuple[str, Pod | Stopped | 
     Workload names take precedence. Raises `NotFoundError` if several workloads match.
     """
     namespace, _, short = text.rpartition("/")
-    matches: dict[str, None] = {}
+    matches: dict[str, None] = {}  # an ordered set
     for name, record in workloads:
         own_namespace, _, own_name = name.partition("/")
         if namespace not in ("", own_namespace):
@@ -107,7 +111,9 @@ def resolve_container(text: str, workloads: Iterable[tuple[str, Pod | Stopped | 
         has_id = record and CONTAINER_ID.fullmatch(short) and record.runtime_id.startswith(short)
         aliases = record.aliases if isinstance(record, Pod) else ()
         is_alias = any(short == alias.partition("/")[2] for alias in aliases)
-        if has_id or is_alias or short in ((container,) if container else compose_names(name)):
+        # If the container's name is unknown, assume one of Compose's defaults.
+        container_names = (container,) if container else compose_names(name)
+        if has_id or is_alias or short in container_names:
             matches[name] = None
     if len(matches) > 1:
         raise NotFoundError(_describe_ambiguity(text, list(matches)[:NAMES_MAX]))
@@ -120,6 +126,7 @@ def resolve_name(cache: Cache, text: str) -> str:
     Prefers each workload's newest record and strips a prefix such as `pod/`. Other text is returned
     unchanged.
     """
+    # Keyed by node and workload. Later sources know more, and overwrite the earlier ones.
     records: dict[tuple[str, str], Pod | Stopped | None] = {
         (decision.parsed_topic.node, qualified_name(row.pod)): None
         for decision in cache.objects(topics.DECISION)
@@ -219,7 +226,10 @@ def find_workload[P: Pod | PodReference](
 def find_listed[P: Pod | PodReference](
     cache: Cache, name: str, workloads: Sequence[tuple[str, P]], alternative: str = ""
 ) -> tuple[str, P]:
-    """Like `find_one`, but do not deny a workload that an incomplete list may lack."""
+    """Like `find_one`, but if a node's list is incomplete, say that the workload may still exist.
+
+    `alternative` is further advice for that error.
+    """
     if not any(name in tuple(pod_names(item)) for item in workloads):
         require_complete_list(name, list_incomplete_nodes(cache), alternative)
     return find_one("workload", name, workloads, pod_names, cache)
@@ -276,9 +286,10 @@ def list_known_pods(cache: Cache) -> Iterator[tuple[str, Pod | PodReference]]:
 
 
 def list_services(cache: Cache) -> Iterator[tuple[str, PodReference]]:
-    """Yield the names that scaling has replaced, each with its node and without a UID.
+    """Yield the further names that a scaled service answers to, each with its node and no UID.
 
-    These are `web` for a service with several replicas, and `web-1` for an only replica.
+    These are `web` for a service whose replicas are `web-1` and `web-2`, and `web-1` for an only
+    replica that is called `web`.
     """
     running = ((node, pod) for node, pod in list_known_pods(cache) if isinstance(pod, Pod))
     stopped = (
@@ -305,7 +316,7 @@ def list_stopped_pods(cache: Cache) -> Iterator[tuple[str, PodReference]]:
 
 
 def list_reported_pods(cache: Cache) -> Iterator[tuple[str, PodReference]]:
-    """Yield the subject of each outage and each stale proxy, with its node."""
+    """Yield the workloads that a responder reports as down or as a stale proxy, with their node."""
     for entry in cache.objects(topics.WORKER):
         for pod in list_reported(entry.message):
             yield entry.parsed_topic.node, pod

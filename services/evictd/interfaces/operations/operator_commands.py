@@ -2,6 +2,9 @@
 
 A command is a retained message. The evictor replies with an event, and also lists the command's
 state in its Decisions.
+
+A *hold* pauses evictions and restores. A *restore* starts a workload that evictd has stopped, and
+*forget* makes evictd drop its record of that workload without starting it.
 """
 
 import asyncio
@@ -133,7 +136,7 @@ class ReplyWatcher(ChangeWatcher):
     def __init__(self, cache: Cache, command: AddressedCommand) -> None:
         super().__init__(cache, topics.EVENT, topics.DECISION)
         self._command = command
-        self._restored = ""
+        self._restored = ""  # The text of the `Restored` event, which replaces the final reply's.
 
     async def next_reply(self, seconds: float) -> Reply | None:
         """Return the next reply, or None if none arrives within `seconds`."""
@@ -150,6 +153,7 @@ class ReplyWatcher(ChangeWatcher):
                 continue
             is_hold = self._command.message.verb == CommandVerb.HOLD
             if is_hold and reply.done and change.parsed_topic.kind is topics.DECISION:
+                # Only the event says whether the hold was stored, so wait a little longer for it.
                 unconfirmed = replace(reply, warning=UNCONFIRMED_STORAGE)
                 deadline = min(deadline, loop.time() + STORAGE_TIMEOUT_SECONDS)
                 continue

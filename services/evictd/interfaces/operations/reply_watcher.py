@@ -1,4 +1,4 @@
-"""The CLI's sender name in MQTT topics, and helpers to wait for replies to its messages."""
+"""Wait for the replies to a message that a command has published."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -40,7 +40,10 @@ class ChangeWatcher:
 
 
 def explain_early_expiry(time: datetime | None) -> str:
-    """Return a suffix for a node's report that `time` has passed, if here it has not."""
+    """Return advice to append when a node reports that something has expired at `time`.
+
+    If `time` is still in the future on this host, the node's clock is ahead. Otherwise return "".
+    """
     remaining_seconds = 0.0 if time is None else (time - datetime.now(UTC)).total_seconds()
     if remaining_seconds < 1:
         return ""

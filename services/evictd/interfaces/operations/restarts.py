@@ -1,6 +1,7 @@
 """Choose the replicas of a requested restart, and wait until each is ready again.
 
-The node stops and starts each replica by itself, so a command that dies leaves none stopped.
+Replicas restart one at a time. The node performs both the stop and the start of each, so no replica
+stays stopped if the command is killed. An *instance* is one run of a workload, with its own UID.
 """
 
 from dataclasses import dataclass
@@ -40,7 +41,8 @@ POLL_SECONDS = 0.2
 def find_replicas(cache: Cache, text: str, uid: str | None) -> tuple[str, list[Pod]]:
     """Return the node and the instances that a workload's or service's name means, in order.
 
-    Those that may not be serving go first, so that the last one that does is never stopped.
+    Replicas that are being evicted or are not ready come first, so that a working replica is not
+    stopped while the others are still unavailable.
     Raises `NotFoundError`.
     """
     running: list[tuple[str, Pod | PodReference]] = [
@@ -57,6 +59,7 @@ def find_replicas(cache: Cache, text: str, uid: str | None) -> tuple[str, list[P
         pod
         for pod in _list_running(cache, node)
         if uid in (None, pod.uid)
+        # A service has no UID, and stands for all of its replicas.
         and (pod.uid == found.uid if found.uid else name in list_exact_names(pod))
     ]
     if not replicas:
@@ -97,7 +100,10 @@ class Replacement:
     _uid: str | None = None
 
     def is_old_running(self) -> bool:
-        """If unknown, assume so: the node refuses a request for an instance that has ended."""
+        """Return whether the old instance still runs, or True if that is unknown.
+
+        That guess is safe, because the node refuses a request for an instance that has ended.
+        """
         uids = (pod.uid for pod in _list_running(self.cache, self.node))
         return self.old.uid in uids or bool(self._explain_unknown())
 
@@ -110,7 +116,7 @@ class Replacement:
         raise self._build_error(f"{state} after {format_duration(seconds)}")
 
     async def check_stays_ready(self, seconds: float = 0.0) -> None:
-        """Return at the first sign of readiness after `seconds`."""
+        """Watch the instance for `seconds`, and raise `HostError` unless it stays ready."""
         end_seconds = anyio.current_time() + seconds
         with anyio.move_on_after(seconds + UNKNOWN_SECONDS_MAX):
             while (is_ready := self._is_ready()) is not False:
@@ -149,7 +155,11 @@ class Replacement:
 
 
 def _is_successor(pod: Pod, old: Pod) -> bool:
-    """The runtime's ID outlasts a change of scale, and the name a new container."""
+    """Return whether `pod` is a later instance of `old`.
+
+    Either the runtime's ID or the name may match: scaling renames a workload but keeps its
+    container, and recreating it changes the container but keeps the name.
+    """
     has_same_id = bool(old.runtime_id) and pod.runtime_id == old.runtime_id
     return pod.uid != old.uid and (has_same_id or qualified_name(pod) == qualified_name(old))
 

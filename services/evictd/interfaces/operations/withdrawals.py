@@ -1,4 +1,9 @@
-"""Find an operator's eviction requests, withdraw them, and report whether the stop continues."""
+"""Find an operator's eviction requests, withdraw them, and report whether the stop continues.
+
+A requester withdraws a request by clearing its retained message. The stop continues if another
+requester still wants it, or if a responder has passed its *point of no return*, after which the
+eviction cannot be canceled.
+"""
 
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -93,7 +98,11 @@ def _assess(
 
 
 def _explain_too_late(cache: Cache, eviction: Eviction) -> str:
-    """The built-in responder's own report counts, as it may have crossed the withdrawal."""
+    """Say why an Eviction can no longer be canceled; empty if it can.
+
+    The built-in responder's report is read directly. It may have been sent at the same time as the
+    withdrawal, and so be missing from the Eviction.
+    """
     status, metadata = eviction.status, eviction.metadata
     if is_condition_true(status.conditions, RequestConditionType.TARGET_EVICTED):
         return "it has just exited"
@@ -127,7 +136,10 @@ def _is_finished(cache: Cache, request: CacheEntry[EvictionRequest]) -> bool:
 
 
 def _list_requests(cache: Cache) -> Iterator[CacheEntry[EvictionRequest]]:
-    """Yield all requests. One that a crashed broker has lost is in force, and has a status."""
+    """Yield all requests, including those that the broker has lost in a crash.
+
+    The controller still acts on a lost request and publishes its status, from which it is rebuilt.
+    """
     yield from cache.objects(topics.REQUEST)
     for entry in cache.objects(topics.REQUEST_STATUS):
         node, names = entry.parsed_topic.node, entry.parsed_topic.names
