@@ -1,4 +1,8 @@
-"""Check a node's bridge to the central broker."""
+"""Check a node's bridge to the central broker.
+
+In a fleet, each node has its own broker, and a Mosquitto bridge forwards its messages to the
+*center*. A finding's `means` states the impact of a problem.
+"""
 
 from msgspec import Struct
 

@@ -2,6 +2,9 @@
 
 An incorrect ACL and a truncated retained message snapshot both fail silently, so they are detected
 by probing. The configuration checks cover mistakes found in real mosquitto.conf files.
+
+Each check turns the probes' results into findings, whose first argument is a stable identifier and
+whose `means` states the impact.
 """
 
 from collections.abc import Collection, Iterator, Mapping
@@ -181,7 +184,9 @@ def _check_acl(facts: BrokerFacts, probe: BrokerProbe) -> Iterator[Finding]:
     The message must be delivered for the operator's login, and dropped for a restricted login.
     """
     is_restricted = facts.login in USERS and facts.login != OPERATOR
-    if not probe.came_back:  # On another broker, such a name may belong to an unrestricted user.
+    if not probe.came_back:
+        # A fleet login's prefix explains a dropped message. It proves nothing about a delivered
+        # one, since on another broker such a name may belong to an unrestricted user.
         is_restricted |= (facts.login or "").startswith(RESTRICTED_FLEET_PREFIXES)
     if probe.came_back and is_restricted:
         yield problem(

@@ -18,7 +18,7 @@ class ConfigFacts(Struct, frozen=True, kw_only=True):
     - `startup_problems`: what keeps a worker from starting with it on this host.
     - `keep_errors`: the entries of `keep` lists that can never match.
     - `warnings`: settings that are valid but probably unintended on this host.
-    - `outdated_carriers`: the proxies, DNS servers and VPNs whose entry `init` would not write.
+    - `outdated_carriers`: the proxies, DNS servers and VPNs that lack `protect: unless-cause`.
     - `lines`: the number of active thresholds.
     - `failures`: the error of each source that could not be read.
     - `diagnoses`: the cause and the remedy of each such error that has a known remedy.

@@ -2,6 +2,9 @@
 
 Each monitored path is reported with its device and free space, so that an operator can compare it
 with `df`. A surprising disk pressure report usually concerns a different file system.
+
+`nodefs`, `imagefs` and `containerfs` are the kubelet's names for the file systems of the node, the
+images and the writable layers. A *data disk* is any further file system that containers write to.
 """
 
 import re
@@ -142,6 +145,7 @@ def check_image_storage(facts: ImageFacts) -> Iterator[Finding]:
     if facts.data_root is None:
         return
     covered = {facts.nodefs_device, facts.containerfs_device, *facts.other_devices}
+    # Keyed by device, so that paths on the same file system yield one description.
     descriptions = {
         facts.layer_device: f"the writable layer {facts.layer}",
         facts.data_device: f"the data root {facts.data_root}",

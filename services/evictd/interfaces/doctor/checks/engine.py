@@ -166,6 +166,7 @@ def check_duplicate_instances(
     }
     # On cgroup v2, the cgroup of doctor's own container reads `/`, which names no container.
     main_pids = {container.state.pid for container in containers.values() if container.state.pid}
+    # `twins` are the evictd processes found in `/proc`. Count those outside the containers above.
     processes = {
         process.state_directory or str(process.pid): process
         for process in twins

@@ -100,6 +100,7 @@ def _check_reservations(facts: KubernetesFacts) -> Iterator[Finding]:
         return float(max(amounts, default=0))
 
     limit = find_highest(facts.kubelet_thresholds, ALLOCATABLE_MEMORY_AVAILABLE)
+    # The node's available memory at the moment when the pods reach the kubelet's threshold.
     left_on_node = node.available - (pods.available - limit)
     is_unreachable = left_on_node >= find_highest(facts.rules.thresholds, MEMORY_AVAILABLE)
     yield (problem if is_unreachable else note)(

@@ -1,4 +1,9 @@
-"""Check that the responder has the rights that `lastResort` needs."""
+"""Check that the responder has the rights that `lastResort` needs.
+
+`lastResort` handles memory pressure whose *cause* evictd may not normally stop, such as an unlisted
+container or a host process. With `steer`, the responder raises the cause's OOM score, so that the
+kernel kills it first. With `evict`, it also stops the cause at a hard threshold.
+"""
 
 from collections.abc import Iterator
 

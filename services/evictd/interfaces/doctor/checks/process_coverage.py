@@ -1,4 +1,10 @@
-"""Say in which workloads `evictProcesses` would find a process to end, and why not in others."""
+"""Say in which workloads `evictProcesses` would find a process to end, and why not in others.
+
+With that setting, evictd ends one runaway *worker*, which is a child process that its server
+replaces, instead of stopping the whole workload. The top-level setting covers only workers that
+serve a listening socket. A workload's own setting covers any workers, including those that run
+jobs. A `Gap` is the reason why a workload's workers are not covered.
+"""
 
 from collections.abc import Iterator, Sequence
 from enum import Enum, auto

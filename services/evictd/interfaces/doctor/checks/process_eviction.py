@@ -1,4 +1,8 @@
-"""Check that the collector and the responder have the rights that `evictProcesses` needs."""
+"""Check that the collector and the responder have the rights that `evictProcesses` needs.
+
+With that setting, evictd ends one runaway process instead of stopping its whole workload. The
+collector must be able to inspect the workloads' processes, and the responder to signal them.
+"""
 
 from collections.abc import Iterator
 

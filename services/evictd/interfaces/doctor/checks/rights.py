@@ -1,4 +1,8 @@
-"""Describe the rights that a worker lacks to inspect or signal other processes."""
+"""Describe the rights that a worker lacks to inspect or signal other processes.
+
+There is one function for each need: to *see* the host's processes, to *steer* the kernel's OOM
+killer by writing their `oom_score_adj`, to *signal* them, and to *inspect* them in `/proc`.
+"""
 
 from collections.abc import Iterator
 

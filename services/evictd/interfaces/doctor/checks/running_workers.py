@@ -1,4 +1,8 @@
-"""Check the running installation, using what its workers publish on the bus."""
+"""Check the running installation, using what its workers publish on the bus.
+
+An *open problem* is an entry of the list that `evictd status` shows. This module converts those
+problems to findings. A service is *unlisted* if neither a `workloads:` entry nor a label covers it.
+"""
 
 from collections.abc import Iterator
 
@@ -28,7 +32,10 @@ FAILING_CHECKS = {
     Code.EXPOSED_STORE: "open problems",
     Code.NOTIFICATIONS_FAILING: "open problems",
 }
-"""The check that each open problem fails. The others concern workloads, or have their own check."""
+"""The open problems that make doctor fail, each with the check under which it is reported.
+
+The other problems are only notes, because they concern workloads or have a check of their own.
+"""
 
 
 class StackFacts(Struct, frozen=True, kw_only=True):
@@ -108,7 +115,7 @@ def _report_unread_file(facts: StackFacts) -> Finding:
 
 
 def _check_workers(facts: StackFacts) -> Iterator[Finding]:
-    """Say what runs, unless an open problem says that it is not enough."""
+    """List the running workers as a passed check, unless an open problem fails that check."""
     names = sorted(status.worker for status in facts.running)
     failed = {FAILING_CHECKS.get(item.code) for item in facts.problems}
     if names == [Role.GATEWAY] and facts.node != CENTRAL_NODE:

@@ -1,4 +1,7 @@
-"""Report containers whose program never receives the stop signal."""
+"""Report containers whose program never receives the stop signal.
+
+The usual cause is a shell that runs the program as its child, and does not forward signals.
+"""
 
 from collections.abc import Iterator, Sequence
 from signal import Signals
@@ -19,7 +22,11 @@ SCRIPT_REMEDY = "put `exec` before the last command of the script in package.jso
 
 
 class LostSignal(Struct, frozen=True, kw_only=True):
-    """A workload's stop signal, and the `programs` that get it: from the main one to a shell."""
+    """A workload whose stop `signal` is lost.
+
+    `programs` are those that receive it, from the container's main process to the shell that drops
+    it.
+    """
 
     workload: str
     signal: int

@@ -1,4 +1,7 @@
-"""Log in to the central broker with the bridge's settings, since Mosquitto's log names no cause."""
+"""Test a node's bridge to the fleet's central broker, by logging in with the bridge's settings.
+
+Mosquitto's own log does not say why a bridge fails to connect.
+"""
 
 from evictd.app.credentials import bridge_settings
 from evictd.client import connect

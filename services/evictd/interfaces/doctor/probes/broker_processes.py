@@ -24,7 +24,7 @@ def find_broker_processes(
 ) -> tuple[Process, ...]:
     """Return the processes that run the configured broker. `listing` has the engine's containers.
 
-    A process counts if what would rule it out cannot be read.
+    If the facts that could rule out a Mosquitto process are unreadable, it is included.
     """
     proc = Path(configuration.sources.proc_path)
     brokers = [process for process in running if process.name in BROKERS]
@@ -40,13 +40,17 @@ def find_broker_processes(
             return True
         if is_local:
             return _may_listen(proc, process, address.port)
+        # A host name without a dot is a container's, so any unknown container could be the broker.
         return bool(process.container) and pod is None and "." not in address.host
 
     return tuple(filter(is_configured, brokers))
 
 
 def _is_recorded(configuration: Configuration, proc: Path, process: Process) -> bool:
-    """Compare start times, which unlike PIDs are the same inside and outside a container."""
+    """Return whether this is the broker process that evictd has recorded; True if unknown.
+
+    It compares start times, which unlike PIDs are the same inside and outside a container.
+    """
     path = proc / f"{process.pid}/stat"
     with suppress(EvictdError, OSError):
         recorded = BrokerDirectory(state_directory_of(configuration)).record().get("started")

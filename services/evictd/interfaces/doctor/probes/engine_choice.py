@@ -25,8 +25,10 @@ def probe_engine_choice(
     if is_root and not is_rootful and _has_rootful_podman_containers(running):
         return EngineChoiceFacts(misses_podman=True)
     detected = (item.configuration.detected_engine for item in workers if item.configuration)
+    # `used` is None if a worker reports no detection, and empty if it has found no engine.
     for used in detected:
-        # Docker's path is the first choice, and where a container has any engine's socket mounted.
+        # Docker's socket path is never a wrong choice: it is preferred on a host, and in a
+        # container any engine's socket is mounted there.
         if used is None or used == f"unix://{host_discovery.DOCKER_SOCKET}" or not present:
             continue
         if not used or (is_root and not is_same_engine(used, present)):

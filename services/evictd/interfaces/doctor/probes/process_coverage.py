@@ -1,4 +1,10 @@
-"""Apply the collector's rules for `evictProcesses` to the processes that are running now."""
+"""Apply the collector's rules for `evictProcesses` to the processes that are running now.
+
+With that setting, evictd ends one runaway *worker*, which is a child process that its server
+replaces, instead of stopping the whole workload. The `Scope` says which workers qualify: `SERVERS`,
+from the top-level setting, is narrower than `WORKERS`, from the workload's own. A `Gap` is the
+reason why a workload's workers are not covered.
+"""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -71,6 +77,7 @@ def _examine(coverage: Coverage, proc: Path, paths: WorkloadPaths, scope: Scope)
     covered = _find_roles(files, scan, scope)
     programs = {item.name for item, role in covered.items() if role is not ProcessRole.HELPER}
     programs |= {item.name for item in scan.members.values() if item.name.startswith(ON_DEMAND)}
+    # What the workload's own setting would cover. The difference from `covered` is the gap.
     possible = covered if scope is not Scope.SERVERS else _find_roles(files, scan, Scope.WORKERS)
     forks = [item for item, role in possible.items() if item.is_fork or role is ProcessRole.WORKER]
     servers = {item: name for item in forks if (name := _name_server(files, item))}

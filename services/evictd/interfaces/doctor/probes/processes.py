@@ -132,6 +132,7 @@ def read_process(directory: Path) -> Process | None:
     variables = (
         entry.partition("=") for entry in (try_read_text(directory / "environ") or "").split("\0")
     )
+    unidentified_container = UNKNOWN_CONTAINER if status.is_nested else ""
     return Process(
         pid=pid,
         parent_pid=status.get_number("PPid"),
@@ -140,7 +141,7 @@ def read_process(directory: Path) -> Process | None:
         name=name.strip(),
         arguments=tuple(word for word in command.split("\0") if word),
         environment={key: value for key, _, value in variables if key.startswith("EVICTD_")},
-        container=UNKNOWN_CONTAINER * status.is_nested if group is None else group.group(),
+        container=unidentified_container if group is None else group.group(),
     )
 
 

@@ -24,7 +24,11 @@ from evictd.runtimes.interface import Workload
 from evictd.runtimes.processes import PROCESS_ERRORS, open_process
 
 FORWARDERS = INIT_WRAPPERS | SCRIPT_RUNNERS | {"dumb-init"}
-"""These exit with their child. Signalling its whole group, as `tini -g` does, is thus no remedy."""
+"""These pass the signal on to their child, and exit when that child does.
+
+Signalling the child's whole group, as `tini -g` does, is thus no remedy: the shell still exits at
+once, and the container with it.
+"""
 DEPTH_MAX = 8
 
 
@@ -57,7 +61,8 @@ def find_lost_signals(
         if container.id not in (try_read_text(proc / f"{main.process.pid}/cgroup") or ""):
             continue  # the engine has another PID namespace, or runs on another host
         signal = parse_stop_signal(container.config.stop_signal)
-        if 0 < signal != SIGKILL and (programs := _follow(signal, main, first_children)):
+        is_catchable = signal > 0 and signal != SIGKILL
+        if is_catchable and (programs := _follow(signal, main, first_children)):
             yield LostSignal(workload=qualified_name(pod), signal=signal, programs=programs)
 
 
@@ -77,7 +82,8 @@ def _follow(signal: int, node: _Node, first_children: Mapping[int, _Node]) -> tu
     while len(programs) < DEPTH_MAX and (child := first_children.get(node.process.pid)):
         program = _name_program(node.process)
         programs += (program,)
-        if program in SHELLS and not node.caught >> (signal - 1) & 1:
+        has_handler = node.caught >> (signal - 1) & 1
+        if program in SHELLS and not has_handler:
             return programs
         if program not in FORWARDERS:
             break
