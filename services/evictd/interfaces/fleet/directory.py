@@ -1,5 +1,8 @@
 """Create and change a fleet directory. Blocking.
 
+A fleet is a set of nodes that are bridged to one central broker. The directory has that broker's
+configuration and certificates, and a configuration file for each node or client *login*.
+
 `fleet.json` lists the logins, and the broker's access list and password file are generated from it.
 It holds only password hashes, so a login's file may be moved to the host that uses it.
 `mosquitto.conf` is written once, with absolute paths, and the operator may edit it.

@@ -53,7 +53,8 @@ class Login(Struct, frozen=True, kw_only=True, omit_defaults=True):
     @property
     def user(self) -> str:
         """The user name on the broker."""
-        return OPERATOR if self.name == self.role == OPERATOR else f"{self.role}.{self.name}"
+        is_default_operator = self.name == OPERATOR and self.role == OPERATOR
+        return OPERATOR if is_default_operator else f"{self.role}.{self.name}"
 
     @property
     def file(self) -> Path:

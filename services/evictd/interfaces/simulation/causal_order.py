@@ -2,7 +2,7 @@
 
 MQTT keeps the order only within a topic. On a busy host, the recorder can receive a Pressure or a
 Decision before the observation with the same `sequence`, or a Decision before the `stopped` record
-of a workload that it lists as absent.
+of a workload whose restore it lists as pending. A message's inputs are called its *causes* here.
 """
 
 from collections.abc import Hashable, Iterable, Iterator
@@ -41,7 +41,7 @@ def restore_causal_order(messages: Iterable[NumberedMessage]) -> Iterator[Number
     """Yield every message once, moving late causes ahead. Each topic keeps its own order."""
     entries = list(messages)
     links = [_find_links(message) for _, message in entries]
-    first: dict[Hashable, int] = {}
+    first: dict[Hashable, int] = {}  # the index of the first message with each key
     for index, link in enumerate(links):
         first.setdefault(link.key, index)
     moved: set[int] = set()
@@ -52,6 +52,7 @@ def restore_causal_order(messages: Iterable[NumberedMessage]) -> Iterator[Number
             cause = first.get(key, index)
             if cause - index > LATE_MESSAGES_MAX:
                 continue
+            # If the cause comes later, yield it now, after the earlier messages on its topic.
             for late in range(index + 1, cause + 1):
                 if late not in moved and entries[late][1].topic == entries[cause][1].topic:
                     moved.add(late)
@@ -69,6 +70,8 @@ def _find_links(message: RecordedMessage) -> _Links:
         return _Links()
     if parsed.kind is topics.STOPPED:
         return _Links((parsed.node, outline.uid))
+
+    # The message's own stage is its key, and the earlier stages of its sequence are its causes.
     stages = range(STAGES.index(parsed.kind) + 1)
     *samples, key = ((parsed.node, stage, outline.sequence) for stage in stages)
     return _Links(

@@ -1,7 +1,8 @@
 """Move each operator command in a recording to where the evictor accepted it.
 
-The recorder and the evictor receive a command independently, so a Decision that was made without
-it can be recorded after it, and the reverse. Each Decision lists the commands that it knew.
+The recorder and the evictor receive a command, such as a hold, independently. A Decision that was
+made before the command arrived can therefore be recorded after it, and the reverse. Each Decision
+lists the commands that the evictor knew, which reveals the true order.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -46,6 +47,7 @@ def order_commands(messages: Iterable[NumberedMessage]) -> Iterator[NumberedMess
             or (decision := _find_misplaced_decision(lines, index, earlier)) is None
         ):
             continue
+        # The half step sorts the command just past that Decision, whose time it also takes.
         positions[index] = decision + (0.5 if decision > index else -0.5)
         time, boot_seconds = lines[decision].time, lines[decision].boot_seconds
         entries[index] = (
@@ -69,9 +71,12 @@ def _find_misplaced_decision(
 ) -> int | None:
     """Return the furthest Decision on the wrong side of the command at `index`, if there is one.
 
-    `earlier` is the previous command on its topic. A later one can supersede it unseen.
+    `earlier` is the index of the previous command on the same topic.
     """
     command, misplaced = lines[index], None
+
+    # Look forward for Decisions that do not know the command yet. The evictor may skip straight to
+    # a later version of it, so any of those versions ends the search.
     versions = [command]
     for other in _list_nearby(lines, index, range(index + 1, len(lines))):
         if lines[other].topic == command.topic:
@@ -82,6 +87,8 @@ def _find_misplaced_decision(
             misplaced = other
     if misplaced is not None:
         return misplaced
+
+    # Look backward for Decisions that already know it.
     replaced, end = (b"", -1) if earlier is None else (lines[earlier].content, earlier)
     for other in _list_nearby(lines, index, range(index - 1, end, -1)):
         shows_new, shows_old = (

@@ -2,7 +2,8 @@
 
 The send queue keeps only the newest message of a retained topic. If an eviction finishes before a
 busy process sends anything, the broker receives only the deletion of the request's status. The
-evictor in that process did see the status, which repeats the conditions of the Eviction.
+evictor in that process did see the status, so a replay needs it too. It can be rebuilt, because it
+repeats the conditions of the finished Eviction.
 """
 
 from collections.abc import Iterator, Sequence

@@ -4,6 +4,9 @@ Each Pressure and Decision message is recomputed from the preceding messages and
 recorded one, ignoring revisions and wording. Inputs that the original worker skipped in favor of
 newer ones are skipped here too. Durations come from the recording's boot clock, and timestamps from
 the recorded messages.
+
+A *view* is the merge of all observations so far, which is what the evictor decides on. A worker's
+`epoch` rises with each restart, and its `rev` with each message.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -135,6 +138,7 @@ class _NodeReplay:
         self._evaluator_state, self._evictor_state = EvaluatorState(), EvictorState()
         self._view: Observation | None = None
         self._observations: dict[int, tuple[Observation, Observation]] = {}
+        """By sequence number, each recent observation and the view after it."""
         self._recorded_pressure: Pressure | None = None
         self._pressure: Pressure | None = None
         """The evictor's input: the recomputed Pressure if there is one, else the recorded one."""
@@ -243,10 +247,11 @@ class _NodeReplay:
         self._compare(number, line, message, self._recompute_decision(line, now))
 
     def _adopt_normal_usage(self, recorded: Decision) -> None:
-        """Copy the normal usages, restore plans and beneficiaries from a recorded Decision.
+        """Copy what restores are based on from a recorded Decision.
 
-        Replay cannot recompute them, because they may have been measured before the recording
-        began.
+        That is the normal usages, the restore plans, and the beneficiaries (the workloads for whose
+        sake others were stopped). Replay cannot recompute them, because they may have been measured
+        before the recording began.
         """
         restores = self._evictor_state.restores
         for entry in recorded.stop_histories:
