@@ -6,4 +6,7 @@
 orders to the responder.
 
 `recovery` rebuilds the state after a restart. `holds` and `hold_store` keep the operator's holds.
+
+An order tells the responder to reclaim disk space or to restore a workload. A hold is an operator's
+command that pauses evictions and restores.
 """

@@ -1,8 +1,9 @@
-"""The file in which the evictor stores the holds that it has accepted.
+"""Store the evictor's accepted holds in a file.
 
-It is not a journal, because a journal may lose its last commits in a power failure, and one that
-cannot be opened ends the process. No failure of this file keeps the evictor from working. Its
-space is reserved in advance, because operators set holds while a disk is full.
+A hold is an operator's command that pauses evictions and restores, and must survive a restart. The
+evictor keeps working whatever happens to this file. That rules out a worker's SQLite journal, which
+may lose its last commits in a power failure, and ends the process if it cannot be opened. The
+file's space is reserved in advance, because operators set holds while a disk is full.
 """
 
 import asyncio
@@ -30,12 +31,16 @@ RECHECK_SECONDS = 5.0
 
 
 def build_topic(node: str, name: str) -> str:
-    """Return the topic of the command `domain/key/name`."""
+    """Return the topic of an operator command, whose `name` is `domain/key/name`."""
     return f"{topics.ROOT}/{node}/{topics.OPERATOR_COMMAND.levels[0]}/{name}"
 
 
 class HoldStore:
-    """Reads the file once and rewrites it in the background. A `path` of None stores nothing."""
+    """Reads the file once and rewrites it in the background.
+
+    Call `load` first, and then keep `run` running to write what `save` queues. With a `path` of
+    None, nothing is stored.
+    """
 
     def __init__(self, path: Path | None, run_blocking: RunBlocking) -> None:
         self._path = path
@@ -45,17 +50,22 @@ class HoldStore:
         self._pending: dict[str, AcceptedHolds] | None = None
         """The holds that have yet to be written, or None if the file is current."""
         self._stored: Mapping[str, AcceptedHolds] = {}
+        """By node, the holds that the file is known to contain."""
         self._is_reserved = False
 
         self._changed = asyncio.Event()
+        """Wakes `run` when `save` has queued a write."""
         self._written = asyncio.Event()
+        """Set once the latest change has been written, or its write has failed."""
         self._written.set()
         self._busy_since: float | None = None
+        """When the current read or write began, or None if there is none."""
         self._damaged: list[Path] = []
+        """Unreadable files that were renamed, and are reported until the operator deletes them."""
 
     @property
     def is_writing(self) -> bool:
-        """Whether the latest change has neither reached the disk nor failed to."""
+        """Whether the first attempt to write the latest change is still to finish."""
         return not self._written.is_set()
 
     @property
@@ -81,14 +91,19 @@ class HoldStore:
         return problems
 
     def explain_unstored(self, node: str, name: str, hold: OperatorCommand | None) -> str:
-        """Return why a hold is not on the disk, or an empty string if it is or need not be."""
+        """Return why the hold `name` is not in the file.
+
+        The result is empty if there is nothing to warn of: the hold is stored, or storage is
+        disabled.
+        """
         stored = self._stored.get(node, AcceptedHolds()).holds
         if self._path is None or (name in stored and stored[name] == hold):
             return ""
+        # Callers wait briefly for the write, so one that has not failed by now is slow.
         return self._write_failure or f"the disk of {self._path} is slow"
 
     async def load(self) -> dict[str, AcceptedHolds]:
-        """Return the stored holds by node, or none if the file is unusable."""
+        """Return the stored holds by node. The result is empty if the file is unusable."""
         self._busy_since = anyio.current_time()
         self._stored = await self._file.read(decode_holds) or {}
         await self._find_damaged()
@@ -109,7 +124,9 @@ class HoldStore:
 
     async def run(self) -> None:
         """Write changes, retrying after a failure, until cancelled."""
-        while self._path is not None:
+        if self._path is None:
+            return
+        while True:
             if self._pending is not None:
                 await self._write(self._pending)
             if not self._is_reserved:
@@ -117,12 +134,19 @@ class HoldStore:
                     await self._run_blocking(partial(reserved_file.reserve, self._path, b"{}"))
                     self._is_reserved = True
 
-            idle_seconds = RECHECK_SECONDS if self._damaged or not self._is_reserved else None
-            with anyio.move_on_after(RETRY_SECONDS if self._write_failure else idle_seconds):
+            with anyio.move_on_after(self._choose_pause_seconds()):
                 await self._changed.wait()
             self._changed.clear()
             if self._damaged:
                 await self._find_damaged()
+
+    def _choose_pause_seconds(self) -> float | None:
+        """Return how long `run` may wait for a change, or None if it has nothing to retry."""
+        if self._write_failure:
+            return RETRY_SECONDS
+        if self._damaged or not self._is_reserved:
+            return RECHECK_SECONDS
+        return None
 
     async def _write(self, holds: dict[str, AcceptedHolds]) -> None:
         self._busy_since = anyio.current_time()
@@ -133,9 +157,9 @@ class HoldStore:
         if not self._write_failure:
             self._stored = holds
         if self._pending is holds:  # No newer change has been queued during the write.
-            self._pending = holds if self._write_failure else None
+            self._pending = holds if self._write_failure else None  # A failure is retried.
             self._written.set()
-        if was_unreadable:
+        if was_unreadable:  # The write has renamed the unreadable file, rather than overwrite it.
             await self._find_damaged()
 
     async def _find_damaged(self) -> None:

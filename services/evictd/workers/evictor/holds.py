@@ -1,8 +1,9 @@
 """Keep the evictor's holds and the broker's retained ones consistent across crashes.
 
-As with the controller's requests, a hold that is missing from the broker has ended only if the
-broker did not lose it. To tell, the evictor writes each change as a numbered list, both to its disk
-and to the broker. The broker saves that list together with the holds, so after a reconnect:
+A hold is an operator's command that pauses evictions and restores. The operator publishes it as a
+retained message, and ends it by deleting that. A broker that crashes can lose either change. To
+detect that, the evictor writes its accepted holds as a list with a revision number, both to its
+disk and to the broker. The broker saves that list together with the holds, so after a reconnect:
 
 - If the broker's list is current, so are its holds.
 - Otherwise the broker has lost data. A topic that differs from the broker's list was changed by an
@@ -55,6 +56,7 @@ class HoldKeeper:
         """By node and name, what the current snapshot has on each hold's topic."""
 
         self._repaired_seconds: dict[str, float] = {}
+        """By topic, the event loop time at which `REPAIR_SECONDS` have passed since its repair."""
         self._is_loaded = False
         self._has_snapshot = False
         self.is_publishing = False
@@ -87,10 +89,12 @@ class HoldKeeper:
         for node, accepted in self._accepted.items():
             commands = self._broker_commands.setdefault(node, {})
             for name, hold in accepted.holds.items():
-                if commands.setdefault(name, None) is None and self._is_storable(hold):
+                # Until the broker delivers the topic, it counts as empty there.
+                broker_command = commands.setdefault(name, None)
+                if broker_command is None and self._is_storable(hold):
                     self._apply(node, build_topic(node, name), hold)
 
-        # The broker was faster than the disk.
+        # The broker's snapshot has arrived during the read, and could not be merged then.
         if self._has_snapshot:
             self.reconcile(())
 
@@ -121,11 +125,11 @@ class HoldKeeper:
                 self._apply(node, topic, command)
             return
 
-        # A live command is the operator's latest word.
+        # A command that has just been published replaces whatever the snapshot had on its topic.
         self._broker_commands.get(node, {}).pop(name, None)
         self._apply(node, topic, command)
 
-        # This connection cannot tell whether a message was retained, which a hold must be.
+        # A hand-written hold may lack the retain flag, so the evictor publishes it again with it.
         changes_hold = name in holds if command is None else self._is_storable(command)
         is_repairing = anyio.current_time() < self._repaired_seconds.get(topic, float("-inf"))
         if is_repairing or (changes_hold and is_hand_written(decoded.parsed_topic, command)):
@@ -226,6 +230,7 @@ class HoldKeeper:
         return self._accepted.get(node) or AcceptedHolds()
 
     def _is_storable(self, command: OperatorCommand | None) -> bool:
+        """Return whether a command is a hold that has not expired, with a plausible target."""
         return (
             command is not None
             and is_hold_active(command, self._context.clock.now().utc)

@@ -35,13 +35,16 @@ class StoppedUpdate(Struct, frozen=True, kw_only=True):
 
 
 class FileHoldsUpdate(Struct, frozen=True, kw_only=True):
-    """The holds in the responder's hold file."""
+    """The holds (an operator's pauses of evictions) that the responder has read from a file."""
 
     holds: tuple[OperatorCommand, ...]
 
 
 class ReportedUpdate(Struct, frozen=True, kw_only=True):
-    """The subjects of the responder's outages and stale proxies: their UIDs by `namespace/name`."""
+    """The workloads for which the responder reports a problem: their UIDs by `namespace/name`.
+
+    Such a workload should run but is down, or is a proxy that may use outdated addresses.
+    """
 
     uids: dict[str, str]
 

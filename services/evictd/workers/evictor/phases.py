@@ -1,4 +1,16 @@
-"""React to one evaluated sample. `run_phases` shows the whole pass, so start reading there."""
+"""React to one evaluated sample. `run_phases` shows the whole pass, so start reading there.
+
+Each phase returns the evictor's new state, most of them with the messages to publish. The phases
+use these terms:
+
+- A cause is a workload whose growth has led to the pressure, and a victim is one that is evicted.
+- A beneficiary is a workload that a victim was stopped to help.
+- A follower is a workload that must stop with the victim, such as another member of its group.
+- An attempt ends a single process. If it fails, the fallback evicts the whole workload.
+- A relief is the record of what an eviction has freed.
+- A concern is a lasting problem that is shown to the operator.
+- To steer is to make a cause the first choice of the kernel's OOM killer.
+"""
 
 from evictd.core import structs
 from evictd.core.compiled_config import Mode, Rules
@@ -58,7 +70,7 @@ def run_phases(
 
     state, restores = _restore(context, state)
     state, accelerations = check_acceleration(context, state)
-    if not _has_requested(state, before):  # A request does not wait for this.
+    if not _has_requested(state, before):  # Skipped so as not to delay a new request.
         state = update_concerns(context, state)
 
     # Requests are published first, since they are urgent.
@@ -74,6 +86,7 @@ def _observe(
     rules = effective_rules(configured, state, update)
 
     if _is_entering_act_mode(configured, state):
+        # Postpone the evictions that are already due, so that a warning precedes the first.
         until = now.boot_seconds + rules.profile.hard_grace_seconds
         due = {item.signal: until for item in update.pressure.thresholds if item.due}
         state = state.with_breaches(postponed_until_boot_seconds=due)
@@ -148,7 +161,7 @@ def _select(context: PassContext, state: EvictorState) -> Step:
     state, restarts = check_restart_levels(context, verification.track_requests(state))
     state, effects = manager.run_pass(HOST_POLICY, context, state)
 
-    # A failed attempt has used up time that its successor would have had for exiting.
+    # A failed attempt has used up time, so its fallback may need a shorter grace period at once.
     state, cutoffs = shorten_grace_periods(rules, state, update, now) if fallbacks else (state, ())
     return state, (*fallbacks, *followers, *effects, *cutoffs, *restarts)
 
@@ -160,6 +173,7 @@ def _steer(context: PassContext, state: EvictorState, before: EvictorState) -> E
 
 
 def _has_requested(state: EvictorState, before: EvictorState) -> bool:
+    """Return whether this pass has added or changed an eviction request."""
     return any(request not in before.evictions.requests for request in state.evictions.requests)
 
 
@@ -173,6 +187,7 @@ def build_restore_context(
     rules: Rules, state: EvictorState, update: PressureUpdate, now: Now
 ) -> RestoreContext:
     """Gather the evictions in progress and the operator commands that affect restores."""
+    # An eviction is unfinished while its victim has not exited, or has followers to stop.
     unfinished = (
         request
         for request in state.evictions.requests

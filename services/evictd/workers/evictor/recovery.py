@@ -4,6 +4,10 @@ Only holds and the usage history are stored on disk. Each retained Decision list
 skipped workloads, stop and eviction counts, disk victims and operator command statuses. On startup
 the evictor reads it back with its retained requests. Anything decided since startup takes
 precedence.
+
+A relief records what an eviction has freed. An attempt is the eviction of a single process. A
+concern is a lasting problem that is shown to the operator, and a hold is an operator's pause of
+evictions. A steered workload has been made the OOM killer's first choice.
 """
 
 from evictd.core import structs
@@ -60,7 +64,7 @@ def attach_state(
 
 
 def _recover_records(rules: Rules, state: EvictorState, decision: Decision, now: Now) -> Step:
-    """Rebuild the replicas' records, and add what has happened since startup."""
+    """Rebuild each replica's record of stops and restores, and add those since startup."""
     before = structs.replace(state.restores, records={})
     for key, part in import_records(decision, now):
         before = before.with_record(key, before.record_of(key).merge(part, now))
@@ -122,6 +126,7 @@ def _export_stopped(rules: Rules, restores: RestoreState, name: str) -> PendingR
     """Summarize a stopped workload for operators: what blocks its restore and the next attempt."""
     workload = restores.stopped[name]
     stopped = workload.stopped
+    # The next restore waits for both the responder's retry time and the evictor's back-off.
     times = [] if stopped.next_try_time is None else [stopped.next_try_time]
     pause = max(back_off_of(rules, restores, name), back_off_seconds(stopped.attempts))
     if pause and not workload.failures:
@@ -148,6 +153,7 @@ def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, n
     state, unwanted = retract_matching(state, lambda item: is_from_other_mode(rules, item))
 
     decision = snapshot.decision
+    # Later entries take precedence. The old Decision counts only if no pass has run since startup.
     disk_victims = {
         **_disk_victims_from_requests(rules, state),
         **_disk_victims_from_decision(rules, decision if state.decision is None else None),
@@ -187,6 +193,7 @@ def _disk_victims_from_requests(rules: Rules, state: EvictorState) -> dict[str, 
 
     For a group, this is the member whose request lists the others.
     """
+    # The last request for a signal wins, so sort those that list other members to the end.
     return {
         request.signal: request.pod
         for request in sorted(state.evictions.requests, key=lambda request: bool(request.following))

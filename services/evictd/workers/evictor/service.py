@@ -3,6 +3,10 @@
 A Pressure is processed only once the observation with the same or a later sequence has arrived. On
 startup, retained request and order statuses are buffered until the evictor's own requests have been
 recovered, because they cannot be interpreted before that.
+
+A Pressure is the evaluator's result for one observation. An order tells the responder to reclaim
+disk space or to restore a workload. A hold is an operator's command that pauses evictions and
+restores. In the inbox, a new input replaces a waiting one that has the same `slot`.
 """
 
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
@@ -424,6 +428,7 @@ class Evictor:
         return True
 
     def _handle_worker_status(self, topic: str, decoded: DecodedMessage) -> None:
+        """Track outages of the controller and responder, and adopt what the responder reports."""
         status = decoded.message
         worker = decoded.parsed_topic.names["worker"]
         if worker != topics.ALL:
@@ -467,7 +472,11 @@ class Evictor:
             self._recovery(decoded.parsed_topic.node).add_decision(decoded.message)
 
     def _recover_superseded(self, payloads: Mapping[str, bytes]) -> None:
-        """Save the previous process's Decisions if a pass ran before the broker was reached."""
+        """Recover from the previous process's Decisions that this process has already replaced.
+
+        That happens if a pass runs before the broker is reached. The bus does not deliver them
+        then.
+        """
         for topic, payload in payloads.items():
             decoded = self.decoder.open(Delivery(topic=topic, payload=payload, is_retained=True))
             if decoded is not None and decoded.message is not None:

@@ -1,6 +1,9 @@
 """The evictor's pure step function: apply one input to a node's state and return the effects.
 
 `decide` dispatches on the input's type. A Pressure starts a pass (`phases.run_phases`).
+
+An order tells the responder to reclaim disk space, to restore a workload or to forget a stopped
+one. A fallback is the eviction of a whole workload after ending one of its processes has failed.
 """
 
 from typing import assert_never
@@ -47,6 +50,7 @@ from evictd_schemas import Layout, topics
 
 def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, now: Now) -> Step:
     """Run a pass, unless the Pressure message is outdated, repeated or retained."""
+    # The layout says which file systems are separate, and is None while that is unknown.
     layout = resolve_layout(state, update)
     if layout is None and rules.profile.verifies_readings:
         layout = Layout()  # An unreadable file system must not disable the other signals.

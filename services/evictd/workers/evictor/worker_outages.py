@@ -1,7 +1,8 @@
 """Track when a controller or responder in another process was unreachable.
 
-A hard eviction that waits for them is not stuck. Moving on would queue another victim every 30 s,
-and all of them would be stopped when the outage ends.
+The evictor normally selects another victim if a hard eviction has not finished after 30 s. It must
+not do so while these workers are unreachable, because all those victims would be stopped together
+when the outage ends.
 """
 
 from evictd.core.protocol.constants import PresenceStatus
@@ -9,7 +10,10 @@ from evictd_schemas import WorkerStatus
 
 
 class WorkerOutages:
-    """The connection state of the workers that carry out the local node's evictions."""
+    """The connection state of the workers that carry out the local node's evictions.
+
+    `is_standalone` means that the evictor is the only worker in its process.
+    """
 
     def __init__(self, *, is_standalone: bool = False) -> None:
         self._is_standalone = is_standalone
@@ -17,7 +21,11 @@ class WorkerOutages:
         self._ended_boot_seconds: float | None = None
 
     def record_status(self, topic: str, status: WorkerStatus | None, boot_seconds: float) -> None:
-        """Record a status. In a combined process, a worker never seen ready is a leftover."""
+        """Record a worker's status, or its deletion (None).
+
+        If the evictor shares its process, a separate worker counts only once it has been seen
+        ready. Until then, its status is taken for a leftover of an earlier deployment.
+        """
         self._ended_boot_seconds = self.last_outage(boot_seconds)
         if status is None:
             self._is_ready.pop(topic, None)
@@ -29,7 +37,8 @@ class WorkerOutages:
     def record_reconnect(self, lost_topics: frozenset[str], boot_seconds: float) -> None:
         """Record the end of a broker outage, which matters only between separate processes.
 
-        A broker that lost a worker's status has also lost its last will.
+        A worker whose status is in `lost_topics` counts as unreachable until it publishes another,
+        because the broker has also lost the last will that would report its exit.
         """
         self._is_ready |= dict.fromkeys(lost_topics.intersection(self._is_ready), False)
         if self._is_ready:
