@@ -1,4 +1,8 @@
-"""Complete the hand-written observations of demo nodes, which have no collector."""
+"""Complete the hand-written observations of demo nodes, which have no collector.
+
+Users publish a demo node's observations themselves, and may omit fields such as pod UIDs. Nothing
+runs on such a node, so this module tracks which pods the simulated evictions have stopped.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -41,6 +45,7 @@ class DemoNodes:
         # A pod that is listed again keeps its UID for as long as it runs.
         running = self._running.setdefault(node, set())
         running |= {pod.uid for pod in observation.pods or ()}
+        # Forget the pods that the node no longer has.
         running &= {pod.uid for pod in merge_observation(previous, observation).pods or ()}
         return observation
 

@@ -1,4 +1,8 @@
-"""Explain which parts of a valid observation have no effect."""
+"""Explain which parts of a valid observation have no effect.
+
+Most checks apply only to an observation that a user has published by hand, or to a demo node
+(`rules.simulated`). The layout says whether images and containers have their own file systems.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
@@ -74,7 +78,10 @@ def explain_ignored_input(
 
 
 def _describe_unused_signals(rules: Rules, observation: Observation) -> Iterator[str]:
-    """Name the signals that lack a threshold. A real node is reported only if all of them do."""
+    """Name the signals that lack a threshold.
+
+    A node that is not a demo node is reported only if none of its signals has a threshold.
+    """
     thresholds = rules.thresholds
     if observation.layout is not None:
         thresholds = with_containerfs(thresholds, observation.layout).thresholds
@@ -114,6 +121,7 @@ def _describe_missing_layout(observation: Observation) -> Iterator[str]:
     """Name the file systems whose capacities show that they are separate."""
     capacities = {name: reading.capacity for name, reading in observation.signals.items()}
 
+    # One file system has one capacity, so two different values prove that there are two.
     def are_separate(*file_systems: str) -> bool:
         return any(
             len({capacities.get(f"{name}.{unit}") for name in file_systems} - {None}) > 1
@@ -158,6 +166,7 @@ def _describe_missing_usage(rules: Rules, observation: Observation) -> Iterator[
     for resource, field in USAGE_FIELDS.items():
         lacking = [pod for pod in pods if not _has_usage(pod, resource)]
         evictable = [pod for pod in lacking if not (is_critical(pod) or pod.protected)]
+        # If every pod lacks the usage, the omission does not distort the ranking.
         if resource not in reported or not evictable or len(lacking) == len(pods):
             continue
 
@@ -191,7 +200,7 @@ def _has_limit_without_request(pod: Pod, resource: str) -> bool:
 
 
 def _check_usage(pod: Pod) -> Iterator[tuple[str, str]]:
-    """Yield each usage that is given only in a field by which no victim is chosen."""
+    """Yield each usage field that the ranking ignores, if the one that it needs is missing."""
     if (stats := pod.stats) is None:
         return
     memory = stats.memory or MemoryStatistics()

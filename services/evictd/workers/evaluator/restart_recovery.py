@@ -1,4 +1,8 @@
-"""Rebuild the evaluator's state after a restart from its retained Pressure message."""
+"""Rebuild the evaluator's state after a restart from its retained Pressure message.
+
+That message has the status of each threshold and node condition, with the times from which soft
+grace periods and the transition period count. Those periods therefore continue across a restart.
+"""
 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules

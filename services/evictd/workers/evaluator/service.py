@@ -1,4 +1,9 @@
-"""The evaluator worker: queue MQTT messages, run the step function and publish its effects."""
+"""The evaluator worker: queue MQTT messages, run the step function and publish its effects.
+
+A shorthand is a hand-written observation that omits fields. The evaluator completes it and
+publishes it again, so that every worker sees the same data. A notice is an event that tells the
+publisher why a message, or a part of it, has no effect.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -106,7 +111,7 @@ class Evaluator:
     def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Do nothing when the broker has finished delivering retained messages.
 
-        Each was already handled on arrival, and missing ones are republished.
+        Each was handled on arrival, and the bus republishes any Pressure that the broker has lost.
         """
 
     def _complete(self, decoded: Decoded) -> Decoded:

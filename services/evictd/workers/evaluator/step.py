@@ -83,7 +83,9 @@ def _handle_observation(
         return new_state, timers
 
     publish = Publish(topic=topics.PRESSURE.at(rules.node), message=pressure)
-    if rules.simulated:  # Otherwise a separate evictor's events could overtake their cause.
+    # The Pressure is urgent, so it normally goes first. On a demo node, the events go first, so
+    # that a user sees them before the evictor's reaction to the Pressure.
+    if rules.simulated:
         return new_state, (*events, publish, *timers)
     return new_state, (publish, *events, *timers)
 
@@ -155,4 +157,5 @@ def _wake_boot_seconds(state: EvaluatorState, now: Now) -> float:
     expiry_boot_seconds = (now.boot_seconds if received is None else received) + NODE_EXPIRY_SECONDS
     if expiry_boot_seconds > now.boot_seconds:
         return expiry_boot_seconds
+    # The local node is never dropped, and a time in the past would wake the worker at once.
     return now.boot_seconds + NODE_EXPIRY_SECONDS
