@@ -1,4 +1,8 @@
-"""Turn the adapter's lasting errors into a fault of its process."""
+"""Turn the adapter's lasting errors into a fault of its process.
+
+A pass is one synchronization of the custom resources with the bus. A fault is a problem that the
+process lists in its worker status.
+"""
 
 from collections.abc import Set
 

@@ -2,6 +2,9 @@
 
 Resources stay plain JSON, so that one invalid object cannot break a watch and an update keeps the
 fields of other writers.
+
+A `Resource` is an EvictionRequest or Eviction in the cluster's API server. The types of those names
+are the messages on the node's MQTT bus. A responder can report its progress in either place.
 """
 
 from collections.abc import Iterable
@@ -147,8 +150,9 @@ def find_node_owner(resource: Resource) -> str | None:
 def confine_reason(eviction: Eviction) -> Eviction:
     """Reduce a reason to its signal if it could name a pod of another namespace.
 
-    `profile: host` explains an eviction with the cause, the starved pod and the pods that stop with
-    the target. Readers of the Eviction's resource and Events may have no access to those.
+    With `profile: host`, a reason can name the pod that caused the pressure, a pod that suffers
+    from it, and the pods that stop with the target. Readers of the Eviction's resource and Events
+    may have no access to those pods.
     """
     reason = eviction.status.reason
     if reason is None or not reason.message_kind:
@@ -169,8 +173,8 @@ def build_eviction(
 ) -> Resource:
     """Return an Eviction's resource without its status. Its Node and its requests own it.
 
-    The garbage collector thus keeps it when the last request is deleted, so that responders see
-    how it ends, and deletes it with the Node, where no evictd is left to do so.
+    Because the Node is an owner, the resource outlasts its last request, so that responders see
+    how it ends. Kubernetes deletes it with the Node, when no evictd is left to do so.
     """
     spec = _to_json(eviction.spec)
     namespace = eviction.metadata.namespace
@@ -220,7 +224,8 @@ def build_eviction_status(resource: Resource, eviction: Eviction) -> Resource:
 def to_report(resource: Resource, eviction: Eviction, now: Now) -> tuple[str, Report] | None:
     """Return the Active responder and its report, if it wrote one to the resource.
 
-    Raises `ValueError` for a report that the controller would reject, which only the bus shows.
+    Raises `ValueError` for a report that the controller would reject, since a responder that uses
+    the resource would not see a rejection on the bus.
     """
     name = _find_active_name(eviction)
     written = _read_progress(resource, eviction)
@@ -252,6 +257,7 @@ def _read_progress(resource: Resource, eviction: Eviction) -> Resource:
 
 
 def _merge_conditions(resource: Resource, conditions: Iterable[Condition]) -> list[Resource]:
+    """Return the resource's conditions, with those of the same type replaced by `conditions`."""
     merged = (*resource["status"].get("conditions", ()), *map(_to_json, conditions))
     return list({item["type"]: item for item in merged}.values())
 

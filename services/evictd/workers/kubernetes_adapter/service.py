@@ -76,6 +76,7 @@ class _Lookup:
     """When to attend next to a request whose pod is not on this node."""
 
     claimant: str | None
+    """The node that has claimed the request, if any."""
     due_seconds: float
     is_pod_gone: bool = False
 
@@ -189,7 +190,7 @@ class Adapter:
         # 1. Forward the responders' reports, which must precede any withdrawal.
         rejections = await self._forward_reports(own)
 
-        # 2. Forward this node's requests, and claim those of the others that have become its own.
+        # 2. Forward the requests that this node has claimed, and try to claim the others.
         self._withdraw(lambda name: name not in own)
         for name, request in requests.items():
             if name in own:
@@ -217,7 +218,10 @@ class Adapter:
         return await self._attempt(self._client.request("delete", EVICTIONS, path, Raw))
 
     async def _attempt(self, step: Awaitable[object]) -> bool:
-        """Run a step that the next pass can repeat. Return False if it failed."""
+        """Run a step that the next pass can repeat. Record an API error, and return False for it.
+
+        A conflict with a concurrent change is not an error.
+        """
         try:
             await step
         except ApiError as error:
@@ -243,12 +247,12 @@ class Adapter:
                 self._bus.clear(topics.REQUEST, self._node, **names)
 
     async def _claim(self, name: str, request: Resource) -> None:
-        """Claim a request for a local pod, or for no existing pod so that it gets an answer."""
+        """Claim a request for a local pod, or one that needs an answer because its pod is gone."""
         status = request["status"]
         if not self._has_target(request) and not await self._is_orphaned(name, request):
             return
 
-        # The previous node's Eviction would stay with its responder for as long as the request.
+        # Delete the previous node's Eviction first, or its responder would stay Active in it.
         namespace = request["metadata"]["namespace"]
         if "eviction" not in status or await self._delete_eviction(namespace, status["eviction"]):
             await self._write_status(REQUESTS, request, {**status, "node": self._node})
@@ -346,7 +350,7 @@ class Adapter:
         """Publish what responders wrote to the Evictions, ahead of any change to `requests`.
 
         A point of no return must reach the controller before a later withdrawal. The two watches
-        are not ordered, so the Evictions are then read from the server.
+        are not ordered, so before a withdrawal the Evictions are read again from the server.
 
         Returns why reports are invalid, by the UID of their Eviction. Each pass checks them again,
         so one whose time was too far ahead is published later.
@@ -360,7 +364,8 @@ class Adapter:
             for entry in self._bus.objects(topics.REQUEST)
             if entry.message.spec.intent == Intent.EVICTION
         }
-        if any(name.startswith(KUBERNETES_REQUEST_PREFIX) for name in forwarded - wanted):
+        withdrawn = forwarded - wanted
+        if any(name.startswith(KUBERNETES_REQUEST_PREFIX) for name in withdrawn):
             await self._attempt(self._reread_evictions(latest))
 
         rejections = {}

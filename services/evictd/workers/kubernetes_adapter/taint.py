@@ -108,10 +108,11 @@ class NodeTaint:
             await asyncio.wait([task])
 
     async def _reconcile(self, cache: PressureCache, is_enabled: Callable[[], bool]) -> None:
-        is_removed = False  # Once that is confirmed, a node without pressure makes no requests.
+        """Add or remove the taint as the pressure changes, until cancelled."""
+        is_removed = False  # A confirmed removal is not repeated, which saves API requests.
         while True:
             cache.changed.clear()
-            is_wanted = is_enabled() and cache.has_pressure
+            is_wanted = is_enabled() and cache.has_pressure  # None leaves the taint as it is.
             if is_wanted:
                 is_removed = False
                 await self._update(present=True)
