@@ -2,6 +2,11 @@
 
 `policy.addresses` decides. The commands and the writes of its state run in the background, so no
 stop or start waits for them.
+
+A container that evictd has stopped may start again at another IP address, and a reverse proxy that
+resolved its name earlier then uses the wrong one. A move is such a change. A suspect is a proxy
+that may still have the old address. A round is one pass over the proxies, and its number identifies
+the reloads that it starts.
 """
 
 import asyncio
@@ -70,7 +75,9 @@ class AddressMonitor:
         self._listers = [runtime for runtime in runtimes if isinstance(runtime, ProxyLister)]
         self._file = StateFile(path, context.run_blocking)
 
-        self._state = self._compared_state = AddressState()
+        self._state = AddressState()
+        self._compared_state = self._state
+        """The state after the last search for changes, which is repeated only if needed."""
         self._pods: Sequence[Pod] = ()
         self._observed: dict[str, Addresses] = {}
         self._attempts: list[tuple[str, int]] = []
@@ -103,16 +110,20 @@ class AddressMonitor:
         return stale_proxies.list_stale(self._state.suspects.values())
 
     def compare_with_stop(self, name: str, new: Addresses) -> tuple[AddressChange, ...]:
-        """Move the changed addresses of a workload that has just started."""
+        """Return the changed addresses of a workload that has just started."""
         return addresses.compare_with_stop(self._state, name, new, self._pods)
 
     def observe(self, listed: Sequence[Pod], *, is_complete: bool) -> None:
-        """Compare a live observation's addresses. Workloads that an incomplete one lacks remain."""
+        """Look for address changes in a new observation.
+
+        If its list is incomplete, the known workloads that it lacks count as still running.
+        """
         known = listed if is_complete else (*self._pods, *listed)
         pods = list(filter(is_active, {qualified_name(pod): pod for pod in known}.values()))
         previous, self._observed = self._observed, {pod.uid: pod.addresses for pod in pods}
         self._pods = pods
 
+        # A reload fails while an upstream is stopped, so retry whenever a workload has started.
         if self._observed.keys() - previous.keys():
             self._update(addresses.retry_reloads(self._state))
         if self._observed != previous or self._state is not self._compared_state:
@@ -121,7 +132,7 @@ class AddressMonitor:
             self._update(addresses.detect_changes(self._state, pods, stopped, time))
             self._compared_state = self._state
 
-        # A move back must first be merged, or it would count as a new move.
+        # Wait until all moves are recorded, or a return to an old address would add a new suspect.
         if is_complete and self._state.suspects and not self._state.moves:
             self._set_suspects(stale_proxies.drop_resolved(self._state.suspects, pods))
         self._wake_if_due()

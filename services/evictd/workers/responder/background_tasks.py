@@ -6,6 +6,10 @@ not repeated.
 `RuntimeTasks` performs the state machine's effects and feeds the results back to it. Every step
 repeats its pending effects, so those already running are skipped. The mode and the hold file are
 checked again just before a stop.
+
+An Order is the evictor's instruction to free disk space, or to restore or forget a stopped
+workload. A hold is an operator's pause on evictions. A `key` identifies one Eviction's state in the
+inbox.
 """
 
 from collections.abc import Mapping, Sequence
@@ -135,6 +139,7 @@ class OrderTasks:
         )
         if reason is None and len(self._running) >= ORDERS_MAX:
             reason = f"too many concurrent orders (limit {ORDERS_MAX})"
+        # A dry run of a cleanup is refused too, but runs first, to answer with its estimates.
         if reason is not None and (rules is None or not orders.is_estimate(order)):
             self._publisher.publish(topic, orders.refused_status(order, reason, self.moment()))
             return
@@ -228,7 +233,7 @@ class RuntimeTasks:
         self._addresses = {pod.uid: pod.addresses for pod in pods}
         previous, self._observed = self._observed, {(pod.name, pod.uid) for pod in pods}
 
-        self._needs_preload |= not self._observed <= previous
+        self._needs_preload |= bool(self._observed - previous)  # A workload is new.
         if self._needs_preload and not self._preloading:
             self._needs_preload = False
             self._preloading = True
@@ -241,7 +246,11 @@ class RuntimeTasks:
                     tasks.start_soon(self._check_oom_kill, key, target)
 
     async def note_running(self, key: str, pod: PodReference) -> None:
-        """Look up a target that other responders handle first, to rule out earlier OOM kills."""
+        """Look up a target early, while other responders are still Active.
+
+        A target that is running now has survived any earlier OOM kill. If it is missing, ask
+        whether the kernel has killed it.
+        """
         self._set_urgency(key)
         if await self._executor.look_up(pod, None) is None:
             await self._check_oom_kill(key, pod)
@@ -255,7 +264,7 @@ class RuntimeTasks:
 
         identity = (key, uid, self._set_urgency(key))
         running = self._stopping.setdefault(identity, [])
-        tolerance = SAME_DEADLINE_SECONDS if grace else 0  # A cutoff must kill at once.
+        tolerance = SAME_DEADLINE_SECONDS if grace else 0  # A grace period of 0 must not wait.
         if any(other <= deadline + tolerance for other in running):
             return
 

@@ -1,6 +1,7 @@
 """Follow the holds that operators have set over the bus, by any command, dashboard or client.
 
-A hold applies as soon as its message arrives. The evictor's file of accepted holds covers those
+A hold is an operator's command that pauses evictions and restores. It applies as soon as its
+message arrives. The evictor stores the holds that it has accepted in a file, which supplies those
 that the broker has lost, or has not delivered yet.
 """
 
@@ -27,13 +28,14 @@ class BusHolds:
         """By name. None is a deletion, which counts even if the evictor cannot write its file."""
 
     def __iter__(self) -> Iterator[OperatorCommand]:
+        """Yield the current commands. A received message overrides the file's entry of its name."""
         return filter(None, {**self.stored, **self._received}.values())
 
     def receive(self, topic: str, decoded: DecodedMessage) -> None:
         store_recent(self._received, _get_name(topic), decoded.message, COMMANDS_MAX)
 
     def record_snapshot(self, lost_topics: Collection[str]) -> None:
-        """Let the evictor's file decide about every topic that the broker's snapshot lacks."""
+        """Forget the deleted and lost commands after a reconnect, so that the file's apply."""
         lost = set(map(_get_name, lost_topics))
         self._received = {
             name: command
@@ -43,4 +45,5 @@ class BusHolds:
 
 
 def _get_name(topic: str) -> str:
+    """Return the `domain/key/name` at the end of a command's topic."""
     return topic.split("/", 4)[-1]

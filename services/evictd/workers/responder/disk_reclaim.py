@@ -6,6 +6,9 @@ each step would free.
 
 Log truncation is last, because it loses data, but it does not wait for slow steps while the disk
 is about to fill.
+
+An order comes from the evictor or from image garbage collection, and lists the steps to run, such
+as removing unused images. Its `signal`, such as `nodefs.available`, selects the filesystem.
 """
 
 import os
@@ -121,7 +124,8 @@ class ReclaimExecutor:
     """Frees disk space at the evictor's request by running cleanup steps such as image pruning.
 
     `stopped` returns the runtime IDs of workloads that evictd stopped, which must not be deleted,
-    or None while they are unknown. Only those `stopped_for_disk` can have their logs truncated.
+    or None while they are unknown. `stopped_for_disk` returns those that were stopped for disk
+    pressure, which are the only stopped workloads whose logs may be truncated.
     """
 
     def __init__(
@@ -136,7 +140,7 @@ class ReclaimExecutor:
         self._stopped = stopped
         self._stopped_for_disk = stopped_for_disk or stopped
         self._lock = anyio.Lock()
-        """Serializes the evictor's orders and garbage collection: a step holds one selection."""
+        """Runs one order at a time, so that two do not select the same data for deletion."""
 
     def supports(self, step: str) -> bool:
         """Return whether a runtime supports a step and has it enabled."""
@@ -168,7 +172,7 @@ class ReclaimExecutor:
                     before = await self._disks.free_space(order.signal)
                     if _has_enough(before, order) or anyio.current_time() >= deadline:
                         break
-                    if step == TRUNCATE_LOGS:
+                    if step == TRUNCATE_LOGS:  # This step takes over from `_truncate_in_flood`.
                         is_done.set()
 
                     # Do not credit this step with what a truncation has freed in the meantime.

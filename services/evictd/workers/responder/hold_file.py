@@ -1,6 +1,8 @@
 """Decide whether a hold pauses a stop, start or cleanup, wherever the operator has set it.
 
-The hold file works even when the broker is down. `bus_holds` follows all other holds.
+A hold is an operator's pause on evictions, for one workload or the whole node. It pauses hard
+evictions only if it says so. An operator can write it to the hold file, which works even when the
+broker is down, or publish it on the bus, where `bus_holds` follows it.
 """
 
 import asyncio
@@ -35,7 +37,7 @@ TIMED_OUT = f"timed out after {READ_SECONDS:g} s"
 FILE_BYTES_MAX = 65_536
 """Maximum amount read from the hold file. A hundred holds take about 10 kB."""
 WATCH_SECONDS = 2.0
-"""How often the file is read for steering and the worker status."""
+"""How often the file is read for the worker status and for the `steering` of the OOM killer."""
 REPORTED_HOLDS_MAX = 500
 WHOLE_NODE = ""
 """A name that no workload has, so only a node-wide hold matches it."""
@@ -72,7 +74,7 @@ class Holds:
     async def watch(self) -> None:
         """Keep the known holds current until cancelled. A stop never waits for these reads."""
         while self._path is not None:
-            await self._reload()  # A stop reports why it cannot read the file.
+            await self._reload()  # A failure is logged only when a stop needs the file.
             await anyio.sleep(seconds_until_tick(WATCH_SECONDS))
 
     def list_holds(self) -> tuple[OperatorCommand, ...] | None:
@@ -109,7 +111,11 @@ class Holds:
         return f"held {format_hold_expiry(hold)} by {source}"
 
     async def _reload_in_time(self) -> str | None:
-        """Reload the holds and return any problem. A hung read is not repeated or awaited again."""
+        """Reload the holds within `READ_SECONDS`, and return why they are unknown, or None.
+
+        A timeout counts as a problem only if no read has ever succeeded. While a read hangs, no
+        other is started or awaited.
+        """
         if self._reading is None or self._reading.done():
             self._reading = asyncio.create_task(self._reload())
             for _ in range(READ_WAITS):

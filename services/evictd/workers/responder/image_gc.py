@@ -2,6 +2,9 @@
 
 This runs before there is pressure, so it involves neither the evictor nor any workload. Unless the
 node's mode is `act`, it only reports what it would remove.
+
+A hold, which is an operator's pause on evictions, also pauses this if it covers the whole node and
+hard evictions.
 """
 
 import asyncio
@@ -56,7 +59,7 @@ class ImageGarbageCollector:
         """The last errors and reasons for keeping images, which are not reported again."""
         self._reloaded = asyncio.Event()
 
-        # The back-off. Usage above `_tried_percent`, where the last attempt left it, ends it early.
+        # The back-off ends early if usage exceeds `_tried_percent`, where the last attempt left it.
         self._tried_percent = 0
         self._retry_at_seconds = 0.0
         self._delay_seconds = RETRY_SECONDS
@@ -80,6 +83,8 @@ class ImageGarbageCollector:
                 self._forget_attempts()
 
             signal, _ = signals_of(find_image_disk(self._disks.layout))
+            # Only a data disk's signal has a mount point, and such a disk must be enforced
+            # explicitly.
             is_enforced = mount_point_of(signal) in (None, *rules.enforced_disks)
             if rules.image_gc is not None and is_enforced:
                 await self._collect_if_due(signal, rules.image_gc, rules.mode)
@@ -89,7 +94,7 @@ class ImageGarbageCollector:
         self._reported = None
 
     async def _collect_if_due(self, signal: str, policy: ImageGCPolicy, mode: Mode) -> None:
-        """Collect if usage is above the high threshold, unless the back-off or a hold says no."""
+        """Collect if usage is above the high threshold, except during a back-off or a hold."""
         free = await self._disks.free_space(signal)
         if free is None:
             return

@@ -2,6 +2,10 @@
 
 `policy.outages` decides. It runs in the background with its queries and writes, so no stop or start
 waits for it.
+
+An outage is a workload that should run but is down. A watch is the record of one followed workload.
+A `Stopped` record is the retained message about a workload that evictd has stopped and not
+restored.
 """
 
 import asyncio
@@ -46,7 +50,7 @@ PAUSE_SECONDS = 1.0
 
 
 class OutageMonitor:
-    """Keeps `state` current. A `path` of None stores nothing."""
+    """Updates the watches in `state`, and saves them at `path` unless that is None."""
 
     def __init__(
         self,
@@ -136,7 +140,7 @@ class OutageMonitor:
             self._emit(RunningAgain(message=message, pod=watch.pod), watch.pod, watch.latest_uid)
 
     def _list_records(self) -> dict[str, Stopped]:
-        """Return the `Stopped` records, except those of releases that another one has replaced."""
+        """Return the `Stopped` records by name, except of workloads that a new release replaced."""
         return {
             parsed.namespaced_name: record
             for topic, record in self._publisher.published.items()

@@ -35,7 +35,7 @@ class ProcessStops:
         )
         self.executor = RuntimeExecutor((*runtimes, self._runtime))
         self._signalled: dict[str, StopState] = {}
-        """By the workload's UID, the latest stop of one of its processes, as if it were its own."""
+        """By workload UID, the latest stop of one of its processes, with the workload as `pod`."""
 
     def observe(self, observation: Observation) -> None:
         self._runtime.observe(observation)
@@ -60,6 +60,7 @@ class ProcessStops:
                 yield from record_stopped(rules, stop, self._context.clock.now())
 
     async def _find_covered(self, reference: PodReference) -> Pod | None:
+        """Return a running workload if its settings let evictd stop single processes of it."""
         pod = await self.executor.look_up(reference, None)
         rules = self._context.rules(self._context.node)
         return pod if pod and rules and find_scope(rules, pod) is not Scope.NONE else None

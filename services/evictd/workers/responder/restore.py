@@ -2,6 +2,10 @@
 
 Each stopped workload has a retained `Stopped` message. It is deleted once the workload runs again
 or is removed or superseded, or when the evictor sends a Forget order.
+
+A record's `wait` says why an automatic restore must not happen yet, for example because the
+operator has stopped the rest of the project. The runtime finds that out from the workload's
+surroundings, which are the other containers.
 """
 
 from collections.abc import Callable
@@ -75,6 +79,7 @@ class RestoreExecutor:
         self._outages = outages
         self._moment = moment
         self._missed: dict[str, int] = {}
+        """By a record's topic, how many consecutive checks have not found its workload."""
         self._last_check_seconds = float("-inf")
         self._checking = False
         self._reminder_seconds = float("inf")
@@ -87,7 +92,8 @@ class RestoreExecutor:
         for topic, target, record in records:
             for pod in pods_by_name.get(qualified_name(target), ()):
                 if orders.is_running_again(record, target.namespace, target.name, (pod,)):
-                    # The evictor takes any instance but the recorded one for a restore.
+                    # If a restart policy has revived the workload and evictd stops it again, record
+                    # the new UID. The evictor would otherwise take that instance for a restore.
                     is_unwanted = self._executor.is_unwanted_restart(pod)
                     updated = structs.replace(record, uid=pod.uid) if is_unwanted else None
                     self._update_record(topic, record, updated)
@@ -98,6 +104,7 @@ class RestoreExecutor:
             tasks.start_soon(self._review_records)
 
         now_seconds = anyio.current_time()
+        # The first observation sets the time from which reminders are due.
         self._reminder_seconds = min(self._reminder_seconds, now_seconds + REMINDER_DELAY_SECONDS)
         if records and now_seconds >= self._reminder_seconds:
             self._remind_of_drain(observation)

@@ -219,7 +219,8 @@ class RuntimeExecutor:
             for runtime in self._runtimes
             if isinstance(runtime, StoppedLister)
         ]
-        return max((answer for answer in answers if answer is not None), default=None)
+        known = [answer for answer in answers if answer is not None]
+        return any(known) if known else None
 
     async def read_exit(self, pod: PodReference, runtime_id: str) -> ExitStatus | None:
         """Return what has become of a workload, or None if no runtime knows.
@@ -246,7 +247,7 @@ class RuntimeExecutor:
         return Surroundings()
 
     def is_unwanted_restart(self, pod: Pod) -> bool:
-        """Return whether an observed instance only ran until its runtime completed a stop."""
+        """Return whether a runtime is again stopping an evicted workload that was revived."""
         return any(runtime.is_unwanted_restart(pod) for runtime in self._suppressors)
 
     async def find_detached(self, pod: PodReference, runtime_id: str) -> DetachedWorkloads:

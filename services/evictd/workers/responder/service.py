@@ -3,6 +3,11 @@
 It validates incoming messages, feeds them to the state machine in `policy`, and performs the
 resulting effects. Each stop runs in its own task, so a hard eviction never waits for a soft one.
 The worker serves only the local node.
+
+An order asks it to free disk space, or to restore or forget a stopped workload. A `Stopped` record
+is the retained message about a workload that evictd has stopped and not restored. A hold is an
+operator's pause on evictions. Steering makes the workload that causes pressure the OOM killer's
+first choice.
 """
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
@@ -95,7 +100,10 @@ class UnavailableWorkloads:
             self._stopping.pop(key, None)
 
     def observe(self, pods: Sequence[Pod]) -> None:
-        """Stop awaiting the replacements that have arrived, so that a later scale-down is free."""
+        """Stop counting an exited workload once it has a record or a healthy replacement.
+
+        It would otherwise count as unavailable again if its service were scaled down later.
+        """
         ended = [state.pod for state in self._stopping.values() if state.ended and state.pod]
         self._settled &= {pod.uid for pod in ended}
         if awaited := {pod.uid: pod for pod in ended if pod.uid not in self._settled}:
@@ -489,13 +497,14 @@ class DefaultResponder:
         self.unavailable.track(key, after)
         self._process_stops.track(after)
         self._outages.track(state, update, after)
+        # The Eviction is new, and other responders come first.
         if state.eviction is None and after.target and after.awaits_stop and not after.active:
             self._spawn(partial(self.runtime_tasks.note_running, key, after.target))
         if is_reattach_key(key):
             self.reattacher.track(key, update)
 
         if key in self._context.inbox.urgent_keys:  # The stop goes out before its report.
-            return after, sorted(effects, key=lambda effect: not isinstance(effect, Stop))
+            return after, sorted(effects, key=lambda effect: 0 if isinstance(effect, Stop) else 1)
         return after, effects
 
     async def _perform(self, key: str, effect: ResponderEffect) -> None:

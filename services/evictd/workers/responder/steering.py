@@ -1,6 +1,9 @@
-"""Keep the `oom_score_adj` raised for the causes that the evictor's latest Decision lists.
+"""Steer the kernel's OOM killer: make the causes of memory pressure its first choice.
 
-Each raise is recorded in a file first, so that the next start can undo it after a crash.
+A cause is a workload or host process whose growth has led to the pressure. The evictor's latest
+Decision lists them. This module raises the `oom_score_adj` of their processes, and restores it when
+they are no longer listed, or when a hold (an operator's pause on evictions) covers them. Each raise
+is recorded in a file first, so that the next start can undo it after a crash.
 """
 
 from collections.abc import Sequence
@@ -80,6 +83,7 @@ class Steering:
         self._boot_id = ""
         self._raised: list[RaisedScore] = []
         self._reported: set[tuple[str, str]] = set()
+        """The action (`raise` or `restore`) and the target's UID of each reported failure."""
         self._causes: dict[PodReference, Cause] = {}
         self._decided_seconds = context.clock.now().boot_seconds
         self._has_decision = False
@@ -169,6 +173,7 @@ class Steering:
             except (OSError, HostError) as error:
                 self._report_failure("raise", pod, error)
 
+        # Forget the failures of targets that are neither wanted nor still raised.
         wanted |= {item.target.uid for item in self._raised}
         self._reported = {(action, uid) for action, uid in self._reported if uid in wanted}
 

@@ -5,6 +5,8 @@ requester reaches it only through environment variables.
 
 Background processes that remain after a normal exit keep running. So does the command itself if
 evictd is killed with SIGKILL, and the next process then starts a second copy.
+
+`Work` is the responder library's handle on one Eviction, through which progress is reported.
 """
 
 import os

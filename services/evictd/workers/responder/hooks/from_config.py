@@ -1,4 +1,8 @@
-"""Build responders from the `responders:` section of the configuration."""
+"""Build responders from the `responders:` section of the configuration.
+
+Each entry has one handler: a host `command`, an `exec` inside the target, a `webhook`, or a pair of
+MQTT topics. Its `undo` is a command that reverses the handler's work if the eviction is canceled.
+"""
 
 from collections.abc import Iterable, Sequence
 from functools import partial
@@ -27,7 +31,7 @@ def build_responders(
 ) -> list[Responder]:
     """Build responders that share one limit on concurrent commands.
 
-    An `undo` needs the `broker` for workloads other than containers.
+    An `undo` uses the `broker` to check that a workload other than a container still runs.
     Raises `InputError` for an entry whose registration the controller would reject.
     """
     slots = CommandSlots()
@@ -83,7 +87,7 @@ def _build_command(
     slots: CommandSlots,
     arguments: Sequence[str],
 ) -> Command:
-    """Build a command that runs where the entry's own does: in the target, or beside evictd."""
+    """Build an entry's command or its undo. Both run in the target for `exec`, else locally."""
     timeout = entry.timeout_seconds or TIMEOUT_SECONDS
     if entry.exec and kubernetes is not None and kubernetes.enabled:
         from evictd.workers.responder.hooks.pod_exec import PodCommand  # noqa: PLC0415 - an optional extra
@@ -103,10 +107,10 @@ def _build_command(
 
 
 def _deadline_seconds(timeout_seconds: float) -> float | None:
-    """Return a responder's start and heartbeat deadline: its configured timeout plus a margin.
+    """Return a responder's start and heartbeat deadline: its timeout plus a margin.
 
-    Return None, which selects the controller's default deadline, if that is no longer than the
-    result.
+    Return None, which selects the controller's default deadline, if the sum would reach that
+    default.
     """
     deadline = timeout_seconds + DEADLINE_MARGIN_SECONDS
     return deadline if deadline < DEFAULT_DEADLINE_SECONDS else None

@@ -223,10 +223,15 @@ class _EmbeddedPresence(ResponderPresence):
             self.epoch.raise_above(self._previous.epoch)
 
     def classify(self, topic: str, payload: bytes) -> StatusVerdict:
+        """Decide whether a registration is this one's echo, is to be overwritten, or replaces it.
+
+        Only another process that is online replaces it: a standalone one, or a worker that is not
+        older.
+        """
         verdict = super().classify(topic, payload)
         other = _decode(payload)
         if verdict is StatusVerdict.ECHO:
-            self._previous = None  # overwritten: if it appears again, its process is alive
+            self._previous = None  # If that registration appears again, its process is alive.
             self._registered.set()
             return verdict
 

@@ -44,6 +44,7 @@ class Undo:
 
         Raises `HostError` or `TimeoutError` if the command fails or cannot be run in time.
         """
+        # The original command has not run if it was still waiting for a slot in its first attempt.
         if work.dry_run or (work in self.original.queued and not work.resumed):
             return
         if await self._wait_until_due(work):
@@ -71,7 +72,10 @@ class Undo:
         raise HostError(f"the undo command was not run in {self.deadline_seconds:g} s: {problem}")
 
     async def _is_instance_running(self, work: Work) -> bool:
-        """Ask the engine, or else wait for an observation. A retained one may predate a reboot."""
+        """Return whether the target still runs, according to the engine or a new observation.
+
+        A retained observation does not count, because it may predate a reboot.
+        """
         if (await find_container(self.engine_address, work.pod)).id:
             return True
         if self.broker is None:

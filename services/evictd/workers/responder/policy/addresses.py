@@ -3,6 +3,12 @@
 A stopped workload can return at another address, and a neighbor can take the address that it
 freed. Observations show both, so it does not matter whether evictd, an operator or the engine
 started a workload. The state is stored, so its encoded field names must not change.
+
+- A stopped workload is awaited until it returns, which means that a new instance of it runs.
+- A neighbor is another workload that has taken a stopped workload's address.
+- A move is an instance at a new address. It is harmless if no peer can know the old address.
+- A proxy resolves its upstreams' names only when it starts or reloads. A suspect is one that may
+  still have an old address.
 """
 
 from collections.abc import Container, Iterator, Sequence
@@ -162,11 +168,12 @@ def detect_changes(
     moves = tuple(_detect_neighbors(state, neighbors, running, stopped))
     state = structs.replace(state, moves=(*state.moves, *moves)[-WORKLOADS_MAX:])
 
-    # While a workload is stopped, each move leaves a gap for the next. Later moves are not
-    # followed, or a service that alternates between two addresses would be reported forever.
-    gaps = {*awaited[name].addresses for name in awaited if name in stopped}
+    # On a stopped workload's networks, a neighbor that moves frees an address for the next one.
+    # Once the workload is back, that chain is no longer followed, or a service that alternates
+    # between two addresses would be reported forever.
+    networks = {*awaited[name].addresses for name in awaited if name in stopped}
     changes = [change for name in awaited for change in state.stops[name].changes or ()]
-    changes += (change for item in moves for change in item.changes if change.network in gaps)
+    changes += (change for item in moves for change in item.changes if change.network in networks)
 
     state = _record_freed(_record_neighbors(state, running), changes, running)
     return _record_owners(state, [(qualified_name(pod), pod.addresses) for pod in pods], time)

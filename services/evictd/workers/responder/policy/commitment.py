@@ -4,6 +4,9 @@ The responder's copy of an Eviction can be old: it may come from the journal, or
 be down while a request is withdrawn. So the responder reports its point of no return first, and
 waits until the Eviction shows it. The controller applies messages in order, which means that a
 withdrawal either prevents the stop or comes too late.
+
+After the point of no return, a withdrawal no longer cancels the eviction. A stop is tentative while
+it waits for that agreement.
 """
 
 from evictd.core import structs

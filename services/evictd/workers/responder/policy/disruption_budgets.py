@@ -2,6 +2,9 @@
 
 Budgets apply to every requester except node pressure. A host that runs out of memory loses a
 workload anyway, and the ranking makes a better choice than the OOM killer.
+
+A budget, like a Kubernetes PodDisruptionBudget, says how many of the workloads that it covers must
+stay healthy.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -63,7 +66,7 @@ def blocking_reason(
 ) -> str | None:
     """Return why a budget blocks the eviction, or None if it is allowed.
 
-    A workload known to have exited is never blocked. `workloads` is None if the lookup skipped the
+    A workload known to be `gone` is never blocked. `workloads` is None if the lookup skipped the
     other workloads because node pressure was still a requester.
     """
     if not are_enforced(rules, eviction):

@@ -1,4 +1,8 @@
-"""Remind the operator, once after each reboot, of the workloads that a drain has left stopped."""
+"""Remind the operator, once after each reboot, of the workloads that a drain has left stopped.
+
+A drain stops all of a node's workloads for maintenance. Each keeps a `Stopped` record, whose
+`drain` has the ID of the boot in which it was stopped or last reminded of.
+"""
 
 from collections.abc import Iterator, Mapping
 

@@ -60,9 +60,10 @@ def is_restart_requested(state: StopState) -> bool:
 def should_restart(state: StopState, outcome: StopOutcome) -> bool:
     """Whether the workload that was just stopped must be restarted immediately.
 
-    Normally that needs a confirmed stop. Two workloads are restarted even if a crash has lost the
-    result of their stop: one whose restart was requested, since no automatic restore would follow,
-    and one with `protect: unless-cause`, which must not wait for a restore.
+    Normally the runtime must have confirmed the stop, but a crash can lose that result. The
+    confirmation is not needed if the restart was requested, since no automatic restore would
+    follow. Nor is it needed with `protect: unless-cause`, because such a workload must not wait for
+    a restore.
     """
     pod, eviction = state.pod, state.eviction
     if pod is None or eviction is None:

@@ -1,7 +1,8 @@
-"""Restart a workload that lost its network because the container sharing it was restarted.
+"""Restart a container that shares the network namespace of another, which has been restarted.
 
-No Eviction is involved. The workload is started again even if its stop fails. Every step returns
-all effects of the current phase, so the restart resumes after a worker crash.
+The other container then has a new namespace, so this one has lost its network until it restarts
+too. No Eviction is involved. The container is started again even if its stop fails. Every step
+returns all effects of the current phase, so the restart resumes after a worker crash.
 """
 
 from evictd.core import structs

@@ -1,4 +1,8 @@
-"""Validate the evictor's orders, and build the replies."""
+"""Validate the evictor's orders, and build the replies.
+
+An order asks the responder to free disk space (`Reclaim`), to start a workload that evictd has
+stopped (`Restore`), or to delete that workload's `Stopped` record (`Forget`).
+"""
 
 from collections.abc import Iterable, Sequence
 from datetime import timedelta
@@ -100,6 +104,7 @@ def restore_result(
     if outcome.runs:
         return structs.replace(finished_status(order, (), at), message=outcome.why), None
 
+    # `UNASKED` means that the runtime did not respond, so the workload is not at fault.
     untried = outcome.result in (StartResult.REFUSED, StartResult.UNASKED)
     state = OrderState.REFUSED if untried else OrderState.FAILED
     status = OrderStatus(order_uid=order.uid, state=state, finished=at, message=outcome.why)

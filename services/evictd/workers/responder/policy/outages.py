@@ -1,7 +1,9 @@
 """Keep the list of workloads that should run, and derive the node's outages from it.
 
-A workload gets a watch when evictd starts it, when evictd stops it and promises a restore, or when
-the kernel kills it. `watches` decides what a sample means for each. No other workload is followed.
+An outage is a workload that should run but is down. To find them, a workload gets a `Watch` when
+evictd starts it, when evictd stops it and will restore it automatically, or when the kernel kills
+it. No other workload is followed. `watches` decides what each sample of the running workloads means
+for a watch, and `Progress` pairs a watch with those findings.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -34,7 +36,7 @@ from evictd_schemas.outages import Outage
 
 FILE_NAME = "restarts.json"
 WATCHES_MAX = 200
-"""Beyond this, the oldest watch is dropped, if possible one without an urgent failure."""
+"""Beyond this, the oldest watch is dropped, if possible one that reports no urgent outage."""
 KILLS_MAX = 100
 PEERS_MAX = 50
 
@@ -87,12 +89,15 @@ def record_health(state: OutageState, pods: Sequence[Pod]) -> OutageState:
     }
     passing = {pod.runtime_id for pod in pods if pod.ready}
     checks = {
-        key: uid for key, uid in (failing | state.failing_checks).items() if key not in passing
+        # An existing entry wins, so that it keeps the instance that failed first.
+        key: uid
+        for key, uid in (failing | state.failing_checks).items()
+        if key not in passing
     }
     if checks == state.failing_checks:
         return state
 
-    # A removed container's entry must be the first to make room.
+    # Sort removed containers to the front, so that the limit drops their entries first.
     present = {pod.runtime_id for pod in pods}
     checks = dict(sorted(checks.items(), key=lambda item: item[0] in present))
     return structs.replace(state, failing_checks=keep_newest(checks, WATCHES_MAX))
@@ -152,7 +157,7 @@ def follow_stops(
 ) -> OutageState:
     """Follow the workloads whose restore is promised. `recent` are those that have just run.
 
-    A `Stopped` record ends any earlier watch, since it says itself that the workload is down.
+    A `Stopped` record ends any earlier watch, because it already reports the workload as down.
     """
     stopped = {name: identify_stopped(name, record) for name, record in records.items()}
     for name, pod in list(stopped.items())[:WATCHES_MAX]:
@@ -167,7 +172,7 @@ def follow_stops(
             state = drop_workload(state, pod)
             watch = _watch_stop(pod, records[name], (*recent, *stopped.values()))
 
-        # A watch that begins after the project has stopped knows no peers, but the record tells.
+        # If the project had stopped before the watch began, only the record's `wait` shows that.
         wait = records[name].wait
         watch = structs.replace(
             watch,
@@ -175,7 +180,7 @@ def follow_stops(
             project_stopped=wait is not None and wait.code == WaitCode.PROJECT_STOPPED,
         )
 
-        # A record outlasts its container, so the wait for a successor may count from now.
+        # The record is deleted only after the container, so the wait for a successor starts now.
         state = _put(state, Progress(watch=watch, absent_since_seconds=now.boot_seconds))
     return state
 
@@ -321,5 +326,6 @@ def _put(state: OutageState, progress: Progress) -> OutageState:
         return bool(watch.failure) and not watch.project_stopped
 
     if name not in followed and len(followed) >= WATCHES_MAX:
-        del followed[min(followed, key=is_urgent)]
+        oldest = next(iter(followed))
+        del followed[next((key for key in followed if not is_urgent(key)), oldest)]
     return structs.replace(state, followed=followed | {name: progress})

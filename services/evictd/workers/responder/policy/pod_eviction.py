@@ -4,6 +4,9 @@ The Eviction API is called only after the controller has recorded the point of n
 withdrawal either prevents the call or waits for its response. Unlike a signal, the call can be
 refused; the withdrawal then takes effect. The cluster replaces the pod, so there is no `Stopped`
 record or restart.
+
+`kubernetes_default_responder` is the port of upstream's default responder, and decides what to
+report. The point of no return is the report after which a withdrawal no longer cancels an eviction.
 """
 
 from datetime import timedelta
@@ -141,6 +144,7 @@ def _apply(
     time = truncate_to_second(now.utc)
     expected = entry.expected_completion_time
     is_gone = entry.completion_time is not None
+    # Without a failure, the API server has accepted the call, or the pod was already ending.
     terminating = state.terminating or failure is None
     report = Report(
         eviction_uid=state.eviction.metadata.uid,

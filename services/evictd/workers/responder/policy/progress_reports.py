@@ -2,6 +2,9 @@
 
 Timers count seconds since boot and are journaled. A timer further in the future than its longest
 possible delay was set before a reboot, and is treated as expired.
+
+A report tells the controller how the stop of one Eviction is going. A `Stopped` record is the
+retained message from which the workload is later restored.
 """
 
 from datetime import datetime, timedelta
@@ -271,8 +274,8 @@ def build_record(state: StopState, eviction: Eviction, pod: Pod, now: Now) -> St
 def _restore_policy(configured: str, reason: Reason | None) -> str:
     """Return whether an evicted workload is restarted automatically, manually or never.
 
-    A configured `auto` becomes `manual` if the reason would recur, as that of an external request
-    would, so that the operator decides.
+    A configured `auto` becomes `manual` unless the eviction was for pressure that evictd can see
+    pass. After an external request, for example, the operator decides.
     """
     return (
         RestorePolicy.MANUAL

@@ -1,6 +1,6 @@
 """Decide how long a workload that has exited counts against disruption budgets.
 
-Most workloads get a `Stopped` record, which takes over. A Swarm task has none, because Swarm
+Most workloads count through their `Stopped` record. A Swarm task has none, because Swarm
 replaces it. Its journaled state is kept instead, even after its Eviction has been deleted.
 """
 
@@ -42,7 +42,8 @@ def outlives_eviction(rules: Rules, state: StopState, now: Now) -> bool:
 def remaining_seconds(state: StopState, now: Now) -> float:
     """Return how much longer an exited workload's replacement is awaited; 0 if it is not.
 
-    The time is the wall clock's, which survives a reboot. A large jump in either direction ends it.
+    This uses the wall clock, which survives a reboot. A large jump in either direction ends the
+    wait.
     """
     if not state.ended or state.report is None or state.report.completion_time is None:
         return 0.0

@@ -17,7 +17,8 @@ def replica_key(pod: Pod) -> tuple[str, str]:
     service = service_key(pod)
     name = qualified_name(pod)
     if task := pod.labels.get(SWARM_TASK_LABEL):
-        return service, task.rpartition(".")[0]
+        return service, task.rpartition(".")[0]  # The label is `SERVICE.SLOT.TASK_ID`.
+    # A sole replica has its service's name, and gets the suffix `-1` when the service scales up.
     return service, f"{name}-1" if name == service else name
 
 
@@ -41,6 +42,7 @@ def count_expected(listed: Sequence[Pod], unavailable: Iterable[Pod]) -> int:
         seen.update(_identify(pod))
 
     services = group_by_service(listed)
+    # A Kubernetes replacement shares no identifier with its predecessor, so both were counted.
     replaced = sum(
         _count_replaced(pods, services.get(key, ()))
         for key, pods in group_by_service(pod for pod in missing if pod.owner).items()
@@ -49,7 +51,7 @@ def count_expected(listed: Sequence[Pod], unavailable: Iterable[Pod]) -> int:
 
 
 def _identify(pod: Pod) -> Iterator[tuple[str, ...]]:
-    """Yield the properties of which one suffices to show that two pods are the same replica."""
+    """Yield a pod's identifiers. Two pods that share any of them are the same replica."""
     yield "replica", *replica_key(pod)
     yield "name", qualified_name(pod)
     yield "uid", pod.uid

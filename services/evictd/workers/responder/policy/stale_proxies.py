@@ -2,6 +2,9 @@
 
 A proxy is suspected from an address change until it restarts, its `reloadCommand` succeeds, or all
 of those workloads are back at the addresses that it knows. evictd cannot see a reload by hand.
+
+A proxy resolves the names of its upstreams, the workloads behind it, only when it starts or
+reloads.
 """
 
 import shlex
@@ -25,9 +28,10 @@ ERROR_LENGTH_MAX = 500
 
 
 class Suspect(Struct, frozen=True, kw_only=True, rename="camel"):
-    """A proxy, and the addresses that it knows, by workload and network. It is stored.
+    """A proxy that may have old addresses. This is stored in a file.
 
-    One that `is_reloaded` by evictd is listed only once that has failed.
+    `known` has those addresses, by workload and network. `is_reloaded` means that evictd runs the
+    proxy's `reloadCommand`, so the proxy is reported as stale only if that fails.
     """
 
     proxy: StaleProxy
@@ -47,7 +51,11 @@ def suspect(
     *,
     is_reloaded: bool,
 ) -> Suspects:
-    """Add former addresses to a proxy. After a second move, it still has the first address."""
+    """Add former addresses to a proxy's entry.
+
+    An address that is already recorded stays, because a proxy that has missed two changes still has
+    the first address.
+    """
     item = suspects.get(proxy.uid) or Suspect(
         proxy=StaleProxy(pod=pod_reference(proxy), since=time, command=_format_command(proxy))
     )
@@ -87,6 +95,7 @@ def drop_resolved(suspects: Suspects, pods: Sequence[Pod]) -> Suspects:
             for name, addresses in item.known.items()
             if not any(addresses.items() <= pod.addresses.items() for pod in by_name.get(name, ()))
         }
+        # An entry that never had addresses records a failed reload, and stays while the proxy runs.
         if uid in uids and (known or not item.known):
             kept[uid] = structs.replace(item, known=known)
     return kept

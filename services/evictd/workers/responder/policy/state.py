@@ -1,6 +1,9 @@
 """State, inputs and effects of the built-in responder's state machine.
 
 State and effects are journaled, so their encoded field names and tags must not change.
+
+A hold is an operator's pause on evictions. A budget is a disruption budget, which limits how many
+replicas may be unavailable.
 """
 
 from enum import StrEnum
@@ -41,7 +44,7 @@ class StopState(Struct, frozen=True, kw_only=True):
 
     - `pod`: the target as last listed by its runtime.
     - `grace_seconds`: the grace period of the current stop; None uses the workload's own.
-    - `is_tentative`: the stop waits for the controller; see `commitment`.
+    - `is_tentative`: the stop waits until the controller confirms that it cannot be withdrawn.
     - `signalled`: an earlier, failed stop may have delivered a signal.
     - `terminating`: the API server has marked the Kubernetes pod for deletion.
     - `blocked_by_budget`: a disruption budget blocked the last attempt.
@@ -129,7 +132,7 @@ class StopState(Struct, frozen=True, kw_only=True):
 
     @property
     def has_unconfirmed_stop(self) -> bool:
-        """Whether a failed stop may still take effect after the responder's activation."""
+        """Whether a failed stop may still take effect while the responder is no longer Active."""
         in_progress = self.phase in (Phase.STOPPING, Phase.STARTING)
         settled = self.active or self.ended or self.eviction is None
         return self.signalled and not in_progress and not settled

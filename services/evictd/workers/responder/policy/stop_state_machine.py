@@ -6,6 +6,10 @@ skips duplicate tasks and the runtime checks the UID.
 
 Every workload that evictd stops must get a `Stopped` record. A stop is therefore tracked to its end
 even if its Eviction is deleted or replaced.
+
+A hold is an operator's pause on evictions. A stop is tentative until the controller has confirmed
+that it can no longer be withdrawn. An unconfirmed stop has failed, but may have delivered its
+signal. A target is `gone` if the lookup shows that it has already exited.
 """
 
 from typing import assert_never
@@ -386,7 +390,7 @@ def _on_stop_failure(
 
     was_tried = outcome.result is StopResult.FAILED
     name = qualified_name(state.target or pod)
-    if was_tried and is_workload_process(pod):  # The evictor falls back, so there is no retry.
+    if was_tried and is_workload_process(pod):  # No retry: the evictor stops the whole workload.
         state = progress_reports.report_completion(state, f"{name}: {outcome.why}", now, gone=False)
         return _reconcile(rules, state, now)
 

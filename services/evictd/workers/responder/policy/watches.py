@@ -2,6 +2,10 @@
 
 `advance_running` follows a workload after a start or a kernel kill, and `advance_stopped` one that
 evictd has promised to restore. Each returns None once there is nothing left to follow.
+
+A sample is the list of running workloads at one time. An instance is one run of a workload, with
+its own UID. A project is a Compose project, which is the workload's namespace. A successor is a new
+instance that replaces a stopped one.
 """
 
 from collections.abc import Collection, Sequence
@@ -21,9 +25,9 @@ FOLLOW_TIME = timedelta(minutes=10)
 STABLE_SECONDS = 15.0
 """How long an instance must stay ready."""
 UNCHECKED_STABLE_SECONDS = 30.0
-"""The same without a health check, where it must also cover the program's startup."""
+"""How long an instance without a health check must run, which also covers its startup."""
 CRASH_LOOP_STABLE_SECONDS = 60.0
-"""The same after a crash loop, so that a slow loop is one outage."""
+"""How long an instance must stay ready after a crash loop, so that a slow loop is one outage."""
 SETTLE_SECONDS = 5.0
 """A shorter absence may be a sample from before the start, or a container being recreated."""
 LOOP_CRASHES = 2
@@ -33,7 +37,12 @@ SUCCESSOR_SECONDS = 30.0
 
 
 class Watch(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """A workload that should run, with the fields of its `Outage`. This part is stored."""
+    """A workload that should run, with the fields of its `Outage`. This is stored in a file.
+
+    `cause` is what happened to the instance `pod` at `time`. `failure` says how the workload has
+    been down `since` then, and is None while it is not. `likely` marks a kernel kill that is only
+    presumed, and `requested` a restart that a requester has asked for.
+    """
 
     pod: PodReference
     runtime_id: str
@@ -49,7 +58,7 @@ class Watch(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=Tru
     """An earlier failure has ended."""
     latest_uid: str = ""
     failed_uid: str = ""
-    """The instance that is known to have failed, even once its runtime has lost the evidence."""
+    """The instance that is known to have failed, even if its runtime no longer says so."""
     crashes: int = 0
     was_stable: bool = False
     """The latest instance has stayed ready."""
@@ -89,8 +98,9 @@ def is_same_workload(watch: Watch, pod: Pod) -> bool:
 
 def find_instance(watch: Watch, sample: Sample) -> Pod | None:
     """Return the workload's running instance, or else a replacement with its name."""
-    pods = (pod for pod in sample.pods if is_same_workload(watch, pod))
-    return min(pods, key=lambda pod: pod.runtime_id != watch.runtime_id, default=None)
+    pods = [pod for pod in sample.pods if is_same_workload(watch, pod)]
+    same_container = [pod for pod in pods if pod.runtime_id == watch.runtime_id]
+    return next(iter(same_container or pods), None)
 
 
 def needs_exit_status(watch: Watch, sample: Sample) -> bool:
@@ -108,7 +118,7 @@ def advance_running(
     now = sample.now
     if (pod := find_instance(watch, sample)) is None:
         return _advance_absent(progress, sample, status)
-    if pod.runtime_id != watch.runtime_id:
+    if pod.runtime_id != watch.runtime_id:  # A deployment has replaced the container.
         return None
     if pod.uid == watch.pod.uid and not pod.restarting:  # The sample is older than the exit.
         return progress
@@ -229,9 +239,10 @@ def _advance_absent(
         return None if is_finished else progress
 
     progress, has_settled = _record_absence(progress, now)
-    lacks_evidence = status.kind is ExitKind.ENDED or status.is_presumed
-    is_known = lacks_evidence and bool(status.uid) and status.uid == watch.failed_uid
-    if status.kind is not ExitKind.FAILED and not is_known:
+    # The runtime may no longer know why the instance ended, although the watch has seen it fail.
+    is_inconclusive = status.kind is ExitKind.ENDED or status.is_presumed
+    has_failed_earlier = is_inconclusive and bool(status.uid) and status.uid == watch.failed_uid
+    if status.kind is not ExitKind.FAILED and not has_failed_earlier:
         return None if has_settled else structs.replace(progress, is_starting=False)
 
     progress = structs.replace(progress, watch=structs.replace(watch, failed_uid=status.uid))
@@ -261,6 +272,7 @@ def _with_failure(progress: Progress, failure: OutageFailure, now: Now) -> Progr
 
 
 def _keep_start(since_seconds: float | None, now: Now) -> float:
+    """Return the start of a period, which is now if it has not begun."""
     return now.boot_seconds if since_seconds is None else since_seconds
 
 
