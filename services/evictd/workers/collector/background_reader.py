@@ -1,8 +1,10 @@
 """Read a data source in the background, so that a slow source cannot delay a sample.
 
-A sample waits briefly for its probes, and a later sample picks up any late result. A read that
-hangs in the kernel cannot be cancelled, so each probe runs at most one read at a time. A read that
-is overdue is reported, but the last result stays in effect: a thrashing host must not look empty.
+A sample is one measurement of the host, and has one `Probe` for each source. It starts its probes,
+waits briefly for them, and then consumes their results. A later sample picks up any late result. A
+read that hangs in the kernel cannot be cancelled, so each probe runs at most one read at a time. A
+read that is overdue is reported, but the last result stays in effect, because a thrashing host must
+not seem to have no workloads.
 """
 
 from collections.abc import Awaitable, Callable

@@ -1,4 +1,9 @@
-"""Decide which data disks a scan may walk: those that are filling, and so are awake anyway."""
+"""Decide which data disks a scan may walk without waking a sleeping disk.
+
+A data disk is a file system that containers write to, other than those that evictd is configured to
+monitor. Reading its free space does not spin it up, but walking its directories does. It is
+therefore walked only while its free space changes, which shows that it is awake anyway.
+"""
 
 import math
 from collections.abc import Container, Mapping
@@ -13,9 +18,12 @@ GROWTH_BYTES = 1 << 20
 GROWTH_INODES = 100
 """A disk is filling while its usage keeps exceeding its last peak by one of these."""
 CLEANUP_FRACTION = 0.01
-"""If free space rises by this fraction, a new peak starts, and earlier sizes are renewed."""
+"""A rise in free space by this fraction is a cleanup, which starts a new peak."""
 AWAKE_SECONDS = 50.0
-"""Less than the pause between regular scans, but enough to continue an unfinished one."""
+"""How long a disk may be walked after a change.
+
+That is less than the pause between regular scans, but enough to continue an unfinished one.
+"""
 
 
 class _Peak(Struct, frozen=True, kw_only=True):
@@ -24,7 +32,7 @@ class _Peak(Struct, frozen=True, kw_only=True):
     available_bytes: int
     inodes_free: int
     changed_seconds: float = -math.inf
-    """When a change last allowed a walk."""
+    """When a change last allowed a walk; minus infinity if none has."""
 
     @property
     def was_walked(self) -> bool:

@@ -7,6 +7,9 @@ workload is growing. `tree_sizes` takes over the layers and volumes that are too
 If a writable layer cannot be read, its size is requested from the container engine. The engine
 walks the layer for each query, so queries run one at a time and count toward the scan's time
 budget. Engines report bytes only, not inodes.
+
+A data disk is a further file system that containers write to. One that is idle is not walked, so
+that it can sleep.
 """
 
 import time
@@ -137,7 +140,7 @@ class DiskScanner:
     def _is_last_scan_outdated(
         self, filesystems: Mapping[str, FileSystem], uids: frozenset[str]
     ) -> bool:
-        has_exit = not self._uids <= uids
+        has_exit = bool(self._uids - uids)
         return (
             not self._is_complete
             or has_exit
@@ -160,6 +163,7 @@ class DiskScanner:
         """
         self._begin_scan(workloads, devices or {}, enforced)
 
+        # `_open_files` is in the order of scanning. A workload that was never scanned goes first.
         positions = {uid: index for index, uid in enumerate(self._open_files)}
         waiting = sorted(workloads, key=lambda workload: positions.get(workload.pod.uid, -1))
         end_seconds = self._seconds() + SCAN_SECONDS_MAX
@@ -262,9 +266,9 @@ class DiskScanner:
     def _add_deleted_files(
         self, uids: Iterable[str], earlier: Mapping[str, DiskUsage], time: datetime
     ) -> None:
-        """Add the deleted files that the workloads can write to. A reader causes no growth.
+        """Add the deleted but open files to the usage of the workloads that can write to them.
 
-        An entry stays at zero after its files are closed, so that the next one counts in full.
+        An entry stays at zero after its files are closed, so that a later file shows as growth.
         """
         self._deleted = assign_to_holders(*(files or ()) for files in self._open_files.values())
 

@@ -1,4 +1,8 @@
-"""Scan the host's processes in the background, and measure the growing ones with each sample."""
+"""Scan the host's processes in the background, and measure the growing ones with each sample.
+
+A host process is one outside all workloads. A scan reads all of them, and chooses the few that are
+growing or largest. Those are tracked: every sample measures them again.
+"""
 
 import math
 import time
@@ -33,6 +37,7 @@ Only CPU time counts: a scan that stalled on memory must not postpone the next o
 
 
 def _is_near(threshold: ThresholdStatus) -> bool:
+    """Return whether a memory or PID threshold is met, or its signal is within `NEAR_RATIO`."""
     if resource_of(threshold.signal) not in (Resource.MEMORY, Resource.PIDS):
         return False
     if threshold.met or threshold.available is None or threshold.signal in STALL_SIGNALS:
@@ -140,6 +145,7 @@ class ProcessScanner:
                 return []
             return host_processes.scan(self._proc, [item.paths for item in workloads], cgroup)
 
+        # `processes` are the candidates for tracking, and `shown` those for the largest programs.
         processes = shown = scan(hierarchies.memory, sources.memory.cgroup)
 
         # Under PID pressure alone, the largest programs are those of the cgroup that lacks PIDs.

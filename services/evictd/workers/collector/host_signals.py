@@ -1,4 +1,8 @@
-"""Read the host's memory, PSI and PID signals, and the kernel's count of OOM kills."""
+"""Read the host's memory, PSI and PID signals, and the kernel's count of OOM kills.
+
+A signal is one measure of the host, such as `memory.available`. PSI is the kernel's pressure stall
+information. A probe reads one source in the background, and keeps its latest result.
+"""
 
 from pathlib import Path
 from typing import Any
@@ -43,7 +47,7 @@ class HostSignals:
         )
 
     def hierarchies(self) -> Hierarchies:
-        """Locate the mounted cgroup hierarchies, until all controllers are found. Blocking."""
+        """Return the mounted cgroup hierarchies, searching again while one is missing. Blocking."""
         known = self._hierarchies
         if known is None or known.memory is None or known.pids is None:
             known = self._hierarchies = locate(Path(self._sources.cgroup_path))
@@ -73,7 +77,7 @@ class HostSignals:
                 reads.start_soon(gauge.refresh, tasks)
 
     def read_memory(self) -> Signals:
-        """Read only the memory and PSI signals, for a partial sample. Blocking."""
+        """Read only the memory and PSI signals, for a quick sample after a breach. Blocking."""
         stalls = self._read_psi() if self._psi.value else {}
         return stalls | memory.read(self._proc, self.hierarchies(), self._sources.memory.cgroup)
 

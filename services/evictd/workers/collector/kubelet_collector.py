@@ -1,4 +1,8 @@
-"""The collector for a Kubernetes node, which samples the kubelet instead of the host's files."""
+"""The collector for a Kubernetes node, which samples the kubelet instead of the host's files.
+
+A sample combines the kubelet's Summary API, which has the node's and the pods' statistics, with the
+pods that the API server lists for the node.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress

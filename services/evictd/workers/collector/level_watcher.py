@@ -2,6 +2,9 @@
 
 A sample measures every workload and wakes every worker. A poll reads one small file per watched
 workload, and asks for a sample only if one of them nears its level or its limit.
+
+`restartAbove` sets a workload's level: the memory usage at which evictd restarts it, before the
+kernel kills it at its cgroup's limit.
 """
 
 from collections.abc import Iterable

@@ -1,4 +1,9 @@
-"""Keep each runtime's list of workloads, and tell exits from gaps in an incomplete list."""
+"""Keep each runtime's list of workloads, and tell exits from gaps in an incomplete list.
+
+A listing is incomplete if the runtime was slow or failed. Its `unread` workloads are those that the
+runtime could not inspect in time, which may still run. A probe fetches one runtime's listing in the
+background.
+"""
 
 from collections.abc import Awaitable, Callable, Sequence
 
@@ -100,6 +105,7 @@ class Listings:
         for name, probe in self._probes.items():
             listing = probe.value if probe.consume() else None
             complete &= listing is not None and listing.complete
+            # A listing proves exits only if it is complete, or names everything that it omits.
             if listing is not None and (listing.complete or listing.unread is not None):
                 # The Docker runtime changes its name once it has detected Podman.
                 unread[self._runtimes[name].name] = listing.unread or frozenset()

@@ -1,6 +1,10 @@
 """Watch available memory between samples, because it can run out within a second.
 
 The watcher only asks for samples. Whether a threshold is met remains the evaluator's decision.
+
+A sample measures the whole host and every workload, whereas a poll reads only available memory. A
+view is one definition of available memory: the kernel's `mem_available`, or the kubelet's
+`working_set`. A breach is a fall below a threshold.
 """
 
 import asyncio
@@ -93,9 +97,8 @@ class MemoryWatcher:
     @property
     def is_memory_low(self) -> bool:
         """Whether the last sample was below any threshold."""
-        return self._sampled is not None and self._next_threshold() < max(
-            self._thresholds, default=0
-        )
+        highest = max(self._thresholds, default=0)
+        return self._sampled is not None and self._next_threshold() < highest
 
     def on_sample(self, reading: SignalReading | None, sequence: int) -> None:
         """Note the `memory.available` that is published in observation `sequence`."""
@@ -109,7 +112,8 @@ class MemoryWatcher:
     def on_pressure(self, pressure: Pressure) -> None:
         """Learn the thresholds, and which view of available memory the evaluator compares.
 
-        Below a hard threshold, the level at which its victim is killed is watched too.
+        Below a hard threshold, also watch the lower level at which the evictor ends its victim's
+        grace period.
         """
         statuses = [status for status in pressure.thresholds if status.signal == MEMORY]
         thresholds = frozenset(status.quantity for status in statuses if status.quantity)
@@ -124,7 +128,7 @@ class MemoryWatcher:
         if statuses and self._sampled is not None and pressure.sequence == self._sequence:
             amounts = self._sampled.views.items()
             matching = frozenset(name for name, view in amounts if view == statuses[0].available)
-            views = (matching & views) or matching or views
+            views = (matching & views) or matching or views  # Narrow down if several match.
 
         if (thresholds, views) != (self._thresholds, self._views):
             self._is_gauge_outdated |= views != self._views
@@ -231,7 +235,10 @@ class MemoryWatcher:
             self._gauge.close()
 
     async def _keep_notifier_armed(self) -> None:
-        """Follow the thresholds and the page cache. Registering is too slow to do between polls."""
+        """Update the kernel's notification level as the thresholds and the page cache change.
+
+        This runs in its own task, because registering a level is too slow to do between polls.
+        """
         while True:
             await self._rearm_due.wait()
             self._rearm_due.clear()

@@ -85,6 +85,7 @@ def truncate(observation: Observation, bytes_max: int = PAYLOAD_BYTES_MAX) -> Tr
         # Ended pods come first: subscribers learn in no other way that they are gone.
         return sizes[pod.uid] > OVERSIZED_POD_BYTES, is_active(pod), -usage
 
+    # Keep pods in this order: oversized ones last, and otherwise the ended, then the largest.
     for pod in sorted(pods, key=order):
         if sizes[pod.uid] <= free_bytes and len(kept) < PODS_MAX:
             free_bytes -= sizes[pod.uid]

@@ -1,4 +1,9 @@
-"""Limit how often the collector samples, without I/O. All times are in seconds since boot."""
+"""Limit how often the collector samples, without I/O. All times are in seconds since boot.
+
+A breach is a fall of available memory below a threshold. It is reported at once with a partial
+sample, which measures only memory and the workloads that were growing. A full sample measures
+everything.
+"""
 
 from evictd.bus.limits import TokenBucket
 from evictd.workers.collector.schedule import SamplingIntervals
@@ -56,7 +61,7 @@ class SamplePacer:
         """Return the time until which a full sample must wait, or None if it can start.
 
         Besides the minimum interval, it waits for a breach that would occur while the sample is
-        being taken and evaluated, because it would delay the report of that breach.
+        being taken and evaluated, because the full sample would delay the report of that breach.
         """
         if self.last_seconds is None or now_seconds < self.last_seconds:
             return None

@@ -1,4 +1,9 @@
-"""Update a recent sample at a memory threshold breach, without measuring every workload again."""
+"""Update a recent sample at a memory threshold breach, without measuring every workload again.
+
+Only the workloads that were growing are measured again. The result is used only if their growth
+matches the decline in available memory. Otherwise the cause may be another workload, and a full
+sample is needed. A view is one definition of available memory, such as the kernel's `MemAvailable`.
+"""
 
 from collections.abc import Mapping
 

@@ -6,6 +6,10 @@ they are read, and when one must be read again.
 A slow source does not delay the sample: its last result is used, with its original timestamp. If a
 runtime is slow or failing, its known workloads are still measured and the list is marked
 incomplete. The sample waits longer only if it could otherwise not explain a change.
+
+A probe reads one source in the background. A listing is a runtime's list of workloads, and a usage
+scan reads their cgroups. A partial sample is a quick update of the last full one, for when memory
+falls below a threshold. `before` is each workload's memory in an earlier usage scan, by UID.
 """
 
 from collections.abc import Callable, Mapping, Sequence

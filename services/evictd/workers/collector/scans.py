@@ -1,4 +1,8 @@
-"""Run the work that is too slow for a sample beside it, and add the results to observations."""
+"""Run the measurements that are too slow for a sample, and add their results to observations.
+
+They run in the background: the disk inventory, the scans of the host's processes and of those
+inside workloads, and the search for the victims of OOM kills.
+"""
 
 from collections.abc import Sequence
 from pathlib import Path

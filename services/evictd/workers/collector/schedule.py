@@ -2,6 +2,9 @@
 
 Durations are in seconds of boot time. A PSI wake-up only prompts a sample and is not itself a
 measurement, because an unprivileged trigger can fire for a stall that predates it.
+
+PSI is the kernel's pressure stall information. Between samples, a poll reads only available memory.
+A view is one definition of that amount, such as the kernel's `MemAvailable`.
 """
 
 import asyncio
@@ -32,6 +35,7 @@ make the cost of a drain quadratic.
 REREADING_INTERVAL_SECONDS = 1.0
 """The sampling interval while a workload rereads its pages, which may soon starve it."""
 YIELD_RATIO = 4
+"""While memory is low, the pause after a sample lasts this many times as long as the sample."""
 YIELD_SECONDS_MAX = 0.5
 DROP_FRACTION = 0.1
 """A drop of this fraction in available memory triggers an early sample."""

@@ -6,6 +6,9 @@ it with `sampler`, adds the results of `scans`, publishes it, and schedules the 
 
 The kubelet samples at a fixed interval, and on a memory cgroup notification. Unlike the kubelet,
 the collector also samples early when memory falls or stalls, or when a workload starts or exits.
+
+A breach is a fall of available memory below a threshold. A live message has just been published, as
+opposed to retained by the broker.
 """
 
 from collections.abc import Sequence
@@ -164,7 +167,7 @@ class Collector:
         is_retained = decoded.is_retained
         match decoded.message:
             case Observation(sequence=sequence) as last:
-                # The retained observation of an earlier run tells this one where to continue.
+                # An earlier run's retained observation has the kills and sequence to continue from.
                 self._scans.oom_kills.recover(last, self._boot_id)
                 self._sequence = max(self._sequence, (sequence or 0) + 1)
             case Pressure() as pressure if not is_retained:
@@ -376,7 +379,11 @@ class Collector:
         self._schedule_sample(self._context.clock.now().boot_seconds + wait)
 
     def _on_eviction_change(self) -> None:
-        """Sample soon. Unless memory is low, a host with many workloads shares each sample."""
+        """Sample soon after an Eviction has changed.
+
+        Unless memory is low, the delay grows with the number of workloads, so that many Evictions
+        share one sample.
+        """
         self.sampler.invalidate()
         if self._admit_change():
             workloads = 0 if self._is_memory_low else len(self.sampler.workloads)

@@ -1,4 +1,8 @@
-"""Measure the host's file systems and data disks, and the disk usage of each workload."""
+"""Measure the host's file systems and data disks, and the disk usage of each workload.
+
+The configured file systems are nodefs, imagefs and containerfs. A data disk is any other one that
+containers write to. A probe reads one source in the background, and keeps its latest result.
+"""
 
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -78,6 +82,7 @@ class Storage:
         )
         self._layer_sizes = LayerSizes(runtimes, probes.clock)
         self._with_storage: dict[str, tuple[object, Pod]] = {}
+        """By UID, the last inputs of `add_usage` (a pod and its disk usage), and their result."""
 
     @property
     def probes(self) -> list[Probe[Any]]:
@@ -104,7 +109,7 @@ class Storage:
         and when the paths in use have changed.
         """
         devices = self._find_devices()
-        if devices.keys() < self._paths.keys():
+        if devices.keys() < self._paths.keys():  # A configured file system has no known device yet.
             return []
         listings = self._listings
         enforced = frozenset() if rules is None else rules.enforced_disks

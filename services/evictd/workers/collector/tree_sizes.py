@@ -12,7 +12,8 @@ not explain, and otherwise rarely. Both pauses grow with the time that the walk 
 Each slice first checks the mount table, because an engine mounts a share on a volume's directory
 only while a container uses it.
 
-Scans and slices run in different threads. They share only whole values, and no walk.
+Scans and slices run in different threads. They need no lock, because each walk belongs to one of
+them, and shared values are replaced as a whole. An idle disk is not walked, so that it can sleep.
 """
 
 import math
@@ -64,7 +65,7 @@ UNUSED_SECONDS = 900.0
 
 
 class NoSize(StrEnum):
-    """Why a tree's size is unknown. Each value completes a sentence that begins with its name."""
+    """Why a tree's size is unknown. Each value follows the tree's name in a message."""
 
     PENDING = "is still being measured"
     ASLEEP = "is on an idle disk"

@@ -3,6 +3,9 @@
 Only mounts on a monitored file system are read, and a walk never enters another mount, so a hung
 network share cannot block the scan. Each directory is walked once per scan, however many workloads
 mount it. A volume on an idle data disk keeps its last size.
+
+A data disk is a file system other than nodefs, imagefs and containerfs. While it is idle, a walk
+would wake it. A volume's peers are the other workloads that can write to it.
 """
 
 from collections.abc import Callable, Sequence

@@ -1,4 +1,8 @@
-"""Measure the memory and processes of the listed workloads, and find those that grow most."""
+"""Measure the memory and processes of the listed workloads, and find those that grow most.
+
+When memory falls below a threshold, a quick partial sample measures only those growing workloads
+again.
+"""
 
 from heapq import nlargest
 from pathlib import Path

@@ -1,4 +1,10 @@
-"""Turn measured consumers into a bounded list that adds up to each file system's used space."""
+"""Turn measured consumers into a bounded list that adds up to each file system's used space.
+
+A consumer is something that takes disk space, such as a layer, a log or a volume, and becomes an
+item of the list. A survey is one measurement of all consumers. Space that is inside two of them is
+counted once, and the space that none explains becomes an item called the rest. A scan measures the
+running workloads regularly, whereas other items are measured rarely.
+"""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
@@ -38,7 +44,10 @@ class Extent(NamedTuple):
 
 
 class _Deduction(NamedTuple):
-    """What was taken out of a mount for the `inner_paths` in it, when it was `measured`."""
+    """What was subtracted from a mount for the other items at `inner_paths` inside it.
+
+    `measured` is the time of the mount's size to which this applies.
+    """
 
     measured: datetime | None
     inner_paths: frozenset[str]
@@ -69,7 +78,7 @@ class Survey(Struct, frozen=True, kw_only=True):
     - `mount_points`: the host path of each file system, by that name.
     - `is_settled`: every item has had its first measurement. Until then, each one moves space out
       of the item for the unexplained rest, whose growth would therefore mislead.
-    - `unmeasured`: the idle data disks, whose rest would mislead in the same way.
+    - `unmeasured`: the disks that are left asleep, whose rest would mislead in the same way.
     """
 
     moment: Moment
@@ -138,6 +147,7 @@ class Accountant:
     def _add_recent(
         self, consumer: DiskConsumer, previous: Mapping[str, DiskItem], survey: Survey
     ) -> DiskItem:
+        """Return a consumer's item with its change since the previous inventory, if any."""
         key, item = consumer.key, consumer.item
         kept = self._previous[key] = growth.add_recent(item, previous.get(key))
         # The last change of a stopped workload would pass for a current write rate.
@@ -154,7 +164,7 @@ class Accountant:
         )
 
     def _deduct_nested(self, consumers: Sequence[DiskConsumer]) -> list[DiskConsumer]:
-        """Take out of each mount what other items count.
+        """Subtract from each volume or bind mount the other items that are inside it.
 
         A deduction lasts until the mount is measured again. Otherwise a large, rarely measured
         mount would seem to shrink while a volume in it grows.

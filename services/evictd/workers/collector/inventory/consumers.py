@@ -2,6 +2,10 @@
 
 Sizes come from the disk where it can be read. The engine's sizes fill in for the rest, and tell
 build cache from images, which share their directories.
+
+A consumer is something that takes disk space, such as a layer, a log or a volume. A scan regularly
+measures the running workloads' files. A background walk slowly measures the large or unused
+directories. A survey combines their latest results.
 """
 
 import os
@@ -57,7 +61,10 @@ Size = TreeSize | FileSystemStatistics | VolumeStatistics
 
 
 class _Owner(Struct, frozen=True, kw_only=True):
-    """A workload or container. `usage` is set if the scan covered it."""
+    """A workload or container. `uid` is empty unless the scan listed it as running.
+
+    `usage` is None until the scan has measured it.
+    """
 
     container: StoredContainer
     runtime: str
@@ -199,7 +206,8 @@ class Surveyor:
 
         for group in groups.values():
             # A directory that is both a volume and a bind mount is listed as the volume.
-            mount = max((mount for mount, _ in group), key=lambda mount: bool(mount.volume))
+            volumes = [mount for mount, _ in group if mount.volume]
+            mount = volumes[0] if volumes else group[0][0]
             size: Size | NoSize = self._find_scanned(group) or self._request(mount.source)
             if mount.volume and isinstance(size, NoSize) and size in UNWALKABLE:
                 size = self._ask_engine(UsagePart.VOLUMES, mount.volume, size)
@@ -327,7 +335,8 @@ class Surveyor:
             cache = structs.replace(cache, used_bytes=min(cache.used_bytes or 0, store.used_bytes))
             time = max(filter(None, (store.time, cache.time)))
             store = structs.replace(deduct(store, cache.used_bytes or 0), time=time)
-        elif cache is NoSize.PENDING:  # Its first size must not look like shrinking images.
+        elif cache is NoSize.PENDING:
+            # Record no trend yet, or the images would seem to shrink once the cache is known.
             store = structs.replace(store, time=None)
         else:
             return store

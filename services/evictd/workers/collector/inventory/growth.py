@@ -1,4 +1,8 @@
-"""Relate each item's size to its previous measurement and to its usage history."""
+"""Relate each item's size to its previous measurement and to its usage history.
+
+An item is one entry of the disk inventory, such as a volume. Its `recent` change is that between
+its last two measurements, and its trend is the change over up to a day.
+"""
 
 from array import array
 from bisect import bisect_left
@@ -45,7 +49,7 @@ def add_recent(item: DiskItem, previous: DiskItem | None) -> DiskItem:
 
 
 def get_current_change(kept: DiskItem, now: datetime) -> UsageChange | None:
-    """Return the `recent` change, unless it ended longer ago than it lasted."""
+    """Return the `recent` change, or None once its age exceeds the time that it covers."""
     if kept.recent is None or kept.time is None:
         return None
     return kept.recent if (now - kept.time).total_seconds() < kept.recent.seconds else None
@@ -70,6 +74,7 @@ def record(
 
 def _append(history: UsageHistory, moment: Moment, usage: Mapping[str, int]) -> UsageHistory:
     """Add one reading per item. The history treats an item that `usage` lacks as stopped."""
+    # The history is made for workloads, and takes a series without a `uid` for a stopped one.
     series = {key: structs.replace(item, uid=None) for key, item in history.series.items()}
     for key in usage:
         values = series[key].usage if key in series else array("f")
@@ -104,5 +109,5 @@ def find_trend(
 
 
 def _subtract(amount: int, stored: float) -> int:
-    """Round like the history, so that an unchanged amount shows no growth."""
+    """Subtract a stored 32-bit float, rounding `amount` likewise so that equal sizes give 0."""
     return round(array("f", (amount,))[0] - stored)

@@ -1,7 +1,9 @@
 """Suggest how to free each kind of item in the disk inventory.
 
-A suggested command never deletes what evictd's own reclaim would keep; it only inspects that.
-`engine` and `container` are empty where they are unknown, and so is a command that needs them.
+A remedy is a sentence of advice with a shell command. For data that evictd's own cleanup would
+keep, the command only inspects it. `engine` and `container` are empty where they are unknown, and
+so is a command that needs them. `kept` says why the cleanup keeps a container or its log, with an
+empty reason if it does not.
 """
 
 from collections.abc import Sequence

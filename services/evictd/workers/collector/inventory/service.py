@@ -2,6 +2,10 @@
 
 No sample waits for any of this. It occupies at most two threads, and neither walks nor asks the
 engine for sizes while memory is low, since both load the kernel's caches.
+
+The inventory lists what uses each file system. A scan measures the files of the running workloads.
+Everything else is "unscanned", and is measured more rarely, by walking directories or by asking the
+container engine.
 """
 
 import time
@@ -153,16 +157,18 @@ class InventoryService:
         self._built.set()
 
     def _check_unscanned(self, surveyor: Surveyor) -> None:
-        """Measure the other items again if the scanned ones do not explain the disk's usage."""
+        """Measure the unscanned items again if the scanned ones do not explain a disk's change."""
         before = self._unscanned
         now = self._accountant.unscanned
         if before.keys() != now.keys():
             self._unscanned = now
         elif has_changed(before, now):
+            # Keep the old values of unchanged disks, so that their small changes add up.
             same = {name: old for name, old in before.items() if not has_changed({name: old}, now)}
             self._unscanned = now | same
             self._listing = None
             self._trees.mark_outdated({system.device for system in same.values()})
+            # The build cache alone is asked for again only when the image store changes.
             self._usage_timer.is_outdated |= surveyor.wanted != {UsagePart.BUILD_CACHE}
             self._changed.set()
 

@@ -3,6 +3,9 @@
 On cgroup v2, `oom` counts the times that a limit was hit and `oom_kill` the victims. Ancestors add
 up both, and keep them after a container's cgroup has been removed. A host that runs out of memory
 raises only `oom_kill`. Cgroup v1 records nothing comparable, so there the headroom decides.
+
+A breach is one time that a cgroup hit its memory limit. Headroom is the memory that was last left
+below a limit. A rise is the increase of a counter around the kill.
 """
 
 from collections.abc import Iterable, Mapping

@@ -39,7 +39,7 @@ class MissedKills:
 
     async def find(self, seen: Collection[str], now: Now) -> list[tuple[OomKill, Pod]]:
         """Return the kills among the UIDs not `seen`. The next call repeats unanswered queries."""
-        # Podman has its name only once it has answered.
+        # Read the names each time, since Podman is called `docker` until it has first answered.
         reporters = {item.name: item for item in self._runtimes if isinstance(item, ExitReporter)}
         self._pending = [
             pod for pod in self._pending if pod.uid not in seen and pod.runtime in reporters
@@ -48,7 +48,7 @@ class MissedKills:
         kills = []
         with anyio.move_on_after(QUERY_SECONDS):
             for pod in tuple(self._pending):
-                # A query that hangs comes last in the next round.
+                # Move the pod to the end first, so that it comes last next time if its query hangs.
                 self._pending.append(self._pending.pop(0))
                 reporter = reporters[pod.runtime]
                 status = await reporter.read_exit(pod.namespace, pod.name, pod.runtime_id)

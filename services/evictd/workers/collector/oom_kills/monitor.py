@@ -1,7 +1,11 @@
-"""Notice OOM kills in the samples, gather the evidence in the background, and report them.
+"""Notice OOM kills in the samples, find their victims in the background, and report them.
 
-`victims` finds the workload, `limits` the limit that was hit, and `reports` builds the events.
-`missed` covers the time before the first sample.
+The kernel counts kills but does not say whom it killed or why, so that is inferred from cgroup
+counters, exits and the runtimes' answers. `victims` finds the workload, `limits` the limit that was
+hit, and `reports` builds the events. `missed` covers the time before the first sample.
+
+A steered workload is one whose OOM score evictd has raised. A system container, such as LXC, shares
+its kernel and that kernel's count with its neighbors.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -169,7 +173,10 @@ class OomKillMonitor:
         return [*self.reporter.report(kill, pod) for kill, pod in kills]
 
     async def _explain(self, counts: dict[Path, AncestorCounts], *, is_foreign: bool) -> list[Emit]:
-        """Gather the evidence, and return the events of the kills that are ready to be reported."""
+        """Ask the runtimes, and return the events of the kills that are ready to be reported.
+
+        If the kills are a neighbor's (`is_foreign`), those without a certain victim are dropped.
+        """
         finder, sample = self._finder, self._sample
         assert sample is not None  # noqa: S101 - a sample has shown the kill
         confirmed, has_answers = await self._ask_runtimes(finder.list_suspects())
@@ -196,7 +203,10 @@ class OomKillMonitor:
         return events
 
     def _find_ceiling(self, victim: Instance, host: HostMemory) -> int | None:
-        """Return the most that the victim could have used, going by the peaks around the kill."""
+        """Return the highest limit that advice may suggest for the victim; None if unknown.
+
+        That is the most that it could have used, going by the peaks around the kill.
+        """
         if not host.capacity:
             return None
         service = service_key(victim.pod)

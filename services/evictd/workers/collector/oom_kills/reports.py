@@ -1,4 +1,8 @@
-"""Put OOM kills into words, build their events, and keep the latest one of each workload."""
+"""Put OOM kills into words, build their events, and keep the latest one of each workload.
+
+A loop is a series of repeated kills in one workload, which is reported with advice. An `Offender`
+describes a workload that has exceeded its own limit.
+"""
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -89,7 +93,10 @@ class KillReporter:
                 store_recent(self._recent, _key_of(kill), kill, RECENT_MAX)
 
     def report(self, kill: OomKill, pod: Pod | None, ceiling: int | None = None) -> list[Emit]:
-        """Record a kill of `pod`, and return its events. `ceiling` is as in an `Offender`."""
+        """Record a kill of `pod`, and return its events.
+
+        `ceiling` is the highest memory limit that their advice may suggest.
+        """
         kill = self._record(kill, pod)
         series = None if pod is None else self._extend_series(kill, pod)
 

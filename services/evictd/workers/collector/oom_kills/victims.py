@@ -5,6 +5,10 @@ The evidence, strongest first:
 1. The counter of a workload's cgroup.
 2. Its runtime's confirmation, which is needed because a cgroup vanishes with its container.
 3. An exit at the same time, of something large or *steered*: evictd had raised its OOM score.
+
+A kill is unmatched while it has been counted by the host but assigned to no victim. A breach is one
+time that a cgroup hit its own memory limit. Measurements are held (`is_held`) while a kill awaits
+its report, so that they still describe the moment of the kill.
 """
 
 import math
@@ -57,11 +61,11 @@ class Instance:
     ended_seconds: float | None = None
     is_steered: bool = False
     is_cleared: bool = False
-    """It has ended, and was either reported or gone too early to explain another kill."""
+    """It is no longer a suspect: it has ended, and was reported or ended too long ago."""
     exited_normally: bool = False
     """Its runtime has said that this instance exited normally, which is no sign of a kill."""
     has_unit_succeeded: bool = False
-    """systemd's latest answer says so of its unit. An earlier one can predate the exit."""
+    """systemd's latest answer is that its unit exited normally. Earlier ones may be outdated."""
     kills: int = 0
     killed_at: Now | None = None
     has_breached: bool = False
@@ -214,6 +218,7 @@ class VictimFinder:
         for item in killed:
             if item.kills or self._unmatched > 0:
                 item.ended_seconds = item.ended_seconds or now.boot_seconds
+                # Add a kill only if the instance's own counter has shown none.
                 self._assign(item, 0 if item.kills else 1, self._unmatched_at or now)
 
         has_others = any(item.ended_seconds and item not in killed for item in suspects)
@@ -232,6 +237,7 @@ class VictimFinder:
         victims = _sort_by_likelihood(likely)[: self._unmatched]
         for item in victims:
             self._assign(item, 1, since)
+        # A build can lose several processes and go on, so a steered one takes the remaining kills.
         if victims and victims[0].is_steered and is_build(victims[0].pod):
             self._assign(victims[0], self._unmatched, since)
 

@@ -1,4 +1,9 @@
-"""Measure `allocatableMemory.available` in the memory cgroup that contains the workloads."""
+"""Measure `allocatableMemory.available` in the memory cgroup that contains the workloads.
+
+This is the kubelet's signal for the memory that is left to all pods together. Here that cgroup is
+the deepest common parent of the workloads' cgroups. If an ancestor has less memory left below its
+own limit, the ancestor's reading counts.
+"""
 
 import os
 from collections.abc import Iterator, Sequence

@@ -2,6 +2,9 @@
 
 Only the mount table decides whether a file system is local, and no other one is touched. A disk
 stays watched until it is unmounted, because a full disk often ends the container that used it.
+
+The configured file systems are nodefs, imagefs and containerfs. Any other one that is found is
+called a data disk.
 """
 
 import os
@@ -29,7 +32,7 @@ INVISIBLE = "it is not visible below sources.rootPath, and other mounts may not 
 class DiskQuery(Struct, frozen=True, kw_only=True):
     """The host paths in use, and the `devices` of the configured file systems by name.
 
-    One `layer` and one path of `logs` stand for all. The `enforced` mount points have a threshold,
+    `layer` and `logs` are examples from one workload. The `enforced` mount points have a threshold,
     so they are measured even while no container uses them.
     """
 
@@ -63,9 +66,11 @@ def build_query(
 
 
 class DataDisks(Struct, frozen=True, kw_only=True):
-    """The answer to a `query`. See `Layout` for `layers_on` and `logs_on`.
+    """The answer to a `query`.
 
-    `watched` has the measurements by name, and `unwatched` the reasons by mount point.
+    `watched` has the measurements by name, and `unwatched` the reasons by mount point. The `*_on`
+    fields name the file systems of the containers' layers, their logs and the engine's data, if
+    known.
     """
 
     query: DiskQuery = DiskQuery()

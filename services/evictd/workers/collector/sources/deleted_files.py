@@ -77,6 +77,7 @@ def find_deleted_files(workload: Workload, proc: Path, host: HostPaths) -> list[
 
 def assign_to_holders(files: Iterable[DeletedFile]) -> list[DeletedFile]:
     """Keep each file once, for a workload that can write to it if there is one."""
+    # Writers sort last, and the last entry for a file wins.
     ordered = sorted(files, key=lambda file: (file.is_writable, file.uid))
     return list({file.identity: file for file in ordered}.values())
 
@@ -103,7 +104,7 @@ def _list_descriptors(
         try:
             with os.scandir(f"{process}/fd") as entries:
                 for index, entry in enumerate(entries):
-                    if not index:  # Root can list a directory whose links it may not read.
+                    if index == 0:  # Try one link: root can list them even if it may not read them.
                         with suppress(FileNotFoundError):
                             os.readlink(entry.path)
                     yield process, entry.name

@@ -219,6 +219,7 @@ def with_storage(pod: Pod, storage: Mapping[str, DiskUsage]) -> Pod:
 
 def _describe_unknown(usage: DiskUsage) -> str | None:
     """Say which parts of a workload's disk usage are unknown and why, or None if none is."""
+    # After a layer error, the size may still come from the engine or from a background walk.
     missing = "layer size" if usage.layer is None else "inode count"
     errors = (
         (missing, None if usage.large_layer and usage.layer is None else usage.layer_error),

@@ -74,7 +74,7 @@ def estimate_written(
 ) -> int:
     """Estimate the bytes written between two readings that are `seconds` apart.
 
-    Without an I/O counter, the page cache serves as evidence. Reads also make it grow, so a
+    Without an I/O counter, the page cache's growth is used. Reads also make it grow, so a
     workload that shares a volume with others (`has_peers`) must show dirty pages too. At the memory
     limit the cache stops growing, and the turnover of dirty pages is used. A database syncs its
     writes and so leaves no dirty pages, but the counters of its processes show them.

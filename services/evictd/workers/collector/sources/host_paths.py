@@ -1,4 +1,8 @@
-"""Find out which monitored file system a host path is on, without touching any other mount."""
+"""Find out which monitored file system a host path is on, without touching any other mount.
+
+Any other mount may be a network share, on which even a `stat` can hang. Symbolic links are
+therefore resolved one at a time, and the mount table is checked before each step.
+"""
 
 import os
 from collections.abc import Collection, Mapping
@@ -25,6 +29,7 @@ class Location(Struct, frozen=True, kw_only=True):
     inner_path: str
 
     def contains(self, other: Location) -> bool:
+        """Return whether `other` is this directory or lies below it."""
         return self.file_system == other.file_system and other.inner_path.startswith(
             self.inner_path
         )

@@ -31,7 +31,7 @@ LARGEST_MAX = 5
 HALF_LIFE_SECONDS = 3_600.0
 """How fast a process's past rises stop counting when the tracked processes are chosen."""
 TRACKED_RISING_MAX = 7
-"""The other places go to the largest processes, so that a leak that pauses keeps its history."""
+"""How many are tracked for their growth. The rest are the largest, in case a leak has paused."""
 TRACKED_BYTES_MIN = 1 << 20
 
 
@@ -101,7 +101,10 @@ def _combine(processes: Sequence[HostProcess]) -> HostProcess:
 
 
 class _Activity(NamedTuple):
-    """A process's recent rises and its usage, in bytes. It sorts by the rises first."""
+    """A process's memory in bytes: the decaying sum of its recent increases, and its usage.
+
+    It sorts by the increases first.
+    """
 
     rises: float
     usage: int

@@ -1,10 +1,12 @@
-"""Measure for how long each workload waits for pages that were taken from it.
+"""Measure starvation: how long a workload waits to reread pages that the kernel took from it.
 
-The kernel's ten-second average would report that too late, so this compares its counters.
+The kernel's ten-second average would report that too late, so this compares its counters. A refault
+is one such page being read again.
 
-A backup also rereads files and waits for them. Two things show that the pages were needed: a memory
-stall, or a cache that has shrunk since it last sufficed. The second is for the multi-generational
-LRU of current distributions, which counts almost no memory stall for files that are not mapped.
+A backup also rereads files and waits for them, but is not starved. Two things show that the pages
+were needed: a memory stall, or a cache that has shrunk since it last sufficed. The second is for
+the multi-generational LRU of current distributions, which counts almost no memory stall for files
+that are not mapped.
 """
 
 import mmap
@@ -25,6 +27,7 @@ WINDOW_SECONDS = 5.0
 REREAD_BYTES_MIN = 2 * REFAULT_BYTES_PER_SECOND_MIN
 """After a long interval, this much may all have been reread in its last seconds."""
 SPACING_SECONDS = 0.5
+"""The shortest time between two stored readings of the counters."""
 _REFAULTS = re.compile(r"\n(total_)?workingset_refault(?:_anon|_file)? ([0-9]{1,20})(?=\n|$)")
 
 
@@ -65,7 +68,7 @@ class StarvationMeter:
     ) -> float | None:
         """Return the percentage of time for which the workload is starved, or None. Blocking.
 
-        If its own limit leaves little cache (`is_squeezed`), rereads count at any rate.
+        If its own limit leaves little cache (`is_squeezed`), even slow rereads count.
         """
         if (io_seconds := psi.read_cgroup_io_seconds(self._cgroup)) is None:
             self._history = []

@@ -12,7 +12,7 @@ OPEN_DIRECTORIES_MAX = 24
 """Deeper directories are postponed, because each level holds a file descriptor."""
 POSTPONED_MAX = 50_000
 LINKS_MAX = 50_000
-"""Number of hard-linked files that are remembered. Each link of a further one counts as a share."""
+"""Number of hard-linked files that are remembered. Beyond it, each of n links counts as 1/n."""
 
 
 class TreeWalk:
@@ -52,6 +52,7 @@ class TreeWalk:
         Raises `OSError` if the path is missing or any part of it may not be read, because a partial
         total would hide growth. Raises `ValueError` for an invalid path.
         """
+        # `_steps` yields after each entry, and keeps its position when this stops early.
         return not any(should_pause() for _ in self._steps)
 
     def close(self) -> None:

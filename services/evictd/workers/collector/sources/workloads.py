@@ -2,6 +2,9 @@
 
 The container engine reports the same statistics, but takes about a second per container, while
 kernel files take microseconds.
+
+A workload is starved if it waits to reread pages that the kernel took from it. One with `parts`
+consists of several cgroups, whose usage is added up.
 """
 
 import time
@@ -54,6 +57,7 @@ def read_cgroup_oom_counts(memory_group: Path | str) -> tuple[int | None, int | 
     )
     found = (kernel_files.parse_counters(kernel_files.read_optional(f) or "", f) for f in files)
     kills = [counters["oom_kill"] for counters in found if "oom_kill" in counters]
+    # Cgroup v1 does not count how often a limit caused a kill.
     return sum(kills) if kills else None, None
 
 
@@ -93,7 +97,8 @@ class WorkloadMeter:
     ) -> tuple[MeasuredWorkload, ...]:
         """Measure the UIDs in `first` before the others. The result keeps the given order.
 
-        A partial sample compares with their usage, so that is verified even if they are inactive.
+        A later partial sample compares their exact usage with this result, so it is read even if
+        their counters show no activity.
         """
         ordered = sorted(workloads, key=lambda workload: workload.pod.uid not in first)
         results = {id(workload): self._update(workload, first) for workload in ordered}
@@ -171,7 +176,10 @@ def _read_counters(paths: WorkloadPaths) -> _Counters | None:
 
 
 def _is_reusable(result: MeasuredWorkload | None) -> bool:
-    """Return whether the result is complete, and has nothing that can end without activity."""
+    """Return whether an inactive workload's last result still applies.
+
+    It does not if it lacks memory statistics, or shows a stall, which ends without any activity.
+    """
     if result is None or (stats := result.pod.stats) is None or (memory := stats.memory) is None:
         return False
     return not (memory.stall_percent or memory.starved_percent or result.is_rereading)

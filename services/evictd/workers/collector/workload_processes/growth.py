@@ -2,6 +2,9 @@
 
 The evictor's history has only each workload's total. Reading every process in every sample would
 cost too much, so a workload is scanned when its total changes, and its lowest scans are kept.
+
+Growth is measured from the baseline, which is the lowest recent scan. A process's pool is the
+processes like it, such as the other workers of its server.
 """
 
 import math
@@ -33,7 +36,10 @@ class Member(Struct, frozen=True, kw_only=True, gc=False):
 
 @dataclass(kw_only=True)
 class Scan:
-    """A workload's memory and its processes by PID, which stayed about the same `until_seconds`."""
+    """A workload's memory `usage`, and its processes by PID.
+
+    `until_seconds` is when the next scan replaced it, and is infinite for the latest.
+    """
 
     usage: int
     members: Mapping[int, Member]
@@ -91,6 +97,10 @@ class ScanHistory:
             del self._scans[0]
 
     def is_baseline_expired(self, seconds: float) -> bool:
+        """Return whether the baseline is older than the window over which growth counts.
+
+        For a young workload, the window is shortened so that it excludes the warm-up.
+        """
         window = min(WINDOW_SECONDS, (seconds - self._first_seconds) * (1 - 1 / YOUNG_PERIODS))
         return self.baseline.until_seconds < seconds - window
 

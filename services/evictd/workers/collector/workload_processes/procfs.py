@@ -1,6 +1,6 @@
-"""Read what tells a worker from other processes. Everything here blocks.
+"""Read the procfs files that tell a server's workers from its other processes. All calls block.
 
-The links to another user's executable and descriptors need `CAP_SYS_PTRACE`.
+Reading the links to another user's executable and descriptors needs `CAP_SYS_PTRACE`.
 """
 
 import os
@@ -102,6 +102,7 @@ class ProcessFiles:
     def list_listening_ports(self, pid: int) -> set[int]:
         """Return the TCP ports on which a process listens."""
         held = {target for _, target in self._list_descriptors(pid)}
+        # Column 1 is the local address as hexadecimal `IP:PORT`, and column 9 the inode.
         rows = (row for row in self._list_tcp_listeners(pid) if f"socket:[{row[9]}]" in held)
         return {int(row[1].rpartition(":")[2], 16) for row in rows}
 
@@ -110,6 +111,7 @@ class ProcessFiles:
             yield from takewhile(lambda row: row[3] == TCP_LISTEN, self._read_sockets(pid, table))
 
     def _list_listening_inodes(self, pid: int) -> Iterator[str]:
+        # The inode is in column 9 for TCP, and in column 6 for Unix sockets, whose flags are in 3.
         yield from (row[9] for row in self._list_tcp_listeners(pid))
         yield from (row[6] for row in self._read_sockets(pid, "unix") if row[3:4] == [UNIX_LISTEN])
 

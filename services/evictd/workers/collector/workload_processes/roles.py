@@ -2,6 +2,10 @@
 
 Not being the main process is not enough: a server under a shell or supervisord would stay dead in
 a running container. Only a pool's manager is likely to replace a child, and the evictor checks it.
+
+A worker is such a child, a helper is a descendant of a worker, and a backend is a PostgreSQL
+process that serves one client. The workload's `Scope` limits what may be ended: `QUERIES` only
+backends, `SERVERS` also the workers of a network server, and `WORKERS` also those that run tasks.
 """
 
 from itertools import pairwise, takewhile

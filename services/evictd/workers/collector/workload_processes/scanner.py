@@ -1,4 +1,10 @@
-"""Decide with each sample which workloads' processes to scan. An idle host needs no scans."""
+"""Decide with each sample which workloads' processes to scan. An idle host needs no scans.
+
+With `evictProcesses`, evictd ends one leaking process instead of its whole workload. A sample has
+only each workload's total memory, and a scan reads its processes. A breach is a fall of available
+memory below a threshold, whose report a scan would delay. An ended process leaves a slot, which is
+filled once its service has replaced it.
+"""
 
 from collections import deque
 from collections.abc import Sequence
@@ -88,7 +94,11 @@ class WorkloadProcessScanner:
         is_near: bool,
         is_breach: bool,
     ) -> None:
-        """Scan the workloads whose memory has changed. `is_near` refers to a threshold."""
+        """Scan the workloads whose memory has changed.
+
+        `is_near` means that memory is near a threshold, and `is_breach` that it has just fallen
+        below one.
+        """
         if (memory := readings.signals.get(MEMORY_AVAILABLE)) is None:
             return
         scopes, usage = self._record_sample(rules, readings)

@@ -1,4 +1,9 @@
-"""Decide what must still run after a process has been ended, and check that it does."""
+"""Decide what must still run after a process has been ended, and check that it does.
+
+A slot is the place of a long-lived process in its service. After evictd has ended the process, the
+slot is filled if its parent has started a successor, or if its pool (the parent's children with the
+same name) is still large enough. `baseline` is a scan of the processes from before the growth.
+"""
 
 from contextlib import suppress
 

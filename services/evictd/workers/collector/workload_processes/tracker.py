@@ -1,4 +1,9 @@
-"""Scan one workload's processes, and report the one that `evictProcesses` could end."""
+"""Scan one workload's processes, and report the one that `evictProcesses` could end.
+
+That process is the runaway: the one that has grown most since the baseline, which is the lowest
+recent scan. Its position is its role in the service, such as a worker. Its slot describes what must
+run again after it has been ended.
+"""
 
 import math
 import time
