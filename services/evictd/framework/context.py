@@ -14,7 +14,7 @@ from evictd.system.concurrency import RunBlocking
 
 @dataclass(frozen=True, kw_only=True)
 class WorkerContext[S, G, E]:
-    """The dependencies injected into a worker.
+    """The dependencies injected into a worker, with its types of state, input and effect.
 
     `node` is the local node. `scope` is the node segment of the worker's topic filters: `+` or the
     local node. `rules` returns a node's compiled configuration, or None if the node is not served.

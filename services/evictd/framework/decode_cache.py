@@ -1,4 +1,8 @@
-"""Avoid decoding a message, or the unchanged pods of an observation, more than once."""
+"""Avoid decoding a message, or the unchanged pods of an observation, more than once.
+
+The workers of a process share `SHARED_DECODER`. An observation is "by hand" if a user has published
+it, rather than a collector. A shorthand is such an observation with omitted fields.
+"""
 
 from dataclasses import replace
 from datetime import datetime
@@ -36,6 +40,7 @@ class ObservationDecoder:
         self._node = ""
         self._is_by_hand = False
         self._pods: dict[bytes, Pod] = {}
+        """The last observation's decoded pods, by their JSON text."""
 
     def decode(self, payload: bytes, node: str, now: datetime) -> Decoded:
         if node != self._node:  # When nodes take turns, nothing can be reused.
@@ -45,7 +50,7 @@ class ObservationDecoder:
         return decode(Observation, payload, node, now)
 
     def _decode_changes(self, payload: bytes, now: datetime) -> Decoded | None:
-        """Decode all but the known pods. Return None unless the payload is complete and valid."""
+        """Decode all but the known pods. Return None if the whole payload must be decoded."""
         try:
             fields = _FIELDS.decode(payload)
             texts = [bytes(item) for item in _ITEMS.decode(fields.get("pods", b"[]"))]

@@ -3,6 +3,10 @@
 `MessageDecoder` checks size, JSON syntax, types and values, and drops invalid or outdated messages.
 Every worker counts rejections, but only the topic's designated validator publishes
 a `MessageRejected` event.
+
+A revision is the `(epoch, rev)` that orders a topic's messages: `epoch` grows with each start of
+the writer, and `rev` with each change. A live message has just been published, as opposed to
+retained. A hand-written one was published without evictd's commands or libraries.
 """
 
 from collections import OrderedDict
@@ -187,6 +191,8 @@ class MessageDecoder:
 
         is_by_hand = is_hand_written(parsed_topic, message)
         is_tolerant = allows_unknown_fields or tolerates_unknown_fields(message)
+        # In a person's message, an unknown field is probably a typo. In a worker's, it may come
+        # from a newer release.
         is_strict = (is_by_hand or is_from_command_line(parsed_topic)) and not is_tolerant
         if is_strict and decoded.unknown_fields:
             self.reject(parsed_topic, delivery, [item.problem for item in decoded.unknown_fields])
@@ -275,7 +281,7 @@ class MessageDecoder:
         if parsed_topic.kind is topics.OBSERVATION and not delivery.is_retained:
             problems += check_time(message, now)
         # The default sequence is the time, so an invalid time would be reported twice.
-        derived = "sequence" if problems else None
+        redundant_field = "sequence" if problems else None
         if decoded.is_shorthand:
             if self._complete is None:
                 return Decoded(problems=decoded.problems)
@@ -285,7 +291,7 @@ class MessageDecoder:
         problems = [
             entry
             for entry in problems
-            if entry.field != derived and not decoded.is_placeholder(entry.field)
+            if entry.field != redundant_field and not decoded.is_placeholder(entry.field)
         ]
         return replace(decoded, problems=(*decoded.problems, *problems))
 

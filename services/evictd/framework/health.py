@@ -1,6 +1,11 @@
 """Report a process's health through liveness files, systemd and its worker status message.
 
 `evictd health` reads the liveness files, so health checks need no network port.
+
+A worker is alive unless it is stuck on a batch of inputs. It is unready while it cannot do its job,
+as without a broker, and unhealthy if a fault must fail the health check although it responds. The
+files `WORKER.alive`, `WORKER.unready` and `WORKER.unhealthy` show these states. A hold is an
+operator's pause on evictions.
 """
 
 import asyncio

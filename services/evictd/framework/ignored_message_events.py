@@ -1,4 +1,7 @@
-"""Publish rate-limited `MessageIgnored` events that explain why an MQTT message had no effect."""
+"""Publish rate-limited `MessageIgnored` events that explain why an MQTT message had no effect.
+
+Such an event is called a notice. Its `cause` is a short code, such as `UnknownField`.
+"""
 
 from collections.abc import Iterable
 from itertools import islice
@@ -27,6 +30,7 @@ class Notices:
         self._publisher = publisher
         self._clock = clock
         self._expiry: dict[tuple[str, str], float] = {}
+        """By topic and cause, the boot time until which its last notice counts for the limits."""
 
     def reserve(self, topic: str, cause: str) -> bool:
         """Return whether the rate limit allows another event, and count it if so."""
@@ -40,7 +44,7 @@ class Notices:
     def _is_exhausted(self, topic: str) -> bool:
         if len(self._expiry) >= TOTAL_PER_WINDOW_MAX:
             return True
-        prefix = "/".join(topic.split("/")[:3]) + "/"
+        prefix = "/".join(topic.split("/")[:3]) + "/"  # `evictd/v1/NODE/`
         return sum(other.startswith(prefix) for other, _ in self._expiry) >= NOTICES_PER_WINDOW_MAX
 
     def publish_all(self, topic: str, cause: str, explanations: Iterable[str]) -> None:

@@ -1,7 +1,8 @@
-"""Queue a worker's inputs by key.
+"""Queue a worker's inputs by key, which names the node, workload or Eviction that they concern.
 
-Most inputs are a whole state, of which a busy worker needs only the newest: `feed` queues those.
-`append` queues an input that counts by itself, such as a request or a report.
+Most inputs are the complete current state of something, so a busy worker needs only the newest:
+`feed` replaces a waiting one. `append` queues an input that must not be skipped, such as a request
+or a report.
 """
 
 import asyncio

@@ -2,6 +2,9 @@
 
 `run_steps` takes inputs from the inbox, applies a pure step function, commits the result to the
 journal and then performs the effects.
+
+The type parameters are the worker's state `S`, its input `G` and its effect `E`. An effect is an
+action that a step asks for, such as publishing a message.
 """
 
 from collections.abc import Awaitable, Callable, Sequence

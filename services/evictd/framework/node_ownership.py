@@ -1,4 +1,9 @@
-"""Choose the nodes that a worker serves."""
+"""Choose the nodes that a worker serves.
+
+Besides its own (local) node, a process can serve remote ones that have no workers, such as demo
+nodes. A demo node runs nothing, and its observations are published by hand. A real host can have a
+demo node's name too, so the `machine` in its workers' statuses tells them apart.
+"""
 
 from collections.abc import Callable, Collection, Sequence
 
@@ -25,7 +30,7 @@ TRACKED_NODES_MAX = 10_000
 class ServedNodes:
     """Limits a worker to the configured nodes, up to `NODES_MAX`.
 
-    `active` is a live view of the nodes for which the worker has state. The local node is exempt
+    `active` is the worker's own collection of the nodes that have state. The local node is exempt
     from the limit. `notices` warns the sender of a message for a further node.
     """
 
@@ -79,6 +84,7 @@ class NodeOwnership:
         self._live: dict[str, dict[str, Revision]] = {}
         """The online workers of each remote node, with the revision of their last status."""
         self._released: set[str] = set()
+        """The remote nodes that another process has taken over."""
 
     @property
     def filters(self) -> Sequence[str]:
@@ -121,6 +127,7 @@ class NodeOwnership:
         if len(self._machines) >= TRACKED_NODES_MAX:  # a real host may have gone unrecorded
             return self._rules_by_kind(node, NodeKind.HOST)
         kind = node_kind(node, self._machines.get(node, {}).values())
+        # Once its simulator has gone offline, a node is an ordinary demo node again.
         if kind is NodeKind.SIMULATOR and node not in self._live:
             kind = NodeKind.DEMO
         return self._rules_by_kind(node, kind)

@@ -1,6 +1,8 @@
 """Publish a worker's messages, and log its events.
 
-`Publisher` stamps retained messages with `epoch` and `rev` and skips unchanged ones.
+`Publisher` skips a retained message that is unchanged, and stamps any other with `epoch` and `rev`,
+by which subscribers order them. `epoch` grows with each start of the process, and `rev` with each
+change.
 """
 
 import logging

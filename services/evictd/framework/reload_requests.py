@@ -83,7 +83,7 @@ def decode_request(payload: bytes) -> ReloadRequest | None:
 
 
 def describe_file_error(status: ConfigurationStatus | None) -> str:
-    """Say why a worker does not use all of its file, or one that it refers to; empty if it does."""
+    """Say why a part of the configuration is not in effect; empty if all of it is."""
     if status is None:
         return ""
     error = status.reference_error

@@ -2,6 +2,10 @@
 
 The workers share one in-memory router, epoch, broker connection and status message. If one worker
 crashes, the whole process exits.
+
+The epoch is a number that grows with each start, so that subscribers can tell this process's
+messages from those of an earlier one. A hold is an operator's pause on evictions, and a breach is a
+fall of available memory below a threshold.
 """
 
 import asyncio
@@ -368,6 +372,7 @@ class _Supervisor:
                 log.error("a worker is stuck", alive=alive)
 
     def _update_status(self) -> None:
+        """Collect the current status, and publish it if it has changed."""
         presence, reloader = self._presence, self._process.reloader
         faults = self._health.list_faults()
         status = (

@@ -83,7 +83,7 @@ class TopicMonitor:
                 self._notices.publish(topic, "UnknownTopic", explain_unknown_topic(topic[:400]))
         elif parsed_topic.kind is topics.WORKER:
             self._track_worker(parsed_topic.node, parsed_topic.names["worker"], payload)
-        elif topics.matches(_NOTICES, topic):  # Evaluators share one rate limit.
+        elif topics.matches(_NOTICES, topic):  # Do not repeat another evaluator's warning.
             with suppress(*DECODE_ERRORS):
                 data = read_data(msgspec.json.decode(payload, type=Event))
                 if isinstance(data, MessageIgnored) and data.cause in _CAUSES:
@@ -104,6 +104,7 @@ class TopicMonitor:
     def _inspect_effect(
         self, topic: str, parsed_topic: ParsedTopic[Any], payload: bytes, *, is_retained: bool
     ) -> None:
+        """Warn of a correctly addressed message that lacks the retain flag, or is a bad reload."""
         is_clearing = is_retained and not payload
         if not is_retained and needs_retain_flag(parsed_topic, payload):
             self._notices.publish(topic, "NotRetained", _NOT_RETAINED)

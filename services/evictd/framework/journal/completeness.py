@@ -2,6 +2,9 @@
 
 The record is the name of an empty file beside the journal. Renaming it needs neither space nor an
 inode. A journal without such a file counts as complete.
+
+A worker goes on when its commits fail, so after a restart it must know whether the journal or the
+broker has its later state.
 """
 
 from contextlib import suppress

@@ -4,6 +4,10 @@ A journal has one row per key, holding its state and the effects of its last ste
 committed before its effects run, so they can be replayed after a crash. Rows are JSON so that
 operators can read them. Effects are decoded by tag; published messages have no tag and are decoded
 by topic.
+
+A step handles one input, and its effects are the actions that follow, such as publishing a message.
+A key names the object that a step concerns, and is finished once that has no state left. A record
+is a retained message that the journal keeps apart from the rows.
 """
 
 from collections.abc import Mapping, Sequence

@@ -2,6 +2,9 @@
 
 Those releases stated some facts only in sentences. The texts here are copies of what they wrote,
 so do not update them when a message is reworded.
+
+A follower is a workload that was evicted together with another. An outside request is one from any
+requester but the evictor.
 """
 
 from collections.abc import Container, Iterable, Iterator

@@ -2,6 +2,10 @@
 
 A commit waits at most `COMMIT_SECONDS` and then continues in the background. Pending rows are
 coalesced by key, and the write lag is reported in the worker status.
+
+A row has the state of one object (its key) and the effects of its last step, which are replayed
+after a crash. A key is finished once it has no state left. A record is a retained message that must
+survive a loss at the broker, and a revision is the `(epoch, rev)` that orders a topic's messages.
 """
 
 import asyncio
@@ -93,7 +97,9 @@ class SqliteJournal[S, E]:
         self._checkpoint_thread = ThreadPoolExecutor(max_workers=1, thread_name_prefix="checkpoint")
         self._pending: _Batch[S, E] = _Batch()
         self._events: dict[str, list[tuple[float, E]]] = {}
+        """By key, the recent events with their monotonic times."""
         self._finished: dict[str, float] = {}
+        """When each key finished. Its row is deleted once its effects count as delivered."""
         self._writing: asyncio.Task[None] | None = None
         self._maintenance: asyncio.Task[None] | None = None
         self._behind_since: float | None = None
@@ -296,6 +302,7 @@ class SqliteJournal[S, E]:
         return row if len(remaining) == len(row.effects) else replace(row, effects=remaining)
 
     def _with_events(self, row: Row[S, E]) -> Row[S, E]:
+        """Return a row with its key's recent events added, which the broker may still lack."""
         now = time.monotonic()
         earlier = [
             (at, event)

@@ -7,6 +7,11 @@ each write first tries to open the file.
 
 The `read_*` functions serve the CLI. They open the file read-only, whether or not the worker is
 running, and skip damaged rows after passing a description to `report`.
+
+The tables are `rows` (each object's state and last effects), `marks` (the revision of each topic
+that the broker has acknowledged), `records` (retained messages that must survive a loss at the
+broker), `facts` (the epoch) and `history` (finished Evictions). A damaged file is set aside, or
+quarantined: it is renamed and kept for the operator.
 """
 
 import os
@@ -54,7 +59,7 @@ LOG_BYTES_IDLE = 256 << 10
 HISTORY_MAX = 2_000
 """Number of finished Evictions kept (a few kilobytes each). The oldest are deleted first."""
 HISTORY_BYTES_MAX = 16 << 20
-"""Total size of the unusually large ones, which cannot displace the others."""
+"""Total size of the unusually large Evictions. Only those are deleted when it is exceeded."""
 HISTORY_SECONDS = 90 * 86_400.0
 """Maximum age of a finished Eviction in the history."""
 RECOVERY_HINT = (
@@ -301,7 +306,10 @@ class Store:
         return {key for (key,) in self._fetch_all(keys)}
 
     def restart_log(self) -> None:
-        """Make the first write after a checkpoint, which is the only one that waits for fsync."""
+        """Make the first write after a checkpoint, so that no commit has to.
+
+        That write restarts the log, and is the only one that waits for fsync.
+        """
         self._require_connection().execute(f"PRAGMA user_version = {FORMAT}")
 
     def checkpoint(self) -> None:
