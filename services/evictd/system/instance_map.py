@@ -1,4 +1,7 @@
-"""Keep a value per workload instance without accumulating the instances that have ended."""
+"""Keep a value per workload instance without accumulating the instances that have ended.
+
+An instance is one run of a workload, with its own UID.
+"""
 
 import threading
 from collections.abc import Set as AbstractSet

@@ -76,9 +76,10 @@ def configure(
 
 
 def is_startup_quiet() -> bool:
-    """Return whether other services report a normal start and the OOM score, as under Compose.
+    """Return whether to omit routine startup messages, as under Compose.
 
-    The workers then also leave a problem that they have in common to one of them.
+    Other services then report the start and the OOM score. A problem that all workers have is
+    logged by only one of them.
     """
     return os.environ.get(QUIET_STARTUP) == "true"
 
@@ -134,7 +135,7 @@ class _BackgroundHandler(logging.Handler):
             self._lines.put(line)
 
     async def stop(self) -> None:
-        self._lines.put(b"")
+        self._lines.put(b"")  # ends the thread
         for _ in range(FLUSH_MILLISECONDS):
             if self._thread.is_alive():
                 await asyncio.sleep(0.001)
@@ -148,9 +149,9 @@ class _BackgroundHandler(logging.Handler):
 
 
 class _EventFilter(logging.Filter):
-    """Drops routine events, and one that only repeats the last message under another title.
+    """Drops routine events, and an event that repeats the last message under another title.
 
-    The evaluator and the evictor both report a threshold that is met.
+    For example, the evaluator and the evictor both report a threshold that is met.
     """
 
     def __init__(self) -> None:

@@ -73,7 +73,7 @@ class ProcessStatus:
     def get(self, key: str) -> str | None:
         """Return a key's value, or None if it is absent."""
         lines = self._lines
-        start = lines.find(f"\n{key}:") + 1
+        start = lines.find(f"\n{key}:") + 1  # 0 if the key is absent
         return lines[start + len(key) + 1 : lines.find("\n", start)].strip() if start else None
 
     def get_number(self, key: str) -> int | None:

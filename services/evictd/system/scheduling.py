@@ -24,7 +24,7 @@ class Urgency(IntEnum):
 
 
 URGENCY: ContextVar[Urgency] = ContextVar("urgency", default=Urgency.NONE)
-"""Set by the responder per task. It is no argument because third parties implement `Runtime`."""
+"""Set by the responder per task. An argument would change `Runtime`, which others implement."""
 
 
 class Throttle:
@@ -55,7 +55,9 @@ def limit_threads(run_blocking: RunBlocking) -> RunBlocking:
 class SharedRead[T]:
     """Serves concurrent callers with one read, which begins after all of them have asked.
 
-    `read` must have its own timeout, because cancelling a caller does not cancel it.
+    A caller that arrives during a read therefore waits for the next one, and never gets a result
+    from before its call. `read` must have its own timeout, because cancelling a caller does not
+    cancel it.
     """
 
     def __init__(self, read: Callable[[], Awaitable[T]]) -> None:

@@ -9,9 +9,10 @@ from evictd.system.concurrency import cancel_and_wait
 
 
 class SlowRead[T]:
-    """Shares one read between callers. If all of them give up, the next one gets its result.
+    """Shares one read between callers, and keeps it running if they all stop waiting.
 
-    That result may be old, so use this for values that rarely change. `read` needs its own timeout.
+    The next caller then gets its result. That result may be old, so use this for values that rarely
+    change. `read` needs its own timeout.
     """
 
     def __init__(self, read: Callable[[], Coroutine[Any, Any, T]]) -> None:

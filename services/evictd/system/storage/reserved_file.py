@@ -3,6 +3,8 @@
 The file and a spare copy are padded with spaces. A write overwrites the spare, and the two then
 change places. This does not help on a copy-on-write file system such as Btrfs or ZFS. All functions
 block and raise `OSError`.
+
+The purpose is a write that succeeds on a full disk.
 """
 
 import os

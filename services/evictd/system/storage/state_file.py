@@ -3,6 +3,8 @@
 Failures are logged, once for each cause, and not raised. A damaged or oversized file is quarantined
 and treated as missing. A file that the disk fails to read stays in place for another attempt, and
 is quarantined before a write replaces it.
+
+To quarantine a file is to rename it, and keep it for the operator to inspect.
 """
 
 import math
@@ -76,7 +78,9 @@ class StateFile:
         if problem and problem != self.write_problem:
             report = log.error if self._is_durable else log.warning
             report("failed to save a state file", path=str(self._path), problem=problem)
-        self.write_problem, self.read_problem = problem, problem and self.read_problem
+        self.write_problem = problem
+        if not problem:  # The new content has replaced whatever could not be read.
+            self.read_problem = ""
 
     async def _run[T](
         self, operation: Callable[[Path], T], timeout_seconds: float
@@ -101,7 +105,8 @@ class StateFile:
         return None, f"the disk did not respond within {timeout_seconds:g} s"
 
     def _read[T](self, path: Path, decode: Callable[[bytes], T | None]) -> T | None:
-        self.is_unreadable, decoded = True, None
+        self.is_unreadable = True  # This remains if the read raises an error.
+        decoded = None
         # `storage.flush` can move the file into place just after it was located.
         for source in (storage.locate(path), path):
             with suppress(FileNotFoundError):

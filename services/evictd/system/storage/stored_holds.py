@@ -1,4 +1,8 @@
-"""Read the holds that the local evictor has stored, for code that cannot rely on the broker."""
+"""Read the holds that the local evictor has stored, for code that cannot rely on the broker.
+
+A hold is an operator's command that pauses evictions. The evictor keeps the accepted ones in a
+file.
+"""
 
 from datetime import datetime
 from pathlib import Path
@@ -33,7 +37,7 @@ def decode_holds(content: bytes) -> dict[str, AcceptedHolds]:
     """Decode the file, and raise `ValueError` if a name in it makes no valid topic."""
     stored = msgspec.json.decode(content, type=dict[str, AcceptedHolds])
     for node, accepted in stored.items():
-        topics.HOLDS.at(node)
+        topics.HOLDS.at(node)  # Building a topic validates its names.
         for name in accepted.holds:
             domain, key, last = name.split("/")
             topics.OPERATOR_COMMAND.at(node, domain=domain, key=key, name=last)

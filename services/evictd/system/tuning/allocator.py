@@ -12,10 +12,11 @@ M_ARENA_MAX = -8
 
 
 def use_single_arena() -> None:
-    """Make all threads allocate from one heap, unless `MALLOC_ARENA_MAX` is set. Call before them.
+    """Make all threads allocate from one heap, unless `MALLOC_ARENA_MAX` is set.
 
-    glibc gives threads up to eight heaps per core, and each grows to its own peak as short-lived
-    threads take turns in it. Python's threads rarely allocate in parallel, so they gain nothing.
+    Call this before starting any thread. glibc gives threads up to eight heaps per core, and each
+    grows to its own peak as short-lived threads take turns in it. Python's threads rarely allocate
+    in parallel, so they gain nothing from that.
     """
     libc = ctypes.CDLL(None)
     if hasattr(libc, "mallopt") and "MALLOC_ARENA_MAX" not in os.environ:

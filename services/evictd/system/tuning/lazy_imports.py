@@ -71,16 +71,17 @@ def read_version() -> str:
     That module and its mail parser add 1.5 MiB to each worker that does not use HTTP.
     """
     for directory in sys.path:
-        for metadata in Path(directory).glob("evictd-*.dist-info"):
+        if metadata := next(Path(directory).glob("evictd-*.dist-info"), None):
             return metadata.stem.removeprefix("evictd-")
     return str(import_module("importlib.metadata").version("evictd"))
 
 
 def call_in_child_process(function: Callable[[], None]) -> None:
-    """Call a function that only prints to stderr, without keeping what it imports.
+    """Call a function in a forked child, so that its imports take no memory in this process.
 
-    If the child fails, the function runs again here, so that its exception reaches the caller. It
-    also runs here if there are threads, whose locks a child would inherit.
+    The function's only effect must be to print to stderr. If the child fails, the function runs
+    again here, so that its exception reaches the caller. It also runs here if there are threads,
+    whose locks a child would inherit.
     """
     with suppress(OSError):
         if len(list(Path("/proc/self/task").iterdir())) == 1:

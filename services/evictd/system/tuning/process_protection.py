@@ -41,7 +41,10 @@ def protect_process(*, warns_of_locking: bool = True) -> Iterator[None]:
 
 
 def name_process() -> None:
-    """Take the name by which `lastResort` exempts evictd, even if started as `python -m evictd`."""
+    """Name the process `evictd`, even if it was started as `python -m evictd`.
+
+    That name exempts it from the `lastResort` setting, which lets evictd stop host processes.
+    """
     with suppress(OSError):
         NAME_FILE.write_text("evictd")
 
