@@ -3,6 +3,10 @@
 The retained Registration doubles as the responder's online status. Its MQTT last will marks the
 responder as lost, so the controller can activate the next one. A connection has only one last will,
 so each responder opens one connection per node.
+
+A responder can run standalone, or embedded in evictd's responder worker. In a handover, a
+standalone process waits until the embedded one with its name is idle. An epoch is a number that
+grows with each start, and shows which of two processes is newer.
 """
 
 import asyncio

@@ -3,6 +3,9 @@
 The runner feeds Evictions to `handler_state_machine` and performs its effects: starting and
 cancelling handlers, and publishing reports. It has no journal. After a restart it recovers from its
 retained reports, so handlers must be safe to run again.
+
+The handler is the responder's `respond` callback, and a job is one run of it. To commit is to pass
+the point of no return, after which a withdrawal no longer cancels the handler.
 """
 
 import traceback
@@ -159,7 +162,7 @@ class ResponderRunner:
         """
         if reachable != self._broker_reachable:
             self._broker_reachable = reachable
-            self._inbox.feed("", Tick())
+            self._inbox.feed("", Tick())  # The key is no Eviction's. This only causes a batch.
 
     async def _process_batch(self, batch: Sequence[tuple[str, ActivationInput | Tick]]) -> None:
         for key, update in batch:
@@ -167,7 +170,8 @@ class ResponderRunner:
 
         if self._broker_reachable != self._connected:
             self._connected = self._broker_reachable
-            # A `restore` that is outstanding must precede a newer handler for the same workload.
+            # Inactive Evictions go first, so that an outstanding `restore` precedes a newer handler
+            # for the same workload.
             for key in sorted(
                 self.activations, key=lambda key: is_active(self._rules, self.activations[key])
             ):

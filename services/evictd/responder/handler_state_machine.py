@@ -8,6 +8,10 @@ For any order of activations, cancellations, interruptions and lost connections:
 - Completion is reported once.
 
 `handler_runner` supplies the inputs and performs the effects.
+
+The handler is the responder's `respond` callback, and `restore` undoes its work after a withdrawal.
+A report tells the controller the handler's progress. To commit is to have the controller record the
+point of no return, after which the eviction can no longer be withdrawn.
 """
 
 from datetime import datetime
@@ -93,7 +97,7 @@ class ActivationState(Struct, frozen=True, kw_only=True):
 
     - `report`: the latest report; `report_pending` is true until it is published.
     - `published_message`: the message of the report that was published last.
-    - `has_started`: the running Eviction showed a heartbeat, whose report a broker may have lost.
+    - `has_started`: the Eviction has shown a heartbeat, so the handler ran even without `report`.
     - `undone`: the `restore` callback has run or is running.
     - `gone_boot_seconds`: when the Eviction was deleted or replaced; None while it exists.
     - `replacement`: a newer Eviction with the same name, waiting for the handler to exit.
