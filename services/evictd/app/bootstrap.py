@@ -82,7 +82,7 @@ class Application:
         async with AsyncExitStack() as stack:
             stack.enter_context(collect_periodically())
             if self.worker != Role.GATEWAY:
-                # No worker has fewer privileges than the evictor.
+                # Under Compose, only the evictor warns, since it has the fewest privileges.
                 warns = Role.EVICTOR in self.roles or not logs.is_startup_quiet()
                 stack.enter_context(protect_process(warns_of_locking=warns))
             for runtime in runtimes:
@@ -136,7 +136,10 @@ class Application:
         return tuple(runtimes(self.configuration, self.live.settings_for))
 
     def _get_excluded_processes(self) -> tuple[str, ...]:
-        """Exclude every host process from evictions unless `lastResort` asks for them."""
+        """Return the patterns of host processes that must not be evicted.
+
+        That is all of them, unless `lastResort` is `evict`.
+        """
         rules = self.live.rules_of(self.node)
         return rules.last_resort_exclude if rules.last_resort is LastResort.EVICT else ("*",)
 
@@ -258,7 +261,8 @@ def build_application(
 def _uses_only_plain_http(configuration: Configuration, roles: Sequence[Role]) -> bool:
     """Return whether the process needs aiohttp, but only to serve or to reach a local engine.
 
-    A reload changes neither the engine nor the responders, which may be webhooks.
+    Configured responders may call HTTPS webhooks. The answer stays valid, because a reload changes
+    neither them nor the engine.
     """
     engine = None if RUNTIME_ROLES.isdisjoint(roles) else engine_address(configuration)
     if Role.RESPONDER in roles and configuration.responders:

@@ -1,7 +1,9 @@
-"""Decide whether a configuration file can be used, and find the content that stands in for it.
+"""Decide whether a configuration file can be used, and choose a fallback if it cannot.
 
-A file is rejected if it is invalid or unreadable, and also if the settings that the workers last
-ran with have been lost: using the defaults instead would end the protection. All functions block.
+A file is rejected if it is invalid or unreadable. It is also rejected if it is blank or missing
+although the workers last ran with settings from it, because using the defaults instead would
+silently end the protection. The fallback is the last valid content, which the workers have saved.
+All functions block.
 """
 
 import os
@@ -44,9 +46,10 @@ class AcceptedConfig(UsableConfig):
 
 @dataclass(frozen=True, kw_only=True)
 class RejectedConfig:
-    """An unusable file, and the settings that stand in, if any. `text` is None if it is unreadable.
+    """An unusable file, and the settings to use instead, if any.
 
-    With `is_reference`, only a file that the configuration refers to is at fault.
+    `text` is None if the file is unreadable. With `is_reference`, the fault is only in a file that
+    the configuration refers to, such as a password file.
     """
 
     text: ConfigText | None
@@ -97,7 +100,8 @@ def _load(
     may_have_copies = text or list_value_files(os.environ) or config_files.keeps_last_valid()
     saved = read_references(text.text if text else "") if may_have_copies else {}
     usable = load_with_substitutes(text, flags, saved, kubelet=kubelet, is_reload=is_reload)
-    # A command lacks the variable of a systemd unit, but must reach the workers as they do.
+    # Saved copies count even without the variable that enables them: a systemd unit sets that for
+    # the workers only, and a command must connect to the broker with the same files as they do.
     has_fallback = config_files.keeps_last_valid() or bool(saved)
     return check_tls_files(usable, saved) if reads_tls and has_fallback else usable
 

@@ -9,6 +9,10 @@ has vanished; `evictd reload` returns to it on purpose. The saved settings of an
 file are found only in the default state directory, or in the one that `EVICTD_STATEFOLDER` names.
 
 All functions block.
+
+Below, the "local" file is that of `EVICTD_LOCAL_CONFIG`, and the "default" file that of
+`EVICTD_CONFIG`. The two are each other's alternatives. A file's version is its size and
+modification time.
 """
 
 import os
@@ -76,7 +80,10 @@ def _get_path(variable: str) -> Path | None:
 
 
 def list_alternatives(file: Path) -> tuple[Path, ...]:
-    """Return the files of which the first that exists is used in place of `file`."""
+    """Return the local and the default file, in that order, if `file` is one of them.
+
+    Otherwise return only `file`. The first that exists is the one to use.
+    """
     local, default = _get_path("EVICTD_LOCAL_CONFIG"), _get_path("EVICTD_CONFIG")
     alternatives = (local, default) if local and default else _read_config_paths()
     return alternatives if len(alternatives) > 1 and file.absolute() in alternatives else (file,)
@@ -165,7 +172,7 @@ def read_config(file: Path) -> ConfigText:
         return _read(file, copy)
     if copy is None or not version or os.access(file, os.R_OK):
         return _read(file, file)
-    if read_version(copy) != version:  # It could still say `mode: act`.
+    if read_version(copy) != version:  # The outdated copy could still say `mode: act`.
         raise InputError(
             f"{file} is not readable and has changed since it was copied; run "
             f"`docker compose up -d` and `{COMPOSE_RELOAD}`, or make the file world-readable"
@@ -253,8 +260,10 @@ def save_last_valid(directory: Path, worker: str, config: ConfigText) -> None:
         log.warning("failed to save the configuration", path=str(path), problem=error.strerror)
     on_disk = _read_saved(path)
     if on_disk is not None and (on_disk.file, on_disk.text) != (config.file, config.text):
+        # The disk has refused the new copy. After a reboot, the old one could let evictd stop
+        # workloads that the new settings protect.
         with suppress(OSError):
-            path.unlink()  # After a reboot, it could evict what this one protects.
+            path.unlink()
 
 
 def locate_state_directory(text: str = "") -> Path:

@@ -23,7 +23,10 @@ from evictd_schemas.connections import Tls
 CLIENTS = ("mosquitto_pub", "mosquitto_sub")
 TLS_FLAGS = {"ca": "--cafile", "certificate": "--cert", "key": "--key"}
 NO_LOGIN = "\0"
-"""The broker password while the login or TLS files are unusable. No file or variable can set it."""
+"""Replaces the broker password while the login or TLS files are unusable.
+
+It prevents any connection. No file or variable can set this value.
+"""
 OPTION_FILE_SIGNATURE = "# written by evictd client-config\n"
 """Starts the option files of every release. The Mosquitto clients ignore it as a comment."""
 

@@ -1,6 +1,10 @@
 """Stand in for the collector of demo nodes: repeat their samples, and remove idle nodes.
 
 `core.demo.samples` decides what to publish. This module keeps the timers.
+
+A demo node runs nothing, and a user publishes its observations by hand. A soft threshold or a
+reclaim needs a later observation, which a real node's collector would send. This module supplies
+that as a sample.
 """
 
 import asyncio
@@ -62,7 +66,8 @@ class DemoCollector:
     def follow(self, parsed: ParsedTopic[Any], delivery: Delivery, *, samples: bool) -> None:
         """Note a demo node's message.
 
-        `samples` is false if the publisher numbers its observations, as another would collide.
+        `samples` says whether this module may add samples. It is false if the user's observations
+        have their own sequence numbers, with which a sample's could collide.
         """
         if parsed.kind is topics.OBSERVATION:
             self._record(parsed.node, delivery, accepts_samples=samples)
@@ -113,9 +118,10 @@ class DemoCollector:
             node.next_sample = asyncio.get_running_loop().call_soon(self._submit, sample)
 
     def _sample_after_stop(self, node: _Node, eviction: Eviction | None) -> None:
-        """Let a sample drop a pod before its Eviction, the only record of its stop, is collected.
+        """Schedule a sample that drops a pod whose stop was simulated.
 
-        An eviction for a signal needs none, since the Decision records its victim.
+        That must happen before the Eviction, the only record of the stop, is deleted. An eviction
+        for pressure needs no such sample, since the Decision records its victim.
         """
         is_requested_stop = (
             eviction is not None

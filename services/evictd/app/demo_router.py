@@ -61,10 +61,10 @@ class _Queue:
     """
 
     def record_decision(self, node: str, decision: Decision) -> None:
-        """Note the current observation's Decision, and the requests that it has overtaken.
+        """Note the current observation's Decision, and its requests, which may not have arrived.
 
-        A timer or a finished eviction can produce another Decision about the previous observation.
-        A reclaim leaves the outcome open until the next sample.
+        A Decision does not count if it is about the previous observation, as after a timer or a
+        finished eviction. Neither does a reclaim, whose outcome is open until the next sample.
         """
         if decision.sequence != self.previous_sequence and decision.action != "Reclaim":
             self.decided = True
@@ -99,6 +99,10 @@ class DemoRouter(Router):
             self.attach(self)
 
     def incoming(self, delivery: Delivery, *, retain: bool) -> None:
+        """Queue a demo node's unnumbered observation or its deletion, and pass on anything else.
+
+        A process without the evaluator drops an unnumbered one, and gets the numbered copy later.
+        """
         node = self._demo_node(delivery)
         if node is not None and self._evaluates and not delivery.payload:
             self._enqueue(node, delivery)
@@ -192,6 +196,7 @@ class DemoRouter(Router):
             self._release(node, waiting)
 
     def _release(self, node: str, waiting: deque[Delivery]) -> None:
+        """Deliver the first of a node's waiting messages, and start waiting for its effect."""
         delivery = waiting.popleft()
         has_effect = bool(delivery.payload) or topics.DECISION.at(node) in self.retained
         timeout = RESULT_TIMEOUT_SECONDS if has_effect else 0

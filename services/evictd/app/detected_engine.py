@@ -1,4 +1,8 @@
-"""Report the container engine that a process has detected, which only a restart changes."""
+"""Report the container engine that a process has detected, which only a restart changes.
+
+`engine` is the URL that was detected at the start, and is empty if none was found. A reload checks
+whether another engine would be detected now.
+"""
 
 from contextlib import suppress
 
@@ -25,7 +29,8 @@ class EngineReportingReloader:
     @property
     def status(self) -> ConfigurationStatus:
         status = self._reloader.status
-        keys = dict.fromkeys((*status.needs_restart, *[SOCKET_KEY] * self._is_outdated))
+        engine_keys = (SOCKET_KEY,) if self._is_outdated else ()
+        keys = dict.fromkeys((*status.needs_restart, *engine_keys))
         return structs.replace(status, detected_engine=self._engine, needs_restart=tuple(keys))
 
     async def reload(self, request: ReloadRequest) -> None:

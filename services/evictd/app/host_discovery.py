@@ -50,7 +50,10 @@ log = structlog.get_logger(__name__)
 
 
 def address_from_environment(environment: Mapping[str, str]) -> str | None:
-    """Return the engine address from `DOCKER_HOST` or `CONTAINER_HOST`, if any."""
+    """Return the engine address from `DOCKER_HOST` or `CONTAINER_HOST`, if any.
+
+    `CONTAINER_HOST` is skipped if evictd does not support its scheme.
+    """
     candidates = ((name, environment.get(name, "")) for name in ADDRESS_VARIABLES)
     return next(
         (

@@ -136,11 +136,12 @@ async def _wait_for_sample(
 
 
 def _is_listed(sample: Sample, active_runtimes: Sequence[Runtime], deadline: float) -> bool:
-    """Return whether the list is complete, or lacks only the runtimes that have failed.
+    """Return whether the workload list is complete, or lacks only runtimes that have failed.
 
-    After the first listing's `deadline`, a failure can be a timeout, which the next listing of a
-    slow runtime may avoid.
+    A failure counts as final only before the first listing's `deadline`. After that it can be a
+    timeout, and a slow runtime may still answer the next listing.
     """
+    # `unread` has a key for each runtime that has returned a usable listing.
     missing = {runtime.name for runtime in active_runtimes} - sample.coverage.unread.keys()
     is_final = anyio.current_time() < deadline
     has_failed = is_final and bool(missing) and missing <= sample.failures.keys()

@@ -1,6 +1,8 @@
 """Check the `keep` lists for `config check`, `doctor`, `reload` and the startup log.
 
-`truncateLogs.keep` is compared with the running workloads, in `config.validation.patterns`.
+A `keep` list names the images or containers that a disk cleanup step must not delete, so a mistyped
+entry could lose data. `truncateLogs.keep` is compared with the running workloads in
+`config.validation.patterns` instead.
 """
 
 import asyncio

@@ -1,4 +1,8 @@
-"""The one holder of a process's configuration, which a reload replaces."""
+"""Hold a process's current configuration, which a reload replaces.
+
+A node's rules are its eviction settings, compiled from the configuration. `home` is the node on
+which the process runs.
+"""
 
 from collections.abc import Callable, Iterable
 from functools import lru_cache, partial

@@ -1,4 +1,8 @@
-"""Locate the workers' liveness files. Imports stay minimal so that `evictd health` is fast."""
+"""Locate the workers' liveness files. Imports stay minimal so that `evictd health` is fast.
+
+A worker regularly rewrites `WORKER.alive`, and keeps `WORKER.lock` locked while it runs.
+`WORKER.unready` and `WORKER.unhealthy` hold the reason for such a state.
+"""
 
 import fcntl
 import os
@@ -21,7 +25,8 @@ def has_exited(liveness_file: Path) -> bool:
     try:
         with liveness_file.with_suffix(".lock").open("rb") as lock:
             fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
-            return os.fstat(lock.fileno()).st_nlink > 0  # A live worker replaces the file.
+            # A running worker also unlocks a file that it has replaced, which then has no name.
+            return os.fstat(lock.fileno()).st_nlink > 0
     except OSError:
         return False
 

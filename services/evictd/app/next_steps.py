@@ -33,7 +33,8 @@ log = structlog.get_logger(__name__)
 class NextSteps:
     """A bus listener that logs the steps once, when they can be followed.
 
-    The workers of one process evaluate the node without the broker, but clients need it too.
+    That needs both the first Decision and the connection to the broker. The workers of one process
+    can decide without the broker, but the user's MQTT clients need it.
     """
 
     def __init__(self, node: str, steps: Sequence[tuple[str, str]]) -> None:

@@ -6,6 +6,9 @@ that exceed their own storage limit have no event.
 
 Each kind of record has its own file, so neither a container that the kernel kills in a loop nor a
 demo node can displace this host's episodes.
+
+A finding is an informational entry, such as "would evict", which is logged once per period of
+pressure. An offender is a workload that an event names together with advice on limiting it.
 """
 
 from collections.abc import Hashable, Sequence
@@ -225,7 +228,7 @@ class PressureLog:
             self._record_activity(activity)
 
     def _record_activity(self, activity: Activity) -> None:
-        # A disk can fill again without a change of its condition, and is reported only if news.
+        # Some events are never repetitions: a disk can fill again while its condition is unchanged.
         if (finding := activity.finding) is not None and not activity.definition.is_always_news:
             findings = self._state_of(activity.node, activity.condition).findings
             if finding in findings or len(findings) >= FINDINGS_MAX:
@@ -296,4 +299,8 @@ def read_pressure_log(directory: Path, node: str | None) -> tuple[list[Record], 
         if selected and rotated_path(directory / name).exists():
             cutoffs.append(stored[0].time)
         records += selected
-    return records, max([min(record.time for record in records), *cutoffs]) if records else None
+    if not records:
+        return records, None
+    # A rotated file may have lost whatever preceded its first record.
+    oldest = min(record.time for record in records)
+    return records, max([oldest, *cutoffs])

@@ -1,8 +1,8 @@
-"""Load a configuration although a file that it refers to is unusable.
+"""Load a configuration although a file that it refers to, such as a password file, is unusable.
 
-That file's last valid content stands in for it. If there is none, its integration is turned off as
-a whole, because the remaining settings could describe a weaker connection. Files with eviction
-rules are never left out. All functions block.
+That file's last valid content, from `saved`, is substituted for it. If there is none, the
+integration that needs the file is turned off as a whole, because the remaining settings could
+describe a weaker connection. Files with eviction rules are never left out. All functions block.
 """
 
 import os
@@ -163,7 +163,10 @@ def _load_tls(
 def _substitute_fewest(
     attempt: Callable[[Collection[str]], UsableConfig], names: Collection[str]
 ) -> UsableConfig | None:
-    """Treat all these files as broken, then take back each one that works. None if none helps."""
+    """Return the settings with the fewest substituted files, or None if they cannot be loaded.
+
+    First treat all `names` as broken, then try each real file again and keep it if it works.
+    """
     broken = set(names)
     try:
         usable = attempt(broken)

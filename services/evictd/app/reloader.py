@@ -1,4 +1,8 @@
-"""Read the configuration file again and apply it to a running process."""
+"""Read the configuration file again and apply it to a running process.
+
+The live configuration is the one that the workers use. Some settings cannot be reloaded, and the
+status lists those as needing a restart.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

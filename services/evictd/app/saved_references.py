@@ -1,4 +1,8 @@
-"""Keep the last valid content of the files that the configuration refers to. Blocking."""
+"""Keep the last valid content of the files that the configuration refers to. Blocking.
+
+Such files hold passwords, certificates or single settings. If one is unusable at a later start, its
+saved copy is used instead.
+"""
 
 import os
 import stat
@@ -29,8 +33,10 @@ def save_references(directory: Path, worker: str, contents: Mapping[str, str]) -
     except (OSError, UnicodeError) as error:
         log.warning("failed to save the referenced files", path=str(path), problem=str(error))
     if _read(path) != kept:
+        # The disk has refused the new copies. After a reboot, the old ones could let evictd stop
+        # workloads that the new content protects.
         with suppress(OSError):
-            path.unlink()  # After a reboot, it could evict what the new content protects.
+            path.unlink()
 
 
 def read_references(text: str) -> dict[str, str]:

@@ -21,7 +21,8 @@ def is_read_in_place_of(file: Path, service_file: Path) -> bool:
 def find_unread_file(explicit: Path | None, in_use: Collection[str]) -> Path | None:
     """Return a command's file, or else `INIT_FILE`, if it exists but no worker reads it.
 
-    `in_use` has the workers' files. One that is not visible here, as in a container, may be either.
+    `in_use` has the workers' files. If one of those is not visible here, as in a container, it
+    could be the same file under another path, so the result is None.
     """
     files = [Path(name) for name in in_use]
     if not files or not all(map(os.path.isfile, files)):
