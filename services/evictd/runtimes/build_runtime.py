@@ -1,4 +1,9 @@
-"""Implement `Runtime` for the builds of BuildKit and Podman: `build/buildkit`, `build/podman`."""
+"""Implement `Runtime` for the builds of BuildKit and Podman: `build/buildkit`, `build/podman`.
+
+A build is listed as one workload, made of its running *steps*, such as `RUN` instructions, each of
+which has its own cgroup. An *instance* is one run of a build, identified by its UID. `build_steps`
+recognizes the steps.
+"""
 
 import signal
 from collections.abc import Collection, Iterable, Sequence
@@ -56,7 +61,7 @@ class BuildRuntime(StopOnlyRuntime):
         self._listed: dict[str, frozenset[str]] = {}
         """The names of each instance's steps in this runtime's latest listing, by UID."""
         self._observed: dict[str, frozenset[str]] = {}
-        """The same in the latest observation. A responder in a container cannot list builds."""
+        """Likewise from the latest observation, for a responder that cannot list builds itself."""
 
     async def list(self) -> Listing:
         """List the builds that have a running step."""
@@ -175,8 +180,9 @@ def _locate_step(hierarchies: mounts.Hierarchies, step: Step) -> WorkloadPaths:
 def _kill(proc: Path, members: dict[int, Step]) -> bool:
     """Send SIGKILL to the processes, and return whether any was still running.
 
-    Each step's first process goes first, so that it cannot see its children die and exit with 0.
-    As the init process of the step's PID namespace, it takes children that were missed with it.
+    The oldest processes are killed first. A step's first process then cannot see its children die
+    and exit with 0. It is also the init process of the step's PID namespace, so the kernel kills
+    any children that were missed.
     """
     started: dict[int, int] = {}
     visit_members(proc, members, lambda item: started.update({item.pid: item.read_start_ticks()}))

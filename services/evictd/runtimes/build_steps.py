@@ -1,9 +1,11 @@
 """Recognize build steps by the names that BuildKit and Buildah give their cgroups.
 
-Neither tells which build a step belongs to, so the steps that one builder runs under the same
-parent cgroup count as one build. An instance of it lasts, and keeps its UID, while any step from
-its latest listing runs. `Pod.runtime_id` names those steps, so that a worker that cannot list
-builds still recognizes the instance. All functions that read files block.
+A *step* is a running instruction of an image build, such as `RUN`. Neither tool says which build a
+step belongs to, so the steps that one builder runs under the same parent cgroup count as one build.
+
+A build keeps its UID for as long as any step from its latest listing runs. `Pod.runtime_id` names
+those steps, so that a worker that cannot list builds still recognizes it. All functions that read
+files block.
 """
 
 import re
@@ -103,7 +105,7 @@ def find_steps(root: Path, scope: str) -> Iterator[Step]:
 
 
 def _has_processes(cgroup: Path) -> bool:
-    """A builder that crashes leaves empty cgroups behind."""
+    """Return whether a cgroup has a process. A builder that crashes leaves empty cgroups behind."""
     return any(mounts.try_read_text(path / "cgroup.procs") for path in mounts.list_subtree(cgroup))
 
 

@@ -79,7 +79,7 @@ def find_successor(path: str) -> str | None:
 
 
 def _list_views(mounts: Mapping[str, Mount], removed: Mount) -> Iterator[Path]:
-    """Yield the paths at which other mounts of the same file system show a removed file's place."""
+    """Yield each path at which another mount shows the place where the removed socket was."""
     source = Path(removed.root.removesuffix(DELETED_SUFFIX))
     for point, mount in mounts.items():
         if mount.device == removed.device and source.is_relative_to(mount.root):

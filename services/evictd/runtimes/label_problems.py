@@ -7,7 +7,7 @@ from evictd.core.text.spelling import find_closest
 from evictd.core.workloads.label_values import BOOLEANS, NEAR_PREFIX, unquote
 
 SIMILARITY = 0.75
-"""From this `difflib` ratio on, a name counts as a misspelling. `project` is excluded by name."""
+"""From this `difflib` ratio on, a name counts as a misspelling."""
 PROBLEMS_MAX = 20
 """Problems reported per workload. Each is part of every observation."""
 PROBLEM_LENGTH_MAX = 300
@@ -24,6 +24,7 @@ def find_misspelt_protection(unknown: Mapping[str, str]) -> dict[str, str]:
             continue
         # Compose reads the list item "evictd.protect: true" as a name without a value.
         switch = BOOLEANS.get(unquote(value or name.partition(":")[2]).lower())
+        # "project" is offered as a match so that it is not mistaken for a typo of "protect".
         meant = find_closest(name, ("protect", "enable", "project"), SIMILARITY, _stem)
         if (meant == "protect" and switch is not False) or (meant == "enable" and not switch):
             intended[name] = meant

@@ -1,5 +1,8 @@
 """Raise the `oom_score_adj` of a workload or host process, and put it back.
 
+A raised score makes the kernel's OOM killer choose the cause of memory pressure before any other
+process. `excluded` has the name patterns of processes that are left alone.
+
 Each raise uses a score that no other process has. That score later identifies every process that
 has inherited it, even one whose parent is gone. All functions block.
 """
@@ -124,7 +127,8 @@ def _visit_members(
         return
 
     if pod.runtime == BUILD_RUNTIME:
-        # Steps can inherit the engine's negative score, and run any program without providing it.
+        # Only `excluded` exempts a build's process. The usual exemptions would misfire, because a
+        # step can inherit the engine's negative score, or run a program with an exempt name.
         def visit_if_allowed(process: ProcessHandle) -> None:
             if not matches_name(process.identify("")[1], excluded):
                 visit(process)

@@ -1,4 +1,9 @@
-"""Stop a single process: on the host for `lastResort: evict`, or else in a workload."""
+"""Stop a single process instead of a workload.
+
+`SingleProcessRuntime` has the shared logic. `ProcessRuntime` applies it to a host process that
+exhausts memory, for `lastResort: evict`. `workload_process_runtime` applies it to one process
+inside a workload, for `evictProcesses`. A process is described as a `Pod`, like any other target.
+"""
 
 import signal
 from abc import ABC, abstractmethod
@@ -56,7 +61,7 @@ class StopOnlyRuntime:
     """The base of runtimes that can neither watch their workloads nor start them again."""
 
     async def watch(self) -> AsyncIterator[Change]:
-        """Yield nothing. A decline that no workload explains prompts a listing."""
+        """Yield nothing. The collector lists again if no known workload explains a shortage."""
         changes: tuple[Change, ...] = ()
         for change in changes:
             yield change

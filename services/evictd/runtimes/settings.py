@@ -2,6 +2,10 @@
 
 Workload settings override container labels. Disabled disk cleanup steps are omitted, so that no
 MQTT message can trigger them.
+
+An *entry* is an item of `workloads:`, of which the first match applies. An *auxiliary* entry has
+only options such as `restartAbove`, and does not opt its workloads in to evictions. A *release* is
+one deployed version of a Coolify or Kamal application, and its *shortened name* lacks the version.
 """
 
 import re
@@ -158,15 +162,19 @@ def _compile_unused_images(section: UnusedImagesSection, kept: KeepList) -> Unus
 class WorkloadSettings(Struct, frozen=True, kw_only=True):
     """Configured overrides for one workload. None keeps the runtime's value.
 
-    `named` means that a `workloads:` entry matches, which marks the pod `labelled`, unless it is
-    auxiliary. `enable=False` protects the workload. `requests` overrides each resource
-    separately. `webhooks` lists the webhook responders that serve the workload's namespace.
-    `position` is the entry's index, or the number of entries if none matches. `is_pattern` means
-    that the entry's key has a wildcard. `protects_container` means that some entry, which need not
-    be this one, protects a container with the name that was looked up. `related_protections` has
-    the protecting keys that may name another release of that container. Without
-    `covers_shortened_name`, `fallback` applies instead if the name is that of a release without
-    its version. `names_namespace` means that the entry's key has the namespace.
+    These fields describe how the entry matched:
+
+    - `named`: an entry that is not auxiliary matches, which marks the pod `labelled`.
+    - `position`: the entry's index, or the number of entries if none matches.
+    - `is_pattern`, `names_namespace`: the entry's key has a wildcard, or has the namespace.
+    - `protects_container`: some entry, which need not be this one, protects a container with the
+      name that was looked up.
+    - `related_protections`: the protecting keys that may name another release of that container.
+    - `covers_shortened_name`: if false, `fallback` applies instead to a release's shortened name.
+
+    The others are the overrides. `enable=False` protects the workload. `requests` overrides each
+    resource separately. `webhooks` lists the webhook responders that serve the workload's
+    namespace.
     """
 
     named: bool = True
@@ -194,7 +202,10 @@ class WorkloadSettings(Struct, frozen=True, kw_only=True):
 
     @property
     def evict_protected_processes(self) -> bool | None:
-        """`evict_processes` for a protected workload. A pattern must itself set the protection."""
+        """`evict_processes` as it applies to a protected workload.
+
+        A wildcard entry can enable it only if that entry also sets the protection.
+        """
         is_own_entry = not self.is_pattern or self.protect or self.enable is False
         return self.evict_processes if is_own_entry or not self.evict_processes else None
 
@@ -220,7 +231,8 @@ def find_settings(settings_for: SettingsFor, pod: Pod) -> WorkloadSettings | Non
         if name == shortened and entry is not None and not entry.covers_shortened_name:
             entry = entry.fallback
         if name == shortened and entry is not None and not entry.names_namespace:
-            # It may have been written for another workload, so it must not end anything here.
+            # The entry may have been written for a workload of that name in another namespace, so
+            # drop the settings that would restart this one or end its processes.
             entry = structs.replace(
                 entry,
                 restart_above=None,
@@ -229,7 +241,8 @@ def find_settings(settings_for: SettingsFor, pod: Pod) -> WorkloadSettings | Non
         found.append(entry)
     if pod.replica_name and (entry := settings_for(pod.namespace, pod.replica_name)):
         found.append(None if entry.is_pattern else entry)
-    # If one entry matches several names, a match that ends something is the complete one.
+    # Take the earliest entry. If it matches several names, prefer a match that has kept
+    # `restart_above` and `evict_processes`.
     first = min(
         filter(None, found),
         key=lambda item: (item.position, not (item.restart_above or item.evict_processes)),
@@ -291,7 +304,11 @@ def _prefer[T](setting: T | None, current: T) -> T:
 
 
 def _merge_evict_processes(pod: Pod, settings: WorkloadSettings) -> bool | None:
-    """An operator who has chosen how a workload stops or returns expects it to be stopped."""
+    """Return the entry's `evictProcesses` for this pod, or None to keep the pod's own value.
+
+    An entry that sets `action` or `restore` turns the top-level setting off, because an operator
+    who has chosen how a workload stops or returns expects it to be stopped whole.
+    """
     is_protected = pod.protected and settings.protect is not False
     own = settings.evict_protected_processes if is_protected else settings.evict_processes
     if own is None and (settings.action or settings.restore):

@@ -1,4 +1,8 @@
-"""What a container engine stores on disk, for the collector's disk inventory."""
+"""What a container engine stores on disk, for the collector's disk inventory.
+
+The inventory is what `evictd get disk` shows. Its advice must agree with *reclaim*, evictd's own
+disk cleanup, so these types also say what that keeps.
+"""
 
 from collections.abc import Mapping, Set
 from datetime import datetime

@@ -1,7 +1,10 @@
 """Stop one process inside a workload, for `evictProcesses`.
 
-An observation names the process. The workload's settings and protection come from its own runtime,
-and the process's identity and cgroup from the kernel, so no message can widen what is signalled.
+With that setting, evictd ends a runaway child process instead of stopping its whole workload.
+
+An observation only names the process, which is then *verified*: the workload's settings and
+protection come from its own runtime, and the process's identity and cgroup from the kernel. A
+forged message therefore cannot make evictd signal any other process.
 """
 
 from collections.abc import Awaitable, Callable, Iterator
@@ -112,6 +115,7 @@ class WorkloadProcessRuntime(SingleProcessRuntime):
             parent_pid, pod = handle.read_stat().parent_pid, build_target(workload, process)
             is_child = _is_in(handle, workload) and self._is_member(parent_pid, workload)
             program = unwrap_program(name)
+            # Never signal a fork of Redis, and never send SIGKILL to a PostgreSQL process.
             is_unsafe = program.startswith(REDIS_PREFIXES) or (
                 program in POSTGRESQL_PROGRAMS and self.may_kill(target)
             )

@@ -1,4 +1,7 @@
-"""Cache the workloads below a parent cgroup, and reread only those that the kernel reports."""
+"""Cache the workloads below a parent cgroup, and reread only those that have changed.
+
+A `ChangeMonitor` reports changes to the cgroups' files and the exit of their main processes.
+"""
 
 import os
 from collections.abc import Callable, Sequence
@@ -29,7 +32,10 @@ PARENT = "/"
 
 
 class CgroupCache:
-    """Caches nothing until `start`, nor any cgroup that cannot be watched. Not thread-safe."""
+    """The workload of each child cgroup, by name. Not thread-safe.
+
+    Nothing is cached until `start` is called. A cgroup that cannot be watched is never cached.
+    """
 
     def __init__(self) -> None:
         self.monitor: ChangeMonitor | None = None
@@ -63,9 +69,10 @@ class CgroupCache:
         if self.monitor is None:
             return
         self._parents, self.is_complete = parents, True
-        changes = self.monitor.take_changes()
+        changes = self.monitor.take_changes()  # None if the kernel has lost events
         count = ceil(len(self._workloads) * (1 if changes is None else expire_share))
         stale = set(islice(self._workloads, count))
+        # A change in the parent names the child as its entry. Otherwise the key is the child.
         stale.update(entry if key == PARENT else key for key, entry in changes or ())
         try:
             if changes is None or any(
@@ -73,6 +80,7 @@ class CgroupCache:
             ):  # the parent itself may have been created or removed
                 stale.update(self._workloads)
                 self.monitor.forget(PARENT)
+            # Watch the two innermost directories that exist, to see the parent appear or vanish.
             for parent in parents:
                 for directory in islice(filter(is_directory, (parent, *parent.parents)), 2):
                     self.monitor.watch_directory(PARENT, directory)

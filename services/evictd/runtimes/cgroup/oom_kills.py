@@ -25,6 +25,7 @@ class OomKillTracker:
     def __init__(self, proc: Path) -> None:
         self._proc = proc
         self._survived: InstanceMap[tuple[Path | None, int]] = InstanceMap()
+        """By UID, the instance's memory cgroup and the number of kills that it has survived."""
 
     def __contains__(self, uid: str) -> bool:
         return self._survived.get(uid) is not None
@@ -32,7 +33,8 @@ class OomKillTracker:
     def observe(self, uid: str, memory_cgroup: Path | None, pids: Iterable[int]) -> None:
         """Record that the instance has these processes.
 
-        A victim stays in its cgroup while its memory is freed, and has not survived that kill.
+        All kills so far count as survived, unless a process is still dying. An OOM victim stays in
+        its cgroup while its memory is freed, so the latest kill may yet end the workload.
         """
         count = count_kills(memory_cgroup)
         _, survived = self._survived.get(uid) or (None, 0)

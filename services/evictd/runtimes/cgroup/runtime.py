@@ -195,6 +195,7 @@ class CgroupRuntime:
         """The mounts that the last listing found, which a stop need not look for again."""
         self._cache = CgroupCache()
         self._listing = Listing()
+        # Each reload raises the first. The second is its value when the listing was made.
         self._settings_generation = self._listed_generation = 0
         self._listing_lock = threading.Lock()
         self._wake_watcher = asyncio.Event()

@@ -30,14 +30,20 @@ class _SearchResult(Struct, frozen=True):
 
 
 class CgroupSearch:
-    """Searches hierarchies by container ID, again only for an instance in an unknown parent."""
+    """Finds a container's cgroup by its ID, and remembers which parent cgroups hold containers.
+
+    A hierarchy is searched again only for a newly started container that is in none of those.
+    """
 
     def __init__(self) -> None:
         self._running: frozenset[tuple[str, int]] = frozenset()
         self._results: dict[Path, _SearchResult] = {}
 
     def set_running(self, containers: Iterable[ContainerDetails]) -> None:
-        """Name the containers that one search covers, including those that have no cgroup."""
+        """Record the running containers, so that one search settles all of them.
+
+        A container for which that search finds no cgroup then causes no further search.
+        """
         self._running = frozenset((item.id, item.state.pid) for item in containers)
 
     def find(self, root: Path, container: ContainerDetails) -> Path | None:

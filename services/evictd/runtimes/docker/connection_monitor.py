@@ -1,4 +1,4 @@
-"""Notice that a process has lost its way to the engine, before an eviction needs it."""
+"""Notice that this process can no longer reach the engine, before an eviction needs it."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
@@ -22,8 +22,9 @@ CHECK_SECONDS = 10.0
 async def monitor_connection(address: str) -> AsyncIterator[Callable[[], WorkerFault | None]]:
     """Yield a function that says why the engine is out of reach, or returns None.
 
-    An engine that is merely slow, or down behind a socket that is not mounted, is left for the
-    collector to report: restarting evictd would not help.
+    It reports only faults in evictd's own route to the engine: a missing mount, a mounted socket
+    that the engine has replaced, or a socket proxy that fails. The collector reports an engine that
+    is slow, or that is down on the host, since restarting evictd would not help with those.
     """
     if reason := await in_thread(partial(engine_mount.explain_missing_socket, address)):
         # A mount stays as it is for as long as its container runs.
@@ -62,6 +63,7 @@ async def _find_problem(engine: Engine) -> str:
 
 
 def _follow_if_removed(path: str) -> None:
+    """Switch to the engine's new socket if the mounted one is gone, or raise `SocketLostError`."""
     with suppress(OSError):
         if Path(get_current_path(path)).stat().st_nlink == 0:
             find_successor(path)

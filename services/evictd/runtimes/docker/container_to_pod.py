@@ -1,4 +1,10 @@
-"""Build a `Pod` from an inspected container, its `evictd.*` labels and the configuration."""
+"""Build a `Pod` from an inspected container, its `evictd.*` labels and the configuration.
+
+A `Pod` is evictd's description of any workload. `settings` and `entry` refer to the matching entry
+of the configuration's `workloads:` section. `protect: unless-cause` protects a container except
+from a restart when it causes the pressure itself. A *manager* is an orchestrator, a systemd unit or
+evictd itself, to which the container belongs.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
@@ -202,6 +208,7 @@ def build_pod(
 
     own_settings = find_settings(settings_for, structs.replace(named, aliases=()))
     result = limit_restore(container, result, label_settings, own_settings)
+    # Only an explicit `protect: false`, as a label or in the entry, exposes a `--rm` container.
     is_opted_in = False in (label_settings.protect, settings and settings.protect)
     if container.host_config.auto_remove and not is_opted_in:
         return _protect_auto_remove(result)
@@ -209,7 +216,7 @@ def build_pod(
 
 
 def _note_inherited_labels(pod: Pod, labels: LabelSettings, entry: WorkloadSettings | None) -> Pod:
-    """Record what the image's labels have, or have not, done to a configured pod."""
+    """Record that only the image's labels protect the pod, or that their opt-in was ignored."""
     is_confirmed = entry is not None and (entry.protect or entry.enable is False)
     if pod.protected and labels.is_protection_inherited and not is_confirmed:
         return structs.replace(pod, implicit_protection=ImplicitProtection.IMAGE)
@@ -234,10 +241,11 @@ def is_own_command(
 ) -> bool:
     """Return whether the container runs a one-off command of evictd, and so is not a workload.
 
-    An image cannot hide its containers with the label. A one-off container of evictd's own image
-    needs no label, unless evictd itself runs in it.
+    The label `evictd.role=command` marks such a container, unless it comes from the image, which
+    must not be able to hide its containers. A one-off container of evictd's own image needs no
+    label, unless this process runs in it.
     """
-    if container.labels.get(ROLE) == COMMAND_ROLE != image_labels.get(ROLE):
+    if container.labels.get(ROLE) == COMMAND_ROLE and image_labels.get(ROLE) != COMMAND_ROLE:
         return True
     is_single_run = is_one_off(container.labels) or container.host_config.auto_remove
     is_sibling = container.image == components.image and container.id != components.container_id

@@ -1,5 +1,10 @@
 """Signal a container without its engine, when the engine would hold up a hard eviction.
 
+A *hard* eviction is one that cannot wait, and under memory pressure the engine is often slow. The
+stop is still requested from the engine, which first *verifies* that the container is the intended
+instance. If the engine is late, evictd sends the signals itself through a pidfd, and `LateStops`
+informs the engine afterwards.
+
 This needs the engine's PID namespace and permission to signal the container's main process.
 """
 
@@ -52,7 +57,7 @@ async def open_main_process(
                 pid = listed.container.state.pid
                 pidfd = open_pidfd(pid)
                 cleanup.callback(os.close, pidfd)
-                # Not the configured procfs: only this one is sure to number processes as pidfds do.
+                # Read `/proc`, not the configured procfs, which may be of another PID namespace.
                 cgroups = (
                     await run_blocking(partial(try_read_text, Path(f"/proc/{pid}/cgroup"))) or ""
                 )
@@ -113,9 +118,9 @@ class DirectStop:
     async def signal_ahead(self, container: ContainerDetails, grace_seconds: int | None) -> bool:
         """Send the stop signal to a verified container, and SIGKILL after the grace period.
 
-        This saves the engine's path to the same signal, which starts a process. Returns False,
-        without a signal, if the engine must know of the stop first: to suspend a restart policy,
-        to resume a paused container, or to apply its default grace period.
+        This is faster than the engine, which starts a process to send the same signal. Returns
+        False, without a signal, if the engine must know of the stop first: to suspend a restart
+        policy, to resume a paused container, or to apply its default grace period.
         """
         needs_engine = not container.host_config.lacks_restart_policy or container.state.paused
         if needs_engine or grace_seconds is None:
@@ -138,12 +143,14 @@ class DirectStop:
             grace_seconds = UNKNOWN_GRACE_SECONDS_MAX if is_responding else ENGINE_GRACE_SECONDS
 
         if self._verified.is_set():
+            # The engine is working on the stop, so give it the grace period and a margin.
             due_seconds = anyio.current_time() + grace_seconds + ENGINE_STOP_SECONDS
             if not await self._wait_for_exit(grace_seconds):  # The engine now sends SIGKILL.
                 self._is_killed = True
             await anyio.sleep_until(due_seconds)
             self._late_stops.begin(container.id, 0, self._finished)
         else:
+            # The engine has not responded, so send the stop signal in its place.
             self._send(parse_stop_signal(container.config.stop_signal))
             self._engine_scope.cancel()
             self._late_stops.begin(container.id, grace_seconds, self._finished)

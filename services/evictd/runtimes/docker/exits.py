@@ -1,4 +1,8 @@
-"""Distinguish a container's crash from an operator's stop, and from the end of a job."""
+"""Distinguish a container's crash from an operator's stop, and from the end of a job.
+
+An *instance* is one run of a container. Its state shows only the latest one, so earlier exits and
+stop requests are read from the engine's recent events.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -87,6 +91,7 @@ def classify_exit(container: ContainerDetails, events: Sequence[EngineEvent]) ->
     if container.host_config.always_restarts:
         # Any `docker kill`, even for a reload, can suspend this policy until the next start.
         return ExitKind.FAILED if has_died else ExitKind.STOPPED
+    # A SIGKILL without an OOM kill or any event is no evidence of a crash.
     if state.exit_code == KILLED_EXIT_CODE and not (state.oom_killed or has_died):
         return ExitKind.ENDED
     return ExitKind.ENDED if str(state.exit_code) in NORMAL_EXIT_CODES else ExitKind.FAILED

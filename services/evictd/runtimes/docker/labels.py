@@ -1,5 +1,6 @@
 """Parse a container's `evictd.*` labels.
 
+A valid label *opts the container in*: it allows evictd to stop the container under pressure.
 An invalid label is reported and opts nothing in. If it may have been meant to protect the
 container, the container is protected.
 
@@ -135,6 +136,7 @@ def _parse_values(labels: Mapping[str, str], namespace: str) -> LabelSettings:
     enable = parser.parse_boolean(ENABLE)
     protect = parser.parse_protect()
     evict_processes = parser.parse_boolean(EVICT_PROCESSES)
+    # An operator who has chosen how the container stops or returns expects it to be stopped whole.
     if evict_processes is None and not parser.valid.isdisjoint((ACTION, RESTORE)):
         evict_processes = False
     return LabelSettings(
@@ -209,7 +211,7 @@ class _ValueParser:
             return None
         # An unset Compose variable leaves an empty value, which must not expose a queue worker.
         if (value := BOOLEANS.get(text.lower())) is None or (name == EVICT_PROCESSES and not text):
-            value = name == PROTECT
+            value = name == PROTECT  # The safe value is true for `protect`, and false otherwise.
             expected = f"true, false or {UNLESS_CAUSE}" if name == PROTECT else "true or false"
             self._reject(name, f"expected {expected}; using {'true' if value else 'false'}")
         return value

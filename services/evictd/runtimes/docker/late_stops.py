@@ -1,7 +1,8 @@
 """Report to the engine a stop that bypassed it, so that no restart policy undoes the stop.
 
-An engine restarts a container after an exit that it did not request. A slow engine may do so before
-it handles the stop, so the stop is repeated until the engine reports that no instance runs.
+If the engine is slow, `direct_stop` signals a container itself. The engine takes that exit for a
+crash, and may restart the container before it handles evictd's *late* stop request. The request is
+therefore repeated until the engine reports that no instance (run) of the container is left.
 """
 
 import asyncio

@@ -1,4 +1,9 @@
-"""List an engine's containers as workloads."""
+"""List an engine's containers as workloads.
+
+A listing takes one call for the *summaries* of all containers, and one *inspection* of each running
+container. Both are cached while the caller *follows* the engine's events and passes each change to
+`invalidate`. `ContainerDiscovery.list` is the entry point, and `_build_listing` shows the steps.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
@@ -215,9 +220,13 @@ class ContainerDiscovery:
         self.ended: dict[PodReference, ListedContainer] = {}
         self.lasting_names: frozenset[str] = frozenset()
         self._following_since = inf
+        """From this time on, events report every change. Infinite while they are not followed."""
         self._changes = 0
+        """Counts invalidations, so that a listing is not cached if one arrives during it."""
+        # Each reload raises the first. The second is its value when `listed` was made.
         self._settings_generation = self._listed_generation = 0
         self._cached: tuple[float, Listing] | None = None
+        """The time at which the cached listing was begun, and that listing."""
         self._checked_seconds = -inf
         self._summaries: dict[str, object] = {}
         self._inspections: dict[str, Inspection] = {}
@@ -581,7 +590,8 @@ def _add_namespace_owners(
     )
     owners = tuple(dict.fromkeys("/".join(entry.name.key) for entry in found if entry is not None))
 
-    # A traffic carrier is restarted after its owner only to rejoin a network.
+    # A proxy or VPN with `protect: unless-cause` is normally restarted in place. Only a shared
+    # network is rejoined that way, so one that shares a PID or IPC namespace is stopped instead.
     is_stranded = pod.restarts_as_cause and shared != [config.network_mode]
     return structs.replace(
         pod,

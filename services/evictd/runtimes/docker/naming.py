@@ -1,8 +1,10 @@
 """Derive workload names for containers.
 
 A Compose container is named after its project and service, a Swarm task after its stack and
-service, and a container that builds images after its builder. Others keep their own name. The
-service of a Coolify or Kamal release lacks its version.
+service, and a container that builds images after its builder. Others keep their own name.
+
+Coolify and Kamal deploy each version of an *application* as a new container, called a *release*,
+with the version in its name. A release is named after its application, so that the name lasts.
 """
 
 from collections import Counter
@@ -57,6 +59,8 @@ def assign_names(
     """
     containers = tuple(summaries)
     replicas = Counter(_compose_service(item.labels or {}) for item in containers)
+
+    # Containers that succeed each other under one name, in the order of their claim to it.
     successive = [
         item
         for item in reversed(containers)
@@ -102,7 +106,11 @@ def find_service(container: ContainerDetails, name: WorkloadName) -> str:
 
 
 def find_replica_name(container: ContainerDetails, name: WorkloadName, by_service: Replicas) -> str:
-    """Return the name that a service's only replica has beside others, or an empty string."""
+    """Return a workload's alternative name, or an empty string if it has none.
+
+    A service's only replica `web` is called `web-1` once the service is scaled up. A release that
+    has its application's name is otherwise called by its container's name.
+    """
     own_name = container.name.lstrip("/")
     if name == _parse_application(container.labels, own_name):
         return own_name
@@ -195,6 +203,7 @@ def _derive_name(
     labels = summary.labels or {}
     if SWARM_SERVICE_LABEL in labels:
         stack, name = _swarm_service(labels)
+        # The name is `SERVICE.SLOT.ID`. The added dots make this safe for a malformed one.
         slot = ("." + labels.get(TASK_NAME, "") + ".").rsplit(".", 3)[1]
         is_further = slot.isdecimal() and slot != "1"
         return WorkloadName(namespace=stack, name=f"{name}-{slot}" if is_further else name)

@@ -1,4 +1,8 @@
-"""Keep evictd from starting a container again if that would repeat a command."""
+"""Keep evictd from starting a container again if that would repeat a command.
+
+A *one-off run* is a container such as that of `docker compose run` or a foreground `docker run`.
+Restoring or restarting it after an eviction would run its command, such as a migration, again.
+"""
 
 from evictd.core import structs
 from evictd.core.workloads.pods import is_one_off
@@ -15,8 +19,8 @@ def limit_restore(
 ) -> Pod:
     """Return the configured pod, without a restore or a restart if it is a one-off run.
 
-    `entry` is the one that matches the container itself. That of the service whose image it uses
-    was written for the service.
+    `entry` is the `workloads:` entry that matches the container itself. The entry of the service
+    whose image it uses does not count, because that was written for the service.
     """
     if is_one_off(container.labels):
         return structs.replace(_remove_restarts(pod), restore=RestorePolicy.NEVER)
@@ -32,7 +36,12 @@ def limit_restore(
 
 
 def _is_single_run(container: ContainerDetails, pod: Pod) -> bool:
-    """Whether a caller sees it fail, or it runs a command in the image of a Compose service."""
+    """Whether a container outside Compose and without a restart policy looks like one command.
+
+    It does if a terminal or script is attached to it, unless it is a labelled server with a
+    published port. It also does if it runs the image of a Compose service without publishing a
+    port.
+    """
     if not pod.lacks_restart_policy or naming.find_project(container.labels):
         return False
     if container.config.attach_stdout:
@@ -41,6 +50,7 @@ def _is_single_run(container: ContainerDetails, pod: Pod) -> bool:
 
 
 def _asks_for_start(labels: LabelSettings, entry: WorkloadSettings | None) -> bool:
+    """Whether a label or the entry explicitly asks evictd to start the container again."""
     return any(
         settings.restore == RestorePolicy.AUTO
         or settings.action == EvictionAction.RESTART

@@ -35,7 +35,10 @@ class PodInputs(Struct, frozen=True, kw_only=True):
 
 
 class _ReplicaLookups(Mapping[str, tuple[str, ...]]):
-    """Records the services that a pod asks for, in any project. None means that one was absent."""
+    """A view of the replicas by service that records each lookup, with None for a miss.
+
+    The cached pod is then rebuilt only if the replicas of a service that it refers to change.
+    """
 
     def __init__(self, replicas: Replicas) -> None:
         self._replicas = replicas

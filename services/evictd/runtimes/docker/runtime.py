@@ -1,4 +1,9 @@
-"""Implement `Runtime` for Docker and Podman containers."""
+"""Implement `Runtime` for Docker and Podman containers.
+
+`DockerRuntime` mostly delegates: to `listing` for the workloads, `start` for restores, and
+`reclaim` for disk cleanup. It implements the stop itself. An *instance* is one run of a container,
+with its own UID. A *direct stop* signals the container without waiting for a slow engine.
+"""
 
 from collections.abc import AsyncIterator, Collection, Iterable, Sequence, Set
 from contextlib import suppress

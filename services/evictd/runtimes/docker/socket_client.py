@@ -1,4 +1,8 @@
-"""An aiodocker client that follows the engine's Unix socket when a restart replaces it."""
+"""An aiodocker client that follows the engine's Unix socket when a restart replaces it.
+
+A socket that is mounted into evictd's container goes stale when the engine creates a new one.
+`engine_socket.find_successor` then finds a path to the new socket.
+"""
 
 from functools import partial
 from typing import Any

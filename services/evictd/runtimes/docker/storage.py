@@ -55,6 +55,7 @@ class StorageReader:
         self._proc = proc
         self._run_blocking = run_blocking
         self._known: dict[str, tuple[str, StoredContainer]] = {}
+        """By ID, each container with the state in which it was inspected."""
         self._containerd_root = CONTAINERD_ROOT
         self.is_outdated = False
         """Set after a reload, which may have protected an exited container."""
@@ -64,7 +65,7 @@ class StorageReader:
         summaries = await self._engine.containers()
         names, newest = naming.assign_names(summaries), summaries[:CONTAINERS_MAX]
         self._known = {one.id: self._known[one.id] for one in newest if one.id in self._known}
-        if self.is_outdated:
+        if self.is_outdated:  # No container has the state "", so all are inspected again.
             self._known = {key: ("", container) for key, (_, container) in self._known.items()}
             self.is_outdated = False
         with anyio.move_on_after(INSPECT_SECONDS):

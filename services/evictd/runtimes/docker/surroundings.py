@@ -1,7 +1,10 @@
-"""Read the other releases of a stopped container's service, and the state of its project.
+"""Find out whether restoring a stopped container is still wanted, from its *surroundings*.
 
-An engine's shutdown stops containers just as an operator does, but Docker's events do not survive
-it. A stop that the engine still has on record therefore happened during its present run.
+It may not be if a newer *release* (a deployed version of the same application) has replaced the
+container, or if an operator has stopped the rest of its Compose project, its *siblings*.
+
+An engine's shutdown stops containers just as an operator does. Docker's events do not survive a
+shutdown, however, so a stop that the engine still has on record was not caused by one.
 """
 
 import time
@@ -122,9 +125,8 @@ class SurroundingsReader:
         stopped = []
         if project:
             own_ids = {record.runtime_id, *(item.id for item in same_service)}
-            since = max(
-                get_eviction_time(record), _read_boot_time()
-            )  # Podman's events are on disk.
+            # Podman keeps its events on disk, so exclude the stops from before this boot.
+            since = max(get_eviction_time(record), _read_boot_time())
             stopped = await self._list_project_stops(listing, project, own_ids, since)
 
         return Surroundings(
@@ -205,6 +207,8 @@ class SurroundingsReader:
         # Without a stop, the engine would have restarted a container with such a policy.
         is_presumed = container.host_config.always_restarts and not container.state.error
         if not is_stopped and self._was_stopped.get(uid, is_presumed):
+            # The stop's event is missing. If the log is full, newer events have displaced it.
+            # Otherwise the engine has restarted since, and its shutdown may have been the stop.
             count = await self._engine.count_events(_get_exit_time(container), FULL_LOG_EVENTS)
             is_stopped = count >= FULL_LOG_EVENTS
         store_recent(self._was_stopped, uid, is_stopped, INSTANCES_MAX)

@@ -1,4 +1,12 @@
-"""Add to the listed workloads what the restart of one with `protect: unless-cause` depends on."""
+"""Add to the listed workloads what evictd must know before it restarts a proxy or VPN.
+
+Such a *traffic carrier* has `protect: unless-cause`, and so is restarted if it causes the pressure.
+Two things can make that restart fail:
+
+- A proxy may not start while one of its *upstreams*, the services that it forwards to, is stopped,
+  because their names do not resolve.
+- A sidecar VPN has no network while the *owner* of its network namespace is stopped.
+"""
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 
@@ -30,14 +38,13 @@ async def add_restart_conditions(
     names: Mapping[str, WorkloadName],
     inspect: Inspect,
 ) -> tuple[Workload, ...]:
-    """Return the workloads with the upstreams that a proxy lacks, and its owner set to restart."""
+    """Set each proxy's `stopped_upstreams`, and make each owner restart instead of staying down."""
     pods = [workload.pod for workload in workloads]
     owners = {*pod.attached_to for pod in pods if pod.restarts_as_cause}
 
     result = []
     for workload in workloads:
         pod = workload.pod
-        # A sidecar VPN has no network while the owner of its namespace is stopped.
         is_owner = bool(owners) and qualified_name(pod) in owners and not is_replaced(pod)
         if is_owner and pod.action == EvictionAction.STOP:
             pod = structs.replace(pod, action=EvictionAction.RESTART)
@@ -59,6 +66,7 @@ async def _list_stopped_upstreams(
     networks = list_resolving_networks(proxy, pods)
     running = {service_key(pod) for pod in pods if not pod.restarting}
     existing = {"/".join(name.key) for name in names.values()}
+    # Start with the declared dependencies that have no container at all.
     stopped = set(proxy.depends_on) - existing - running
 
     neighbors = [item for item in summaries if _is_stopped_neighbor(item, networks)]

@@ -46,7 +46,8 @@ def _is_pressure_taint(taint: dict[str, Any]) -> bool:
 def _plan_taints(node: Node, key: str | None) -> tuple[dict[str, Any], ...]:
     """Return the node's taints with evictd's under `key` only, or without it if that is None.
 
-    A node cannot have two taints with one key and effect, so another writer's takes its place.
+    A node cannot have two taints with the same key and effect. If another writer has already set
+    such a taint, evictd adds none.
     """
     kept = tuple(
         taint

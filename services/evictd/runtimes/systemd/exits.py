@@ -46,6 +46,7 @@ def _find_last_outcome(unit: Unit, entries: list[str]) -> str | None:
     """Return the last journal entry before the present run. A user's manager logs no success."""
     if unit.follows_crash or (unit.is_up and unit.active_state != "activating"):
         beginning = RESTART_SCHEDULED if unit.follows_crash else UNIT_STARTED
+        # Keep the entries that directly precede the beginning of a run.
         entries = [first for first, second in pairwise(entries) if second == beginning]
     return entries[-1] if entries else None
 

@@ -1,7 +1,8 @@
 """Notice without `systemctl` that the kernel has killed a unit which evictd is about to stop.
 
 A host that is out of memory can take seconds to run `systemctl`. By then the unit's cgroup is gone,
-and a restart has reset its `Result`. The invocation symlink and the counter of its slice remain.
+and a restart has reset its `Result`. Two things still show the kill: the unit's symlink in
+`/run/systemd/units`, which names its present run (*invocation*), and its slice's OOM kill counter.
 """
 
 from collections.abc import Callable
@@ -18,9 +19,10 @@ POLL_SECONDS = 0.1
 async def wait_for_oom_kill(
     link: Path, cgroup: Path, is_stopping: Callable[[], bool], run_blocking: RunBlocking
 ) -> None:
-    """Return once the unit's present invocation has ended by itself, with a kill in its slice.
+    """Return once the unit's present invocation has ended, and its slice has had a new OOM kill.
 
-    While `is_stopping`, an end may be the result of the stop, so only a new invocation counts.
+    `link` is the invocation symlink. While `is_stopping`, the stop itself may have ended the
+    invocation, so only a restart counts. If the unit has no invocation, this never returns.
     """
 
     def read() -> tuple[Path | None, int]:

@@ -1,6 +1,8 @@
 """The systemd units that evictd never stops, regardless of configuration.
 
 Patterns are matched against a unit's name and all of its aliases.
+
+A `StopSet` is a unit together with everything that systemd stops with it.
 """
 
 from collections.abc import Callable, Iterable

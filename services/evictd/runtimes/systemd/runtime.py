@@ -3,6 +3,9 @@
 Each `systemctl` call spawns a process, so listings are cached. The invocation symlinks in
 `/run/systemd/units` are watched to learn whether any unit has started or stopped. If systemd
 does not maintain them, every listing calls `systemctl`.
+
+An *invocation* is one run of a unit. A `StopSet` is a unit together with everything that systemd
+stops with it. A unit is protected if any member of its stop set is.
 """
 
 import asyncio
@@ -284,6 +287,7 @@ class SystemdRuntime:
             if now_seconds - cached_seconds < lifetime:
                 if invocations == cached_invocations:
                     return listing
+                # The units that have started, stopped or restarted since the cached listing.
                 changed = {name for name, _ in invocations.items() ^ cached_invocations.items()}
                 units = await self._update_units(changed)
         if units is None:
@@ -468,7 +472,7 @@ class SystemdRuntime:
         async with self._invocations_lock:
             if self._monitor is None:
                 return await self._run_blocking(read)
-            if self._monitor.take_changes() != set():
+            if self._monitor.take_changes() != set():  # None, for lost events, counts as a change.
                 self._invocations = None
                 self._wake_watcher.set()
             if self._invocations is None:

@@ -1,4 +1,8 @@
-"""The `buildCache` reclaim step."""
+"""The `buildCache` reclaim step, which frees disk space by pruning BuildKit's cache.
+
+The engine prunes by age only. The step therefore plans one item per age in `AGES_SECONDS`, oldest
+first, and the caller can stop as soon as enough space is free.
+"""
 
 from collections.abc import Collection, Sequence
 from contextlib import suppress
@@ -49,6 +53,7 @@ class BuildCacheStep(ReclaimStep):
         ages = [*(age for age in AGES_SECONDS if age > self._unused_seconds), self._unused_seconds]
         if (records := await self._try_listing()) is not None:
             found = [_measure_age(record) for record in records]
+            # Keep only the ages at which a prune would remove something more.
             ranges = pairwise((inf, *ages))
             ages = [low for high, low in ranges if any(low <= age <= high for age in found)]
         return [ReclaimItem(name="build cache", key=str(age)) for age in ages]

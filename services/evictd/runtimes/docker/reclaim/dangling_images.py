@@ -1,4 +1,7 @@
-"""The `danglingImages` reclaim step.
+"""The `danglingImages` reclaim step, which frees disk space by removing untagged images.
+
+Two kinds are kept. A *deliberate* image was made without a tag on purpose, as by a commit or a pull
+by digest (a *pin*). A *held* image may still be needed by a running build or deployment.
 
 Images are deleted by ID. A prune cannot spare individual images, and on the containerd store it
 also cancels running pulls (https://github.com/moby/moby/issues/53321).

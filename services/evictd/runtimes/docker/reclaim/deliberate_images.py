@@ -1,4 +1,8 @@
-"""Find the untagged images that were made on purpose, by the rules of `image_origins`."""
+"""Find the untagged images that were made on purpose, by the rules of `image_origins`.
+
+Disk cleanup must keep these, unlike the untagged leftovers of builds and pulls. A *pin* is an image
+that was pulled by its digest.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -24,7 +28,10 @@ PINS_MAX = 1_000
 
 
 class DeliberateImages:
-    """Stores which images were pulled by digest, since they look replaced beside a newer tag."""
+    """Classifies untagged images, and stores the pins that it has seen.
+
+    Once a newer image has a tag in the same repository, a pin looks like a replaced image.
+    """
 
     def __init__(self, engine: Engine, file: Path | None, run_blocking: RunBlocking) -> None:
         self._engine = engine
@@ -61,7 +68,8 @@ class DeliberateImages:
         if was_tagged:
             return None
 
-        # The other stores do not count an image that was pulled by digest as dangling.
+        # This concerns only Docker's classic store. Podman and the containerd store do not count an
+        # image that was pulled by digest as dangling.
         if digests_of(image) and not information.has_digests_for_all:
             return None if has_successor(summary, listed) else Origin.PIN
         return find_local_origin(image, await self._read_last_step(image))

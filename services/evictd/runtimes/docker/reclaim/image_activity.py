@@ -1,5 +1,9 @@
 """Observe Docker's pulls, loads and build steps for `image_holds`.
 
+Disk cleanup removes dangling (untagged) images, but a running build or deployment may still need
+some. `image_holds` decides which of them to *hold*, that is, to keep for now. A *stage* is the
+intermediate image that a step of Docker's legacy builder produces.
+
 Podman needs none of this: its builder holds each stage with a container, and an image that it
 pulled by digest is not dangling.
 """
@@ -104,7 +108,7 @@ class ImageActivity:
                 await self._deliberate.note_pin(image.id)
             elif tags_of(image):
                 self._holds.note_tag(image.id)
-            elif not is_replayed:  # or else it may have been replaced since
+            elif not is_replayed:  # After an old event, the image may merely have lost its tag.
                 self._holds.note_untagged_arrival(image.id, seconds)
         elif event.type == "container" and "sha256:" in actor.image:
             if await self._find_step(actor.id, actor.image):
@@ -127,7 +131,7 @@ class ImageActivity:
         return BuildStep(started=started, ended=ended)
 
     def _describe(self, image: Image) -> DanglingImage:
-        """Derive an image's origin.
+        """Work out whether the legacy builder made an image, and whether it once had a tag.
 
         Unlike BuildKit and imports, the legacy builder writes no comment. It records a parent for
         every step except the first after `FROM scratch`.

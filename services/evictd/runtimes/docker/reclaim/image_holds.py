@@ -1,9 +1,15 @@
-"""Decide which dangling images a build or a deployment may still need.
+"""Decide which dangling images to *hold*, that is, to keep because they may still be needed.
 
-Docker neither lists running builds and pulls nor protects their images. Two kinds have no tag and
-no container while they are needed: an image that arrived without a tag, as by digest, and a stage
-of the legacy builder. A build can take a stage of any age from its cache, and leaves no trace of
-that, so each build step holds the stages that existed when it began.
+Docker neither lists running builds and pulls nor protects their images. Two kinds of image have no
+tag and no container while they are needed:
+
+- An image that *arrived* without a tag, as by a pull by digest, and awaits its container.
+- A *stage*: the intermediate image that a step of the legacy builder produces. A build can take a
+  stage of any age from its cache without a trace, so each build step holds all stages that existed
+  when it began.
+
+A *replaced* image is one that has lost its tag to a newer image. A *survey* is a listing of the
+engine's images and containers.
 
 Nothing here calls the engine or reads a clock. Times are in seconds since the Unix epoch.
 """
@@ -17,7 +23,7 @@ from evictd.core.bounded import store_recent
 from evictd.runtimes.docker.reclaim.image_uses import IMAGES_MAX
 
 HOLD_SECONDS = 3600.0
-"""A stage that has been held for this long is not held by later steps, as builds may never end."""
+"""New steps do not extend a hold beyond this, or constant builds would prevent all cleanup."""
 
 
 class DanglingImage(Struct, frozen=True, kw_only=True):
@@ -77,17 +83,25 @@ class ImageHolds:
         built = [image for image in images if image.is_legacy_built]
         times = (item.created for item in built if not self.is_replaced(item))
         newest = max((time for time in times if time < now + HOLD_SECONDS), default=-inf)
+        # The newest stage stands for a step without a container.
         known = (*steps, BuildStep(started=newest, ended=newest))
         self._steps = [step for step in known if self._is_recent(step.ended, now)]
+
+        # Holds keep their start time only while builds continue. Otherwise they begin anew.
         earlier = self._held_since if self._steps and now - self._surveyed < HOLD_SECONDS else {}
         self._held_since = {image.id: earlier.get(image.id, now) for image in built}
         self._surveyed = now
 
     def is_held(self, image: DanglingImage, now: float) -> bool:
-        """Return whether an image must stay. A replaced one does so only while a step runs."""
+        """Return whether an image must stay.
+
+        It must if it has just arrived, or if it is a stage that existed when a recent step began. A
+        replaced image is held only by a step that is still running.
+        """
         if self._is_recent(self._arrivals.get(image.id, -inf), now):
             return True
         limit = self._held_since.get(image.id, now) + max(HOLD_SECONDS, self.grace_seconds)
+        # A step that has started since the last survey counts as still running.
         latest = BuildStep(started=self._last_start, ended=inf)
         steps = (*self._steps, latest) if latest.started >= self._surveyed else self._steps
         return image.is_legacy_built and any(

@@ -1,7 +1,8 @@
 """Remove selected images one at a time, with a constant number of engine calls for each.
 
-No removal is forced, so the engine refuses to delete an image that a container uses. It does delete
-an image by ID that has one tag, so each is inspected again immediately beforehand.
+No removal is forced, so the engine refuses to delete an image that a container uses. However, it
+does not refuse to delete by ID an image that has gained a tag since the listing. Each image is
+therefore inspected again immediately before its removal.
 """
 
 from collections import defaultdict
@@ -30,7 +31,7 @@ class ImageRemover:
     ) -> None:
         self._engine = engine
         self._keeps_parents = information.has_containerd_images
-        """That store would also delete the untagged parents that other images and builds share."""
+        """The containerd store would otherwise delete untagged parents that others still share."""
         self._images = {image.id: image for image in images}
         self._parent_ids = map_parents(images)
         self._children: dict[str, set[str]] = defaultdict(set)
@@ -67,6 +68,7 @@ class ImageRemover:
         return True
 
     async def _remove_unchanged(self, image_id: str) -> bool:
+        """Remove an image unless it is in use or its names have changed. Return whether it was."""
         listed = self._images[image_id]
         names = references_of(listed)
         # The engine protects only the last name of an image that is in use.

@@ -1,5 +1,8 @@
 """Decide which images disk cleanup may remove, in which order, and why it keeps the others.
 
+A *dangling* image has no tag. An image is *matched* if all of its names match the operator's
+`remove` patterns, which waives the conditions that it was pulled and has long been unused.
+
 `find_reason_to_keep` holds the whole rule. Nothing here calls the engine or reads a clock.
 """
 
@@ -111,6 +114,8 @@ def select_images(images: Sequence[ImageFacts], settings: UnusedImages) -> Image
     reasons = {image.id: find_reason_to_keep(image, settings, newest) for image in visible}
     ancestors = {image.id: tuple(iter_ancestors(image.id, parent_ids)) for image in visible}
     unused = {image.id: image.unused_seconds for image in images}
+
+    # A base image counts as used whenever an image on top of it is, and stays if that one stays.
     for image in visible:
         for ancestor in ancestors[image.id]:
             unused[ancestor] = min(unused[ancestor], image.unused_seconds)

@@ -1,4 +1,4 @@
-"""Save image usage across restarts.
+"""Save across restarts how long each image has been unused, which disk cleanup relies on.
 
 The state file stores ages rather than timestamps, and elapsed time is measured on the boot clock.
 Neither a wrong wall clock nor time spent powered off makes an image older. A corrupt, oversized or

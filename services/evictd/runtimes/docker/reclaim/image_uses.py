@@ -1,4 +1,8 @@
-"""Record when each image arrived on this host and when it was last used, on a monotonic clock."""
+"""Record when each image arrived on this host and when it was last used, on a monotonic clock.
+
+An image *arrives* when it is pulled, built, loaded or tagged. Disk cleanup removes images that have
+long been unused, so in case of doubt an image counts as just used.
+"""
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from math import inf
@@ -39,7 +43,7 @@ class _Record(Struct, kw_only=True):
 
 
 class ImageUses:
-    """The history of each image. An image arrives when it is pulled, built, loaded or tagged."""
+    """The history of each image, by ID."""
 
     def __init__(self, seconds: Callable[[], float] = boot_seconds) -> None:
         self.clock = seconds
@@ -80,13 +84,16 @@ class ImageUses:
         time `listed_seconds` stay, because the list may predate them.
         """
         now = self.clock()
+        # The images of the very first listing arrived at an unknown time. Later ones are new.
         arrived = now if self._has_baseline else -inf
         records = {key: item for key, item in self._records.items() if item.used > listed_seconds}
         for image_id in image_ids:
             new = _Record(used=now, active=arrived, arrived=arrived, appeared=arrived)
             records[image_id] = self._records.get(image_id, new)
         self._records = dict(sorted(records.items(), key=lambda item: item[1].used)[-IMAGES_MAX:])
-        for name, image_id in names.items():  # BuildKit in Docker 20.10 tags without an event
+
+        # A new name counts as a use, because BuildKit in Docker 20.10 tags without an event.
+        for name, image_id in names.items():
             record = records.get(image_id)
             is_new_name = bool(self._ids) and self._ids.get(name) != image_id
             if record is not None and is_new_name and record.arrived < self._listed:

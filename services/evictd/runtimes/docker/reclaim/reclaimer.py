@@ -227,7 +227,9 @@ async def _remove(
 ) -> None:
     """Remove planned items. The results go into the caller's lists, which outlast cancellation."""
     for index, item in enumerate(items):
-        if not ((index and handler.runs_to_completion) or await should_continue()):
+        # A step that runs to completion asks only before its first item.
+        is_committed = index > 0 and handler.runs_to_completion
+        if not (is_committed or await should_continue()):
             break
         await checkpoint_if_cancelled()  # An open connection sends a request without waiting.
         try:

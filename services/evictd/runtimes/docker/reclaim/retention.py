@@ -1,4 +1,9 @@
-"""Find out what the reclaim steps keep, so that the disk inventory does not advise deleting it."""
+"""Find out what the reclaim steps keep, so that the disk inventory does not advise deleting it.
+
+The reclaim steps free disk space by removing images, containers and logs. The disk inventory is
+what `evictd get disk` shows, with advice on each item. A `Retention` gives the reasons why one
+container and its log are kept.
+"""
 
 from collections.abc import Sequence
 
@@ -57,5 +62,6 @@ class RetentionReader:
 
 
 def _count_held_images(summaries: Sequence[ContainerSummary]) -> int:
+    """Count the images that only exited containers use."""
     exited = {item.image_id for item in summaries if item.image_id and item.state == "exited"}
     return len(exited - {item.image_id for item in summaries if item.may_be_running})

@@ -51,7 +51,7 @@ class ReclaimStep(ABC):
 
 
 class SlowSummary:
-    """Reuses a summary of what a step keeps, if it is expensive. It only serves as advice."""
+    """Caches an expensive summary of what a step keeps. It is only advice, so it may be stale."""
 
     def __init__(self, summarize: Callable[[], Awaitable[Sequence[Kept]]]) -> None:
         self._summarize = summarize

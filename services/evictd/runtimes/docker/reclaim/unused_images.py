@@ -1,6 +1,8 @@
-"""The `unusedImages` reclaim step.
+"""The `unusedImages` reclaim step, which frees disk space by removing named images.
 
 It gathers facts from the engine and the usage tracker, and removes what `image_selection` allows.
+
+After a *gap* in the engine's events, it waits until the tracker knows whether any use was missed.
 """
 
 from collections.abc import Collection, Sequence
