@@ -1,4 +1,9 @@
-"""Decide which ranked pods are eligible for eviction, and explain each verdict."""
+"""Decide which ranked pods are eligible for eviction, and explain each verdict.
+
+A *verdict* says whether a pod may be evicted, and is published in its row of the ranking. A pod is
+*exempt* if its settings rule out an eviction, and *held* if an operator has paused its eviction.
+`hard` says whether the threshold is a hard one.
+"""
 
 from collections.abc import Collection, Sequence
 

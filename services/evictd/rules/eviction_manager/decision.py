@@ -1,4 +1,9 @@
-"""Build the Decision message that reports the result of an eviction pass and its reason."""
+"""Build the Decision message that reports the result of an eviction pass and its reason.
+
+A *pass* is the evictor's handling of one evaluated sample. A threshold is *met* while its signal is
+too low, and *due* once its grace period has passed. A *composite* threshold also has *terms*, which
+are conditions on other signals.
+"""
 
 from collections.abc import Sequence
 from enum import StrEnum
@@ -91,6 +96,7 @@ def describe_memory_views(rules: Rules, update: PressureUpdate, signal: str | No
     if signal is not None and resource_of(signal) is not Resource.MEMORY:
         return ""
     reading = update.observation.signals.get(MEMORY_AVAILABLE)
+    # `views` has the amount by each measure. There is nothing to report unless the two differ.
     if reading is None or len(set(reading.views.values())) != 2:
         return ""
 

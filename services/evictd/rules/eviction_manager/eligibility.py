@@ -1,4 +1,8 @@
-"""Turn the classification of a workload into the verdict and reason of its ranking row."""
+"""Turn the classification of a workload into the verdict and reason of its ranking row.
+
+A *candidate* may be evicted by any rule, and an *exempt* pod is one that is no candidate. A pod is
+`Leaving` if its eviction is already requested, and `Held` if an operator has paused its eviction.
+"""
 
 from collections.abc import Sequence
 from enum import StrEnum
@@ -31,7 +35,7 @@ class VerdictCode(StrEnum):
     NOT_OPTED_IN = "NotOptedIn"
     AUTOMATIC = "CoveredAutomatically"
     ONLY_AS_CAUSE = "OnlyAsCause"
-    """It has `protect: unless-cause`, or its dependents shield it unless it is the cause."""
+    """It stops only if it causes the pressure, due to `protect: unless-cause` or a dependent."""
     BLOCKED = "Blocked"
     """It would be stopped as the cause, but the row's obstacle prevents that at present."""
 

@@ -1,4 +1,10 @@
-"""Build the events of an eviction pass, each with a message and supporting data."""
+"""Build the events of an eviction pass, each with a message and supporting data.
+
+A *pass* is the evictor's handling of one evaluated sample. A *unit* is a victim together with the
+dependents and group members that must stop with it. An *offender* describes the workload that
+causes the pressure. `state.breaches.announced` records what has been reported, so that an event is
+not repeated in every pass.
+"""
 
 from collections.abc import Sequence
 
@@ -123,7 +129,8 @@ def would_evict[State: ManagerState](
 ) -> tuple[State, tuple[Emit, ...]]:
     """Emit `WouldEvict` for what `observe` mode leaves running, once while the condition lasts.
 
-    A second victim is named only if the first has exited, since evicting that might have sufficed.
+    A second victim is named only once the first has exited, because evicting the first might have
+    ended the pressure.
     """
     key = f"{threshold.signal}/{threshold_kind(threshold)}/victim"
     if any(pod.uid == state.breaches.announced.get(key) for pod in running):
@@ -224,8 +231,8 @@ def nothing_left_to_evict(
 
 
 def _deduplication_key(rules: Rules, update: PressureUpdate, threshold: ThresholdStatus) -> str:
-    quiet = rules.profile.one_event_per_breach or rules.mode is not Mode.ACT
-    if quiet and threshold.first_observed is not None:
+    is_once_per_breach = rules.profile.one_event_per_breach or rules.mode is not Mode.ACT
+    if is_once_per_breach and threshold.first_observed is not None:
         return threshold.first_observed.time.isoformat()
     return f"{update.pressure.epoch}|{update.pressure.sequence}"
 

@@ -3,6 +3,11 @@
 It follows the second half of its namesake in the kubelet, but performs no I/O: it returns the new
 state and the messages to publish. `evaluation` has already compared signals with thresholds and
 applied the soft grace periods. Where the kubelet kills a pod, this publishes an EvictionRequest.
+
+A threshold is *met* while its signal is too low, and *due* once its grace period has passed.
+`context.fresh` has the due thresholds whose statistics no earlier pass has used. A *unit* is a
+victim together with the dependents and group members that must stop with it. A `PassPolicy` makes
+the choices in which a standalone host differs from the kubelet.
 """
 
 from collections.abc import Sequence
@@ -61,8 +66,8 @@ def synchronize[State: ManagerState](
     context = policy.defer_thresholds(context, state, select)
     threshold = acting_threshold(context.fresh)
 
-    # 1. Evict all pods that exceed their own storage limits. In observe mode they never go away,
-    # so they must not hide node pressure.
+    # 1. Evict all pods that exceed their own storage limits. In observe mode they keep running, so
+    # a due threshold takes precedence. It would otherwise never be reported.
     violations = _find_limit_violations(context, state)
     if violations and (threshold is None or rules.mode is not Mode.OBSERVE):
         return _evict_limit_violators(context, state, violations)
@@ -332,6 +337,7 @@ def list_due_reclaim_steps[State: ManagerState](
     attempt = state.reclaims.attempts.get(signal)
     if attempt is not None:
         choice = select(threshold)
+        # A reclaim is more urgent if the alternative is a stop, or a report that nothing helps.
         is_final = bool(choice.unit) or is_unreported(
             state, signal, policy.explain_no_victim(context, state, threshold, choice)
         )
@@ -386,7 +392,10 @@ def is_unreported(state: ManagerState, signal: str, result: NoVictim) -> bool:
 
 
 def _list_causes(signal: str, result: NoVictim) -> tuple[str, ...]:
-    """Return the keys of `announced` for knowing any cause, and for knowing this one."""
+    """Return the keys under which `announced` records that this cause has been reported.
+
+    One key stands for any cause of the signal's pressure, and one for the named workload.
+    """
     if culprit := result.details.culprit:
         return f"{signal}/cause", f"{signal}/cause/{culprit}"
     return (f"{signal}/cause",) if result.is_cause_known else ()
@@ -410,7 +419,7 @@ def _report_no_victim[State: ManagerState](
         reason = f"{describe_breach(threshold)}: {result.why}"
         return _wait(context, state, threshold, reason, choice)
 
-    is_news = is_unreported(state, signal, result)
+    needs_event = is_unreported(state, signal, result)
     announced = state.breaches.announced | dict.fromkeys(_list_causes(signal, result), "")
     without_victim = {**state.breaches.no_victim_boot_seconds, signal: context.now.boot_seconds}
     state = state.with_breaches(
@@ -421,7 +430,7 @@ def _report_no_victim[State: ManagerState](
 
     reason = f"{describe_breach(threshold)}, and {result.why}"
     state, effects = _wait(context, state, threshold, reason, choice)
-    if not is_news:
+    if not needs_event:
         return state, effects
 
     offender = policy.find_offender(context, state, signal, choice, result.details.writer)

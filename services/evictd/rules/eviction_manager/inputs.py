@@ -1,6 +1,10 @@
 """The inputs of an eviction pass, and the order in which it takes the due thresholds.
 
 Each input carries the complete state of its subject, so delivering it twice is harmless.
+
+A *pass* is the evictor's handling of one evaluated sample. A threshold is *met* while its signal is
+too low, and *due* once its grace period has passed. A due threshold is *fresh* if no earlier pass
+has acted on its statistics.
 """
 
 from collections.abc import Iterable, Mapping
@@ -85,11 +89,12 @@ def observation_times(pressure: Pressure) -> dict[str, datetime]:
 def is_superseded(rules: Rules, update: PressureUpdate) -> bool:
     """Return whether a later observation shows that a due threshold's signal has recovered.
 
-    The results for that observation follow, so these must not evict anything.
+    The evaluator's results for that observation will follow, so this update must not evict.
     """
     if sequence_of(update.observation) <= update.pressure.sequence:
         return False
     return any(
+        # It was below the threshold when evaluated, and is no longer in the later observation.
         item.available < item.quantity <= effective_amount(rules, reading)
         for item in update.pressure.thresholds
         if item.due and item.available is not None and item.quantity is not None

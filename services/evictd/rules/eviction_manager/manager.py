@@ -5,6 +5,9 @@ The caller runs these steps in order, and may do its own work between them:
 1. `resolve_layout` and `begin_pass` record the sample, and build the context of the pass.
 2. `progress.note_gone_targets` and `progress.reconcile_requests` follow the earlier requests.
 3. `run_pass` reclaims or evicts.
+
+The handling of one sample is a *pass*. A threshold is *due* once it has been met for its grace
+period. The *layout* says which file systems hold the images, the containers and the rest.
 """
 
 from evictd.core.compiled_config import Mode, Rules

@@ -1,6 +1,10 @@
 """The one interface through which the eviction pass is extended.
 
 `PassPolicy` itself does what the kubelet does. `evictd.rules.host.policy` has its only subclass.
+
+A *pass* is the evictor's handling of one evaluated sample. It asks the policy for each choice, and
+reports each `Fact`, such as a requested eviction, to `record`. A threshold is *due* once it has
+been met for its grace period.
 """
 
 from collections.abc import Callable, Iterable

@@ -1,6 +1,9 @@
 """Plan the reclaim of disk space before an eviction: its steps, order and success criteria.
 
 Corresponds to the kubelet's `reclaimNodeLevelResources`. The responder runs the steps.
+
+An *order* is a message in which the evictor asks the responder to do a task. A *breach* lasts while
+a threshold is met, and can see several *attempts* to reclaim.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -45,7 +48,10 @@ REPEAT_DECLINE = 0.1
 """A reclaim is repeated once this fraction of the remaining space has been used."""
 REPEAT_SECONDS_MIN = 5.0
 REPEAT_SECONDS_MAX = 60.0
-"""Otherwise the pause doubles between these. An old image is unused only after its deployment."""
+"""Without such a decline, the pause between reclaims doubles from the minimum to the maximum.
+
+Repeating is worthwhile because an old image becomes unused only once a deployment has finished.
+"""
 
 
 def steps_for(rules: Rules, layout: Layout, signal: str) -> tuple[str, ...]:

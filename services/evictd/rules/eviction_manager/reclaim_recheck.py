@@ -3,6 +3,9 @@
 Once the responder has finished, the next sample shows whether it freed enough. If it did not, or no
 result arrives in time, a victim is selected. Memory and PID pressure are still handled in the
 meantime.
+
+The eviction pass that ordered the cleanup is *suspended* until then, and `reclaiming` is its
+record. A threshold is *fresh* if its grace period is over and no pass has acted on its statistics.
 """
 
 from evictd.core import structs
@@ -194,19 +197,20 @@ def _resume_eviction[State: ManagerState](
         return state, (*retraction, publish)
 
     # After a restart, the suspended pass is unknown, and only the newest sample is left.
-    interrupted = reclaiming.suspended or newest
+    basis = reclaiming.suspended or newest
     fresh = reclaiming.fresh
+    # The host profile ranks with the newest statistics instead.
     if newest is not None and rules.profile.recheck_revises_state:
-        interrupted = newest
+        basis = newest
         fresh = ()
-    if interrupted is None:
+    if basis is None:
         return state, retraction
 
-    due = (item for item in interrupted.pressure.thresholds if item.due)
+    due = (item for item in basis.pressure.thresholds if item.due)
     context = PassContext(
         rules=rules,
-        update=interrupted,
-        newest=newest or interrupted,
+        update=basis,
+        newest=newest or basis,
         layout=state.last_pass.layout or Layout(),
         fresh=fresh or sort_by_urgency(due),
         now=now,

@@ -1,4 +1,10 @@
-"""Select the victim as the kubelet does, and define the result that every selection has."""
+"""Select the victim as the kubelet does, and define the result that every selection has.
+
+The victim is the first pod in the ranking that may be evicted. The host's selectors return the same
+`VictimChoice`, but may add dependents and group members, which form a *unit* with the victim. A
+*Shortfall* is the part of the published Decision that says how much is lacking, and which rule
+chose the victim.
+"""
 
 from itertools import takewhile
 
@@ -25,7 +31,7 @@ PROTECTED_NAMES_MAX = 3
 
 
 class Subject(Struct, frozen=True, kw_only=True):
-    """The threshold for which a victim is selected.
+    """The input of a selection: the threshold that needs a victim, with the pass and the state.
 
     `described_max` limits the ranking rows whose usage is put into words; None describes all.
     """

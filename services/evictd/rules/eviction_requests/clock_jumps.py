@@ -3,6 +3,9 @@
 Timestamps are stored as wall clock times, so that they are readable and survive a restart. A jump
 is detected by comparison with the boot clock, and all of the controller's timestamps for the target
 move with it. No deadline then expires early or late, and published times agree with the clock.
+
+The controller stores one state per *target*, the pod that is being evicted. An *era* is one boot of
+the host, within which boot clock readings are comparable.
 """
 
 from collections.abc import Iterator

@@ -191,8 +191,9 @@ def derive_conditions(
 ) -> DesiredConditions:
     """Choose an Eviction's conditions. The first case that applies wins.
 
-    `done` means that no further responder can run. Success is deferred while `waiting` for the
-    Active responder's final report.
+    `gone` means that the pod was deleted, `terminal` that it has exited but is still listed, and
+    `done` that no further responder can run. Success is deferred while `waiting` for the Active
+    responder's final report.
     """
     if gone and not waiting:
         return GONE
@@ -225,6 +226,7 @@ def request_sort_key(request: EvictionRequest) -> RequestSortKey:
     return (
         created is None,
         deleting,
+        # False sorts first, so this puts the withdrawn requests after the active ones.
         live and request.spec.intent != Intent.EVICTION,
         NEVER if created is None else created,
         request.spec.requester,

@@ -4,6 +4,10 @@ Request statuses and Evictions are published as retained messages, and each tran
 Event IDs are deterministic, so an event that is repeated after a crash keeps its ID.
 
 Extension: upstream writes only the statuses, and emits no events.
+
+A *target* is the workload instance that is being evicted. An Eviction's *chain* is its ordered list
+of responders, of which the built-in one is the last. The *outlook* of an `Evicted` event says
+whether and when the workload starts again.
 """
 
 from collections.abc import Callable, Iterator
@@ -458,8 +462,8 @@ def add_outlook(event: Evicted, eviction: Eviction, target: TargetState) -> Evic
 def _was_stopped_by_evictd(eviction: Eviction, workload: Pod) -> bool:
     """Return whether the built-in responder stopped the workload.
 
-    It reports nothing if the target has exited before its activation. Under pressure, its report
-    may only be late.
+    That responder sends no report if the target exited before its activation. For a pressure
+    eviction, a missing report proves nothing, because it may only be late.
     """
     status = eviction.status
     entry = responder_status(status.responders, DEFAULT_RESPONDER)
@@ -471,9 +475,10 @@ def _was_stopped_by_evictd(eviction: Eviction, workload: Pod) -> bool:
 
 
 def _describe_own_exit(eviction: Eviction, workload: Pod, successor: Pod | None) -> str:
-    """Say what follows if the target ended by itself while evictd was to stop it; else nothing.
+    """Say what follows if the target exited by itself before evictd stopped it; else empty.
 
-    Without the built-in responder's final report, only a new instance shows that.
+    If the built-in responder's final report is missing, the only sign of such an exit is that a
+    `successor`, a new instance with the same name, is running.
     """
     entry = responder_status(eviction.status.responders, DEFAULT_RESPONDER)
     if entry is None:
@@ -514,11 +519,14 @@ def _process_evicted_event(
 
 
 def _split_reason(eviction: Eviction) -> tuple[Reason, str]:
-    """Return the reason as far as it is in the evictor's terms, and any other requester's text."""
+    """Return the reason if the evictor's wording applies to it, or else the requester's text.
+
+    The other element of the pair is empty.
+    """
     reason = eviction.status.reason or Reason()
-    is_own = any(item.name in PRESSURE_REQUESTERS for item in eviction.status.requesters)
-    if not is_own and has_custom_message(reason):
-        # Its signal and annotations need not mean what the evictor's do.
+    is_from_evictor = any(item.name in PRESSURE_REQUESTERS for item in eviction.status.requesters)
+    if not is_from_evictor and has_custom_message(reason):
+        # Another requester's signal and annotations may mean something else than the evictor's.
         return Reason(), sanitize_text(reason.message.strip()[:REASON_LENGTH_MAX])
     return truncate_annotations(reason, EXPLANATION_LENGTH_MAX), ""
 

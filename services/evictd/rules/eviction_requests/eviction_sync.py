@@ -6,6 +6,11 @@ TargetEvicted conditions. `sync_metadata` is upstream's metadata refresh.
 
 Extension: a request has *terms*, which are its type, deadline, grace period, reason and expiration.
 Each sync applies the strictest terms of the target's requests.
+
+An Eviction's *chain* is its ordered list of responders, of which the built-in one is the last. A
+request is *active* unless it is withdrawn, expired or being deleted, whereas an *Active* responder
+is the one whose turn it is. `state.over` means that the target no longer runs: it is `gone`, or
+still listed in a terminal phase. `state.run` is the controller's bookkeeping for the chain.
 """
 
 from collections.abc import Sequence
@@ -182,7 +187,8 @@ def _sync_running_eviction(
     participating = participating_requests(rules, state, is_dry=eviction.status.dry_run)
     active_requests = with_eviction_intent(participating)
     if active_requests and _has_canceled_responder(eviction) and not state.over:
-        # It was only waiting for its target's end. The new request gets a new Eviction.
+        # A canceled Eviction never resumes. This one was only waiting for its target to exit, so
+        # fail it, and let the new request get a new Eviction.
         return _fail(rules, state, eviction, conditions.CANCELED, now)
 
     terms = _merge_terms(active_requests, now.utc)
@@ -291,8 +297,8 @@ def _is_other_running(other: Eviction, eviction: Eviction) -> bool:
 def _merge_terms(active_requests: Sequence[ReceivedRequest], now: datetime) -> RequestTerms:
     """Pick the strictest type, earliest deadline and shortest grace period of a pod's requests.
 
-    Ties go to the earlier request. Requests for a restart yield to all others, whose reason then
-    decides whether and when the pod starts again.
+    Ties go to the earlier request. If any request asks for a plain stop, the requests for a restart
+    are overruled, and the stop's reason decides whether and when the pod starts again.
     """
     if not active_requests:
         return RequestTerms()
@@ -414,9 +420,10 @@ def _ensure_chain(
 def _with_restarting_responders(
     rules: ControllerRules, state: TargetState, now: Now
 ) -> ControllerRules:
-    """Count the responders that have only just shut down as lost, so that they can return.
+    """Treat responders that have only just shut down as lost, since they may be restarting.
 
-    One that the pod names is awaited in any case, until its start deadline.
+    A new chain includes a lost responder, and gives it time to reconnect. A responder that the pod
+    declares needs no such treatment: it is awaited in any case, until its start deadline.
     """
     declared = {item.name for item in state.pod.eviction_responders} if state.pod else ()
     restarting = {

@@ -6,6 +6,9 @@ number and age of finished Evictions.
 
 Requests are never deleted here; only their requester may do that. A request that outlives its
 Eviction keeps its final status.
+
+An Eviction is *orphaned* once none of the requests that own it exists. `state.over` means that the
+target no longer runs: it is `gone`, or still listed in a terminal phase.
 """
 
 from collections.abc import Iterator
@@ -65,7 +68,7 @@ def collect_garbage(rules: ControllerRules, state: TargetState, now: Now) -> Tar
 def deletion_times(policy: Policy, state: TargetState) -> Iterator[tuple[str, datetime]]:
     """Yield the UID and deletion time of each orphaned Eviction.
 
-    While its target runs, a canceled one is kept for as long as a responder may undo its work.
+    A canceled Eviction whose target still runs is kept while its responders may undo their work.
     """
     for item in state.evictions:
         since = state.orphaned.get(item.metadata.uid)
@@ -98,8 +101,8 @@ def _is_orphaned(policy: Policy, state: TargetState, eviction: Eviction) -> bool
     but keeps objects that never had an owner.
     """
     owners = eviction.metadata.owner_references
-    live = {tracked.request.metadata.uid for tracked in state.requests}
-    if any(owner.uid in live for owner in owners):
+    existing_uids = {tracked.request.metadata.uid for tracked in state.requests}
+    if any(owner.uid in existing_uids for owner in owners):
         return False
     if policy.collects_unfinished:
         return bool(owners)

@@ -2,6 +2,11 @@
 
 Deadlines derive from stored timestamps, so a controller restart does not reset them. As upstream,
 heartbeats can extend an activation without limit, and `expectedCompletionTime` decides nothing.
+
+A *target* is the pod that is being evicted, and an *activation* is one responder's turn. A
+responder is *lost* once the broker has published its MQTT last will. `state.run` is the
+controller's bookkeeping for the responders. `state.over` means that the target no longer runs: it
+is `gone`, or still listed in a terminal phase.
 """
 
 from collections.abc import Iterator

@@ -160,7 +160,10 @@ def _build_result(
     now: datetime,
     requeue_seconds: float | None,
 ) -> SyncResult:
-    """Request a status write if it changed or a heartbeat is due. Each write is a heartbeat."""
+    """Request a status write if `changed` differs from `entry`, or a heartbeat is due.
+
+    Each write is also a heartbeat.
+    """
     delay = None if requeue_seconds is None else min(requeue_seconds, HEARTBEAT_SECONDS)
     cut = topics.truncate(message, MESSAGE_LENGTH_MAX)
     changed = structs.replace(changed, message=cut)

@@ -61,9 +61,9 @@ def merge_owner_references(
     With `keep`, references are never removed, as upstream. Otherwise references to deleted
     requests are removed as long as another request exists.
     """
-    live = {request.metadata.uid for request in requests}
-    if not keep and live:
-        existing = [owner for owner in existing if owner.uid in live]
+    request_uids = {request.metadata.uid for request in requests}
+    if not keep and request_uids:
+        existing = [owner for owner in existing if owner.uid in request_uids]
 
     known = {owner.uid for owner in existing}
     new = [

@@ -16,7 +16,7 @@ DETAIL_LENGTH_MAX = 300
 
 
 class WarningKind(StrEnum):
-    """The ways in which an eviction can lose work, as predicates of a sentence."""
+    """The ways in which an eviction can lose work, worded to follow a name in a sentence."""
 
     FAILED = "failed"
     INTERRUPTED = "was interrupted"
@@ -80,9 +80,10 @@ def summarize_warnings(status: EvictionStatus) -> str:
 
 
 def is_restarting(status: EvictionStatus) -> bool:
-    """Whether the built-in responder starts the target again.
+    """Return whether the built-in responder starts the target again.
 
-    It also does if it crashed during a requested restart, and so sent no final report.
+    Its final report normally says so. If it crashed during a requested restart, that report is
+    missing, but it still completes the restart.
     """
     entry = responder_status(status.responders, DEFAULT_RESPONDER)
     if entry is None:

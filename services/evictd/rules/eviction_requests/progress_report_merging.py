@@ -3,6 +3,10 @@
 Upstream, a responder writes its own entry of `status.responders`, and the API server validates the
 write. Here, it publishes a report on its own topic, and the controller applies the same rules while
 copying it: only the Active responder's entry changes, and its times never move backward.
+
+Routine reports are rate-limited: a report is *pending* until it is *flushed* to the Eviction. A
+responder that reports a *point of no return* has begun work that a withdrawal cannot cancel.
+`state.run` holds the latest report of each responder.
 """
 
 from datetime import datetime, timedelta
@@ -253,8 +257,8 @@ def _confirms_target_gone(eviction: Eviction, responder: str, report: Report) ->
 
     `targetGone` is trusted only from the built-in responder, and never in a dry run.
     """
-    real = responder == DEFAULT_RESPONDER and not eviction.status.dry_run
-    return real and report.target_gone
+    is_trusted = responder == DEFAULT_RESPONDER and not eviction.status.dry_run
+    return is_trusted and report.target_gone
 
 
 def _confirms_oom_kill(eviction: Eviction, update: ReportUpdate) -> bool:

@@ -2,6 +2,9 @@
 
 Upstream has three work queues: for requests, for Evictions and for their metadata. Their syncs wake
 each other through the API server. Here, one call repeats all three until nothing changes.
+
+The workload instance is the *target*. A *sync* brings one object up to date with the others, and an
+*effect* is a message to publish or a timer to set.
 """
 
 from collections.abc import Iterator, Sequence
@@ -104,12 +107,14 @@ def _apply_and_sync(
     published = synced = state
     for received in updates:
         state, update = compensate_clock_jumps(rules, state, received, now)
+        # Any other input can affect every request, so none may be assumed to be up to date.
         if not isinstance(update, RequestChange | ReportUpdate):
             synced = TargetState()
         if simulated is not None:
             state = simulated.restart(state, update)
         if isinstance(update, EvictionsRecovered):
-            published = state = adopt_recovered(rules, state, update, now)  # They had their events.
+            # Recovered objects count as published, so that their events are not repeated.
+            published = state = adopt_recovered(rules, state, update, now)
         state = apply_input(rules, state, update, now)
 
     # 2. Sync until nothing changes. Each pass is published separately, so that subscribers see
@@ -136,8 +141,8 @@ def _sync_once(
 ) -> tuple[TargetState, TargetState]:
     """Apply what has become due, then sync the requests and each Eviction.
 
-    `synced` is a state with which the requests are known to agree. Return the new state, and the
-    next such state.
+    `synced` is an earlier state in which every request was up to date, which lets unaffected
+    requests be skipped. Return the new state, and the value of `synced` for the next call.
     """
     state = collect_garbage(rules, state, now)
     state = expire_requests(rules, state, now)

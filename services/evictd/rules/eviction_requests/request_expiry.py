@@ -1,8 +1,8 @@
 """Expire the requests whose `expirationTime` has passed.
 
 Extension: an upstream request lasts until its requester withdraws it. An expired request counts as
-withdrawn. Unlike a deadline, the time is the requester's, so it is compared with the wall clock as
-it is, including its jumps.
+withdrawn. The controller shifts its own deadlines when the wall clock jumps. An expiration time is
+set by the requester, so it is never shifted.
 """
 
 from collections.abc import Iterator
@@ -88,8 +88,9 @@ def _effective_time(
 ) -> datetime:
     """Return when an expiration takes effect.
 
-    The built-in responder checks the time itself, so its report is awaited: a request whose
-    workload is being stopped must not be reported as expired.
+    An Active built-in responder may have begun the stop just before the expiration. The controller
+    waits for its report, because a request whose workload is being stopped must not be reported as
+    expired.
     """
     time = in_utc(expiration)
     active = None if eviction is None else active_responder_status(eviction.status)

@@ -1,10 +1,17 @@
 """Sync one EvictionRequest, as upstream's request queue does.
 
-A sync checks whether the request can be served (upstream's early validation), creates an Eviction
-if one is due, and copies the conditions of the relevant Eviction to the request's status.
+A request asks for a pod, its *target*, to be evicted. All requests for one target share an
+*Eviction*, which runs the target's responders. A sync checks whether the request can be served
+(upstream's early validation), creates an Eviction if one is due, and copies that Eviction's
+conditions to the request's status.
 
-Unlike upstream, which retries at once and forever, evictd waits for an exponential backoff after a
-responder chain has ended without evicting the target.
+A request is *standing* while it asks for the eviction: it is not withdrawn, expired or refused. It
+is *settled* once its status is final. `tracked` is a request as the controller stores it.
+`state.over` means that the target no longer runs: it is `gone`, or still listed in a terminal
+phase.
+
+Unlike upstream, which retries at once and forever, evictd waits for an exponential backoff after
+all responders have ended without evicting the target.
 """
 
 import re
@@ -137,9 +144,10 @@ def sync_request(
 
 
 def list_unsynced(state: TargetState, synced: TargetState) -> Sequence[ReceivedRequest]:
-    """Return the requests that a sync could change, given that all agreed with `synced`.
+    """Return the requests that a sync could change.
 
-    A request that shows a running Eviction changes only with the pod or that Eviction's conditions.
+    `synced` is an earlier state in which every request was up to date. A request whose status
+    refers to the running Eviction changes only if the pod or that Eviction's conditions change.
     Skipping such requests keeps the cost of one message from growing with their number.
     """
     running = find_running(evictions_of_kind(state, is_dry=False))
@@ -157,34 +165,40 @@ def list_unsynced(state: TargetState, synced: TargetState) -> Sequence[ReceivedR
 
 
 def count_shared_changes(state: TargetState, changes: Sequence[RequestChange]) -> int:
-    """Return how many of the first changes can share one sync, which is at least one.
+    """Return how many of the first `changes` can be applied before one sync; at least one.
 
-    They can as long as a request that none of them concerns keeps the Eviction running.
+    Changes can be batched while some other request, which none of them touches, keeps the Eviction
+    running. Once no such request is left, a change might cancel the Eviction.
     """
     running = find_running(evictions_of_kind(state, is_dry=False))
     if running is None:
         return 1
 
-    unchanged = {
+    untouched_requests = {
         tracked.topic_levels
         for tracked in with_eviction_intent(state.requests)
         if _shows_eviction(tracked, running.metadata.uid)
     }
     for count, change in enumerate(changes):
-        unchanged.discard((change.requester, change.namespace, change.name))
-        if not unchanged:
+        untouched_requests.discard((change.requester, change.namespace, change.name))
+        if not untouched_requests:
             return max(count, 1)
     return len(changes)
 
 
 def _shows_eviction(tracked: ReceivedRequest, uid: str) -> bool:
+    """Return whether the request's status is up to date and refers to the Eviction `uid`."""
     status = tracked.status
     is_current = status.observed_generation == status.generation and not tracked.expired
     return is_current and status.eviction is not None and status.eviction.uid == uid
 
 
 def fail_unconfirmed(state: TargetState, levels: tuple[str, str, str], now: Now) -> TargetState:
-    """Fail a standing request that may have been withdrawn, unless that would not cancel it."""
+    """Fail a standing request whose withdrawal may have been lost in a crash.
+
+    `levels` is its requester, namespace and name. Nothing changes if it is too late to cancel the
+    eviction: the target has ended, or a responder has begun irreversible work.
+    """
     running = find_running(evictions_of_kind(state, is_dry=False))
     if state.over or (running is not None and is_past_point_of_no_return(running.status)):
         return state
@@ -273,8 +287,8 @@ def _check_protection(
 ) -> str | None:
     """Return why the pod may not be evicted, or not with so short a grace period; else None.
 
-    Unlike upstream, where the right to create a request is the right to delete any pod of the
-    namespace, evictd checks each target.
+    Upstream, the right to create a request is the right to delete any pod of the namespace. evictd
+    also checks each target.
     """
     if not policy.refuses_protected_targets or pod is None:
         return None
@@ -342,8 +356,8 @@ def check_acceptance(
 ) -> Acceptance:
     """Decide whether to accept an EvictionRequest, refuse it or wait for the node's next pod list.
 
-    Unlike upstream, a request is refused for a missing pod only once a newer or final pod list
-    lacks it, because the request can arrive before the sample that lists a new pod.
+    A request can arrive before the sample that lists a new pod. So, unlike upstream, it is refused
+    for a missing pod only once a later pod list lacks the pod too, or no later list is expected.
     """
     target = tracked.request.spec.target
     evictions = evictions_of_kind(state, is_dry=is_dry_run(rules, tracked.request))
@@ -357,7 +371,8 @@ def check_acceptance(
     # Upstream's checks come first. evictd's own apply only while the target exists.
     pod = state.pod
     problem = check_request_target(rules.policy, target, pod, has_evictions=has_evictions)
-    if problem == NOT_FOUND:
+    is_pod_missing = problem == NOT_FOUND
+    if is_pod_missing:  # Help the requester to spot a wrong name.
         listed = describe_listed_pods(rules, tracked.request.metadata.namespace)
         problem = f"{problem} {listed}".rstrip()
     elif problem is None and not targets.is_gone(target, pod):
@@ -381,9 +396,10 @@ def awaits_observation(state: TargetState) -> bool:
 
     This is the case for a new EvictionRequest, and after an Eviction's last responder has finished.
     """
-    finish = state.run.finish
-    if finish is not None and not finish.seen:
+    completion = state.run.finish
+    if completion is not None and not completion.seen:
         return True
+    # `evidence` is set once a pod list has shown whether the request's target exists.
     return not state.evictions and any(
         not tracked.evidence and not is_settled(tracked) for tracked in state.requests
     )
@@ -404,7 +420,7 @@ def is_real_eviction_due(rules: ControllerRules, state: TargetState, now: Now) -
 def _is_in_backoff(
     rules: ControllerRules,
     state: TargetState,
-    active_requests: Sequence[ReceivedRequest],
+    requests: Sequence[ReceivedRequest],
     last: Eviction | None,
     now: Now,
 ) -> bool:
@@ -415,7 +431,7 @@ def _is_in_backoff(
     """
     if last is None or state.over or now.utc >= backoff_end(rules.policy, last):
         return False
-    return all(_was_served_by(tracked, last) for tracked in active_requests)
+    return all(_was_served_by(tracked, last) for tracked in requests)
 
 
 def _was_served_by(tracked: ReceivedRequest, last: Eviction | None) -> bool:
@@ -455,6 +471,7 @@ def _needs_first_observation(
 def _is_presence_known(
     rules: ControllerRules, state: TargetState, tracked: ReceivedRequest
 ) -> bool:
+    """Return whether the pod is listed, or a conclusive pod list has shown that it is not."""
     if not rules.policy.requires_newer_observation:
         return True
     present = not targets.is_gone(tracked.request.spec.target, state.pod)
@@ -463,16 +480,20 @@ def _is_presence_known(
 
 def _sync_expired_request(state: TargetState, tracked: ReceivedRequest, now: Now) -> TargetState:
     """Give an expired request its final status, unless its eviction can no longer be canceled."""
-    own = find_own_eviction(state, tracked)
-    if own is not None:
-        is_running = not is_eviction_finished(own.status.conditions)
-        is_irrevocable = is_running and (state.over or is_active_responder_committed(own.status))
-        if is_irrevocable or is_condition_true(own.status.conditions, _EVICTED):
-            return _copy_eviction_conditions(state, tracked, own, now)
+    eviction = find_own_eviction(state, tracked)
+    if eviction is not None:
+        is_running = not is_eviction_finished(eviction.status.conditions)
+        is_irrevocable = is_running and (
+            state.over or is_active_responder_committed(eviction.status)
+        )
+        if is_irrevocable or is_condition_true(eviction.status.conditions, _EVICTED):
+            return _copy_eviction_conditions(state, tracked, eviction, now)
 
     time = format_time(tracked.request.spec.expiration_time or now.utc)
     message = f"The request expired at {time} on the node's clock, before the workload was stopped."
-    return _with_conditions(state, tracked, failure(ConditionReason.EXPIRED, message), own, now)
+    return _with_conditions(
+        state, tracked, failure(ConditionReason.EXPIRED, message), eviction, now
+    )
 
 
 def _unaccepted_conditions(result: Acceptance) -> DesiredConditions:
@@ -488,7 +509,7 @@ def _is_eviction_due(
     last: Eviction | None,
     now: Now,
 ) -> bool:
-    """Return whether an active request needs a new Eviction and no backoff delays it.
+    """Return whether a standing request needs a new Eviction and no backoff delays it.
 
     A dry run does not start while a real Eviction is due.
     """
@@ -518,7 +539,8 @@ def _create_eviction(
     pod = request.spec.target.pod
     pod_name = pod.name if pod is not None else ""
 
-    # Instances with the same name share a counter. `rules` has that of the other instances.
+    # Eviction names are numbered per pod name. `state` has only this instance's Evictions, and
+    # `rules.next_number` accounts for those of other instances with the same name.
     number = next_number(pod_name, [item.metadata.name for item in state.evictions])
     name = eviction_name(pod_name, max(rules.next_number, number))
 
@@ -545,7 +567,7 @@ def generate_uid(topic: str, now: Now) -> str:
 
 
 def _next_round(last: Eviction | None) -> int:
-    """Count the chains that have ended without evicting the target, which sets the backoff."""
+    """Count the Evictions whose responders all ended without success. This sets the backoff."""
     if last is None:
         return 0
     exhausted = failure_reason(last.status.conditions) == ConditionReason.NO_FURTHER_RESPONDER

@@ -1,6 +1,9 @@
 """Preview a pod's responder chain and its worst-case duration without requesting an eviction.
 
 The preview uses the same chain and deadlines as the controller.
+
+The *chain* is the ordered list of responders: the custom ones, and then the built-in one, which
+stops the pod. A responder is *lost* if its connection has dropped.
 """
 
 from collections.abc import Callable, Mapping
@@ -72,7 +75,10 @@ class ChainPreview(Struct, frozen=True, kw_only=True):
         return self._add_waits(lambda responder: responder.seconds_max)
 
     def _add_waits(self, seconds_of: Callable[[PlannedResponder], float]) -> float:
-        """Add up the custom responders' times. That of a lost one has begun already."""
+        """Add up the time for which each custom responder delays the stop.
+
+        A lost responder's time to reconnect is already running, so it overlaps the earlier waits.
+        """
         total = 0.0
         for responder in self.responders:
             if responder.is_lost:

@@ -6,6 +6,9 @@ responder progression, and `TRANSITIONS` gives the Active responder's next state
 
 The Kubernetes API has no failed responder state. A responder that ends with an error is Completed,
 so that the next one takes over, and its status entry has `failed` set.
+
+A pod *declares* responders by name, and a *registered* responder selects pods itself. A responder
+is *lost* if its connection has dropped, and *committed* once it has reported a point of no return.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -171,7 +174,8 @@ def is_active_responder_committed(status: EvictionStatus) -> bool:
 def is_chain_committed(status: EvictionStatus) -> bool:
     """Return whether a custom responder's irreversible work obliges the rest of the chain to run.
 
-    A refused stop ends the obligation, since nothing else could end the retries.
+    The obligation ends if the built-in responder fails to stop the pod. Otherwise a withdrawal
+    could never end its retries.
     """
     builtin = responder_status(status.responders, DEFAULT_RESPONDER)
     if status.dry_run or (builtin is not None and builtin.retryable_failure is not None):
@@ -225,7 +229,7 @@ class TargetPhase(StrEnum):
     """Whether an Eviction's target pod has terminated or, if not, is still to be evicted."""
 
     ENDED = "ended"  # deleted, replaced by another UID, or in a terminal phase
-    UNWANTED = "unwanted"  # no live request with intent Eviction
+    UNWANTED = "unwanted"  # every request is withdrawn, expired or deleted
     WANTED = "wanted"
 
 

@@ -2,6 +2,10 @@
 
 This state is saved in the on-disk journal, so its field names must not change. It holds timestamps
 instead of remaining durations, so a restart does not move deadlines.
+
+That workload instance is the *target*. Its requests share an *Eviction*, whose *chain* is the
+ordered list of responders. A *snapshot* is the retained messages that the broker delivers on
+subscribing.
 """
 
 from collections.abc import Iterable
@@ -143,8 +147,10 @@ class ReceivedRequest(Struct, frozen=True, kw_only=True):
 
     - `received_boot_seconds`: when the latest spec arrived.
     - `deadline_time`: when a SoftWithDeadline request becomes Hard.
-    - `evidence`: a complete pod list is newer than the spec or final, so a missing pod is gone.
-    - `unconfirmed`: the broker has its status but has lost the request. Only stored state has this.
+    - `evidence`: a complete pod list has arrived since the spec, or no further list is expected. A
+      pod that is not listed then does not exist.
+    - `unconfirmed`: the broker has the request's status but has lost the request. The flag is only
+      read from stored state.
     - `expired`: its `expirationTime` has passed.
     """
 

@@ -2,6 +2,9 @@
 
 This module only stores what arrived. It assigns UIDs and generations, which upstream is the work of
 the API server. `reconcile` then creates and advances the Evictions.
+
+A pod list is *live* if it was not retained or cached, and *complete* if it has every pod of the
+node. A request has `evidence` once such a list has shown whether its target pod exists.
 """
 
 from datetime import datetime
@@ -69,10 +72,11 @@ def apply_input(
 
 def target_of(state: TargetState) -> Target:
     """Return the pod (name and UID) that the stored EvictionRequests and Evictions aim to evict."""
-    for tracked in state.requests:
-        return tracked.request.spec.target
-    for eviction in state.evictions:
-        return eviction.spec.target
+    # All of them have the same target, so any one will do.
+    if state.requests:
+        return state.requests[0].request.spec.target
+    if state.evictions:
+        return state.evictions[0].spec.target
     return Target()
 
 
@@ -82,8 +86,8 @@ def adopt_recovered(
     """Add the Evictions, their progress and the requests that only the broker has."""
     known = {item.metadata.uid: item for item in state.evictions}
     for eviction in update.evictions:
-        own = known.get(eviction.metadata.uid)
-        if own is None or is_further_along(eviction, own):
+        stored = known.get(eviction.metadata.uid)
+        if stored is None or is_further_along(eviction, stored):
             state = with_eviction(state, eviction)
 
     for request in update.requests:
@@ -110,6 +114,8 @@ def _track_request(
         return _track_new_request(rules, state, update, now)
 
     request = _with_controller_metadata(update, previous.status)
+    # A request that failed as unconfirmed after a crash is renewed by publishing it again
+    # unchanged.
     was_unconfirmed = failure_reason(previous.status.conditions) == ConditionReason.UNCONFIRMED
     is_renewal = was_unconfirmed and not update.is_retained
     if request.spec == previous.request.spec and not is_renewal:
@@ -205,6 +211,7 @@ def _apply_observation(
     if targets.is_gone(target_of(state), update.pod):
         if not conclusive:
             return state
+        # `departed` keeps the target as it was last seen, so only the first absence sets it.
         departed = state.departed if state.absent else state.pod
         state = structs.replace(state, pod=update.pod, departed=departed, absent=True)
     else:

@@ -3,6 +3,8 @@
 Upstream looks the pod up, and fails the request at once. evictd knows pods only from observations.
 A collector's next sample shows whether such a pod exists. A node whose observations are published
 by hand may never send another one, so there the latest list decides after a short wait.
+
+Such a list is *final*. A request has `evidence` once a list has settled whether its target exists.
 """
 
 from collections.abc import Iterator

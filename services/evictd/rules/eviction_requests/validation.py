@@ -2,7 +2,7 @@
 
 This is the admission that the API server performs upstream. Each function yields every problem that
 it finds, with its error kind and field path. The responders that a pod declares are checked with
-its observation, in `core.validation.declared_responders`.
+its observation, in `messages.validation.declared_responders`.
 
 Unlike upstream, a name may be any valid topic level, because container and unit names need not be
 DNS names. No status is validated, because only the controller writes one.
@@ -86,7 +86,10 @@ def request_problems(
 
 
 def is_other_request(new: EvictionRequest, old: EvictionRequest) -> bool:
-    """Return whether a complete request differs from `old` in a way that no update may."""
+    """Return whether `new` is well-formed, but has another target or a less strict type.
+
+    No update may make those changes, so it cannot be a later version of `old`.
+    """
     pod = new.spec.target.pod
     if pod is None or not (pod.name and pod.uid) or new.spec.type not in set(RequestType):
         return False
@@ -191,6 +194,7 @@ def _problems_with_remedies(
     spec = request.spec
     pod = spec.target.pod
     is_withdrawal = spec.intent == Intent.WITHDRAWN
+    # A requester may have sent only the changed fields, but MQTT replaces the whole message.
     is_partial = pod is None or not (pod.name and pod.uid and spec.requester)
     is_patch = is_partial and (is_withdrawal or previous is not None)
 

@@ -1,4 +1,9 @@
-"""Build the events about restores, loops, leaks, single processes and operator commands."""
+"""Build the events about restores, loops, leaks, single processes and operator commands.
+
+A *cause* is a workload or host process whose growth explains the pressure. A *beneficiary* is a
+workload for whose sake others were stopped. A `Stopped` record is the responder's retained message
+about a workload that it has stopped.
+"""
 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules

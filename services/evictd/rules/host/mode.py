@@ -18,9 +18,8 @@ from evictd_schemas import Pod
 def effective_rules(rules: Rules, state: EvictorState, update: PressureUpdate) -> Rules:
     """Return the node's configuration, switched to observe-only until a workload is evictable.
 
-    This does not apply under `candidates: all`, since that setting opts every workload in. So
-    does `lastResort: evict`, for a workload that causes pressure, and a reclaim step that is off
-    by default, for what it deletes.
+    Three settings count as an opt-in by themselves: `candidates: all`, `lastResort: evict`, and any
+    reclaim step that is off by default.
     """
     if rules.mode is not Mode.ACT or rules.candidates is Candidates.ALL:
         return rules

@@ -1,6 +1,8 @@
 """Track operator commands (`OperatorCommand` messages) and report their status.
 
-A Hold applies until it is cleared or expires. Restore and Forget are carried out once.
+A Hold pauses evictions and restores until it is cleared or expires. Restore starts a workload that
+evictd has stopped, and Forget gives up restoring it. Both are carried out once. The statuses are
+published in the evictor's Decision message.
 
 The evictor calls `record_command` when a command arrives, and `update_statuses` after each step.
 Other rules read the commands through `restore_overrides`, `names_to_forget` and the state's `hold`.
@@ -117,7 +119,7 @@ def names_to_forget(state: EvictorState, now: Now) -> frozenset[str]:
 def update_statuses(rules: Rules, state: EvictorState, now: Now, *, observed: bool) -> Step:
     """Update the status of each operator command, and emit an event for each state change.
 
-    `observed` means that this step processed a live observation. Only then is a command refused
+    `observed` means that this step processed a new observation. Only then is a command refused
     because its target is not stopped.
     """
     effects: list[BusEffect] = []
@@ -146,8 +148,8 @@ def list_statuses(state: EvictorState) -> tuple[OperatorCommandStatus, ...]:
 def announce_holds(state: EvictorState) -> Step:
     """Publish the last Decision again if its holds have changed, without waiting for a sample.
 
-    A recovered Decision, which unlike a new one has an epoch, is not published again: the
-    responder would act on it as if it were current.
+    A Decision that was recovered from the broker is not published again, because the responder
+    would act on it as if it were current. Only a recovered one has its `epoch` set.
     """
     decision = state.decision
     statuses = list_statuses(state)

@@ -2,6 +2,11 @@
 
 Each extension reads its own field of the profile. Under `profile: kubelet`, the victim is therefore
 the kubelet's, and only holds, restores and the evictor's reports are added.
+
+A *pass* is the evictor's handling of one evaluated sample. A threshold is *met* while its signal is
+too low, and *due* once its grace period has passed. A *forecast threshold* is met before the signal
+is low, and has the predicted time left in `lead_seconds`. A *hold* is an operator's command that
+pauses a workload's eviction and restore.
 """
 
 from itertools import chain, filterfalse
@@ -79,10 +84,11 @@ class HostPolicy(PassPolicy[EvictorState]):
         return context if fresh == context.fresh else structs.replace(context, fresh=fresh)
 
     def pick_threshold(self, context: PassContext, state: EvictorState, select: Select) -> Wait:
-        """Also wait until a stop has freed its memory, and skip a hopeless threshold.
+        """Choose the most urgent threshold that need not wait, and that can be relieved.
 
-        A threshold that no reclaim or eviction can help gives way to the next one, or to a disk
-        that has not been reported yet.
+        Unlike in the kubelet, a threshold also waits until the last stop has freed its memory. If
+        no reclaim or eviction can relieve any of them, a low disk that has not been reported yet
+        gets its turn.
         """
         rules = context.rules
         thresholds = disk_selection.deduplicate_by_disk(rules, context.layout, context.fresh)
@@ -178,8 +184,8 @@ class HostPolicy(PassPolicy[EvictorState]):
                 return queue_followers(state, request), events
             case EvictionFailed(request):
                 writers = state.disk.stopped_writers.items()
-                stopped = {signal: pod for signal, pod in writers if pod.uid != request.pod.uid}
-                return state.with_disk(stopped_writers=stopped), ()
+                remaining = {signal: pod for signal, pod in writers if pod.uid != request.pod.uid}
+                return state.with_disk(stopped_writers=remaining), ()
         assert_never(fact)
 
     def _can_relieve(

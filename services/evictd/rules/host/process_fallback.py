@@ -2,6 +2,9 @@
 
 If the process still runs, nothing has changed, and the usual selection follows. If it has ended,
 the service may be broken, so its workload is evicted and restored whatever the pressure is now.
+
+An *attempt* is the eviction of one process inside a workload. `pressure.process_attempts`
+determines its outcome.
 """
 
 from evictd.core import structs
@@ -119,7 +122,7 @@ def _withdraw(state: EvictorState, uid: str) -> Step:
 
 
 def _stop_waiting(state: EvictorState, attempt: ProcessEviction) -> EvictorState:
-    """Do not let the next eviction wait for this one to take effect."""
+    """Let the next eviction start at once if memory kept falling after the process had ended."""
     if attempt.outcome != ProcessOutcome.STILL_GROWING:
         return state
     reliefs = (item for item in state.victims.reliefs if item.pod.uid != attempt.process.uid)
@@ -129,7 +132,10 @@ def _stop_waiting(state: EvictorState, attempt: ProcessEviction) -> EvictorState
 def _plan_restore(
     context: PassContext, state: EvictorState, attempt: ProcessEviction
 ) -> EvictorState:
-    """Restore the workload like a cause. The responder publishes its `Stopped` record."""
+    """Plan the restore of a workload that exited, as if it had been evicted for its growth.
+
+    The responder publishes its `Stopped` record.
+    """
     plan = RestorePlan(
         pod=attempt.pod,
         leader=attempt.pod,

@@ -4,6 +4,10 @@ These requests do not depend on node pressure, and only the replicas of a servic
 other (see `rolling_restarts`). A request is soft, so that responders run and the workload gets its
 own grace period. It becomes hard, without a grace period, only when the kernel is about to kill the
 workload.
+
+`restartAbove` is a per-workload memory *level*. An `Excess` records an instance's time above its
+level, and the instance is *due* once it has stayed there or is nearing its limit. A *hold* is an
+operator's command that pauses a workload's eviction and restore.
 """
 
 from collections.abc import Iterable
@@ -203,7 +207,7 @@ def _restart(
 
 
 def _is_blocked(state: EvictorState, pod: Pod, now: Now, *, hard: bool) -> bool:
-    """Whether the instance is held or its eviction has failed. Being replaced is no failure."""
+    """Whether a hold or a failed eviction blocks the request. An external restart does not."""
     failure = find_failure(state.evictions.failures, pod, now, hard=hard)
     has_failed = failure is not None and not failure.published.all_instances
     return has_failed or state.hold(pod, hard=hard, now=now) is not None
@@ -223,7 +227,7 @@ def _accept_size(rules: Rules, state: EvictorState, instance: _Instance, now: No
 def _plan_restart(
     context: PassContext, state: EvictorState, instance: _Instance
 ) -> tuple[EvictorState, Reason]:
-    """Apply the restore rule to the instance, and build the reason of its request."""
+    """Plan when the instance starts again, and build the reason of its request."""
     pod = instance.pod
     growth = _describe_excess(instance)
     state = plan_restores(context, state, VictimChoice(unit=(pod,)), RESTART_SIGNAL)

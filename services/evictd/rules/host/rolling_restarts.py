@@ -13,8 +13,11 @@ from evictd_schemas import Pod
 REPLACEMENT_SECONDS = 60.0
 """How long to wait for a replacement to appear. It may back off, or start on another node."""
 URGENT_SECONDS = 5.0
-"""A replica this close to its limit does not wait. That is half of the time at which it is due, so
-that one replica can start again before the others must stop."""
+"""A replica that would reach its memory limit within this time does not wait for another.
+
+A restart becomes due at twice this time, so one replica can start again before the others must
+stop.
+"""
 
 Services = Mapping[str, Sequence[Pod]]
 """The running replicas by `service_key`."""
@@ -50,20 +53,21 @@ def must_wait(context: PassContext, state: EvictorState, services: Services, pod
         return False
     replicas = {item.uid: item for item in services[key]}
     if pod.uid not in restart.uids and len(replicas) == 1:
-        return False  # It has replaced the only one.
+        return False  # This pod is the replacement of the service's only replica.
 
     # Wait for the eviction to end, for the replacement to appear, and for that to become ready.
     others = restart.uids - {pod.uid}
     if not others.isdisjoint(_list_evicting(state)):
         return True
 
-    ended = len(others - replicas.keys())
+    ended_count = len(others - replicas.keys())
     new = [item for uid, item in replicas.items() if uid not in restart.uids]
-    if len(new) < ended and context.now.boot_seconds - restart.boot_seconds < REPLACEMENT_SECONDS:
+    waited_seconds = context.now.boot_seconds - restart.boot_seconds
+    if len(new) < ended_count and waited_seconds < REPLACEMENT_SECONDS:
         return True
 
     time = context.update.observation.time
-    return bool(ended) and not all(is_ready(item, time) for item in new if item is not pod)
+    return bool(ended_count) and not all(is_ready(item, time) for item in new if item is not pod)
 
 
 def _list_evicting(state: EvictorState) -> set[str]:

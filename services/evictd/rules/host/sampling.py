@@ -19,8 +19,9 @@ def next_observation_seconds(state: EvictorState, now: Now) -> float | None:
     if any(item.outcome == ProcessOutcome.PENDING for item in state.victims.processes):
         return INTERVAL_SECONDS
 
-    # List the times that need a sample, each with the interval that applies from then on. A cause's
-    # exit must be seen before its wait ends.
+    # List the times that need a sample, each with the interval that applies from then on. A
+    # workload that is evicted for its own growth (a cause) starts again after a very short wait, so
+    # its exit must be seen before that wait ends.
     restores = state.restores
     intervals = {
         plan.pod.uid: min(INTERVAL_SECONDS, plan.wait_seconds or INTERVAL_SECONDS)

@@ -2,6 +2,9 @@
 
 Noise, garbage collection cycles and single allocations soon stop setting new lows. A leak keeps
 setting them, even if it is noisy or grows in steps.
+
+The *low-water mark* is the signal's lowest value so far, and a *checkpoint* is a copy of it from an
+earlier time. A decline is sustained if the mark fell between several checkpoints in a row.
 """
 
 from collections.abc import Iterable, Mapping
@@ -63,6 +66,7 @@ def _advance(mark: LowWaterMark | None, available: Number, now: Moment) -> LowWa
     latest_rate = 0.0
     checkpoints = []
     for spacing, series in zip(SPACINGS_SECONDS, mark.checkpoints, strict=True):
+        # Until a full interval has passed, the newest checkpoint is too recent to compare with.
         is_complete = elapsed_seconds(series[-1].at, now) >= spacing
         earlier = (series if is_complete else series[:-1])[-INTERVALS:]
         checkpoints.append((*earlier, low) if is_complete else series)

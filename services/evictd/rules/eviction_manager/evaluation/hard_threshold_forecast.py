@@ -1,8 +1,8 @@
 """Forecast whether a signal will reach its hard threshold before a soft grace period ends.
 
-A grace period lets a brief dip pass. If the signal keeps declining, waiting would turn a graceful
-eviction into a hard one. To ignore spikes, a forecast requires a decline in two consecutive
-intervals and uses the slower rate.
+A grace period lets a brief drop in the signal pass. If the signal keeps declining, waiting would
+turn a graceful eviction into a hard one. To ignore spikes, a forecast requires a decline in two
+consecutive intervals and uses the slower rate.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -106,8 +106,9 @@ def forecast_hard_breach(
     """Predict the first hard threshold on `soft`'s signal to trigger within the remaining grace.
 
     Returns None if there is none. The other signals of a composite threshold are assumed constant.
-    A default forecast also ends its grace period once less time is left than it has waited, so that
-    the victim gets at least half of the time between the two thresholds.
+    If `soft` is itself a forecast threshold, its grace period also ends once the hard threshold is
+    nearer than the time already waited. The victim then gets at least half of the time between the
+    two thresholds.
     """
     rate = decline_per_second(samples)
     if soft.hard or rate is None:

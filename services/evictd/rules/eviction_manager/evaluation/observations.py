@@ -1,4 +1,9 @@
-"""Turn one observation into the node's Pressure. Start reading at `evaluate_observation`."""
+"""Turn one observation into the node's Pressure. Start reading at `evaluate_observation`.
+
+An *observation* is a collector's sample, and *Pressure* is the message with the result for each
+threshold. As in the kubelet, the first sample after a disk cleanup is only a *recheck*: it shows
+whether the cleanup was enough, and advances no timer.
+"""
 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules, is_layout_unsupported

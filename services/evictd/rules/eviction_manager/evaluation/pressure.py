@@ -1,4 +1,9 @@
-"""Build the Pressure message from an evaluation, and the events for node condition changes."""
+"""Build the Pressure message from an evaluation, and the events for node condition changes.
+
+Pressure tells the evictor the state of each threshold and node condition. A threshold is *met*
+while its signal is too low, and *due* once its grace period has passed. A threshold on stalls has
+*subsided* if the kernel's average still meets it although the stalls have ended.
+"""
 
 from collections.abc import Iterable, Iterator
 from datetime import datetime

@@ -1,4 +1,8 @@
-"""Discard impossible signal readings, and track PSI and usage trends to avoid false evictions."""
+"""Discard impossible signal readings, and track PSI and usage trends to avoid false evictions.
+
+PSI is the kernel's pressure stall information. Stalls are *local* if they come from workloads at
+their own memory limit, in which case no eviction would help.
+"""
 
 from msgspec import Struct
 

@@ -1,4 +1,8 @@
-"""Choose when the collector should sample next: the closer a threshold, the sooner."""
+"""Choose when the collector should sample next: the closer a threshold, the sooner.
+
+Each threshold proposes upper bounds for the interval, and the smallest wins. A *composite*
+threshold also has *terms*, which are conditions on other signals.
+"""
 
 from collections.abc import Iterable, Iterator
 
@@ -116,7 +120,8 @@ def _interval_during_breach(status: ThresholdStatus, now: Moment, elevated_secon
     if remaining_seconds > 0:
         return remaining_seconds
 
-    # Starvation is measured over seconds, and exhausts nothing.
+    # A workload's starvation is averaged over seconds and cannot exhaust the host, so it does not
+    # need the fastest rate.
     is_recent = age_seconds < status.grace_period_seconds + URGENT_SECONDS
     is_urgent = is_recent and status.signal != PSI_STARVED
     return MINIMUM_INTERVAL_SECONDS if is_urgent else elevated_seconds

@@ -1,4 +1,8 @@
-"""The evaluator's per-node state and the inputs of its step function."""
+"""The evaluator's per-node state and the inputs of its step function.
+
+A threshold is *met* while its signal is too low, and *due* once its grace period has passed. A
+*pass* is the evaluation of one observation.
+"""
 
 from datetime import datetime
 

@@ -2,6 +2,11 @@
 
 This corresponds to the first half of the kubelet's `synchronize`. `observations` stores the result,
 and `pressure` turns it into a message.
+
+A threshold is *met* while its signal is too low, and *due* once its grace period has passed. A
+*forecast threshold* is met when its signal is predicted to run low within a given time. A *gap* is
+an interruption of the sampling, such as a suspend. `Evidence` is the recent history that tells real
+pressure from misleading readings.
 """
 
 from collections.abc import Collection, Mapping
@@ -51,8 +56,8 @@ class Evaluation(Struct, frozen=True, kw_only=True):
     - `subsided`: keys of thresholds that a PSI average meets although the stalls have ended. Their
       timers keep running, because thrashing comes in bursts, but they are not due.
     - `current_readings`: the readings, with the present stalls in place of their averages.
-    - `leads`: by key, the time left by each met forecast threshold whose decline is still under
-      way. The other forecast thresholds are not due.
+    - `leads`: by key, the predicted seconds until the signal runs low, for each met forecast
+      threshold whose signal is still falling. The other forecast thresholds are not due.
     - `observe_only`: nothing is due because this pass follows a sampling gap. A met threshold with
       no waiting time is deferred this way for at most one pass.
     """
@@ -265,8 +270,10 @@ def _was_deferred_by_gap(state: EvaluatorState, thresholds: tuple[Threshold, ...
 
     It must not be deferred twice, or a host that stalls repeatedly would never evict anything.
     """
-    met = state.first_observed.keys() - set(state.unresolved)
-    return any(item.wait_seconds <= 0 and threshold_key(item) in met for item in thresholds)
+    met_but_not_due = state.first_observed.keys() - set(state.unresolved)
+    return any(
+        item.wait_seconds <= 0 and threshold_key(item) in met_but_not_due for item in thresholds
+    )
 
 
 def _find_fresh_signals(readings: Readings, state: EvaluatorState) -> frozenset[str]:

@@ -1,6 +1,9 @@
 """Build the evictor's EvictionRequests and interpret their statuses.
 
 The messages and annotations of pressure evictions match the kubelet's `evictionMessage`.
+
+A `TrackedRequest` is a published request with the evictor's notes on it. Its `following` pods are
+the dependents and group members that are evicted after its target.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

@@ -3,6 +3,10 @@
 In each pass, `note_gone_targets` and `reconcile_requests` compare the requests with the sample. The
 `handle_*` functions apply the controller's updates. The kubelet needs none of this, because it
 kills the pod itself and waits for the result.
+
+A *pass* is the evictor's handling of one evaluated sample. An *orphan* is a running eviction whose
+request the evictor lost in a crash. A *hold* is an operator's command that pauses a workload's
+eviction and restore. A signal is *clear* while it meets no threshold.
 """
 
 from collections.abc import Callable
@@ -94,9 +98,9 @@ def retract_matching[State: ManagerState](
     state: State, unwanted: Callable[[TrackedRequest], bool]
 ) -> Step[State]:
     """Clear the retained requests that match the predicate, and stop tracking them."""
-    gone = [request for request in state.evictions.requests if unwanted(request)]
-    kept = tuple(request for request in state.evictions.requests if request not in gone)
-    retractions = tuple(Retract(topic=request.topic) for request in gone)
+    retracted = [request for request in state.evictions.requests if unwanted(request)]
+    kept = tuple(request for request in state.evictions.requests if request not in retracted)
+    retractions = tuple(Retract(topic=request.topic) for request in retracted)
     return state.with_evictions(requests=kept), retractions
 
 
@@ -148,7 +152,10 @@ def _mark_gone_targets[State: ManagerState](
 def _discount_outage[State: ManagerState](
     rules: Rules, state: State, update: PressureUpdate
 ) -> State:
-    """Restart the wait for evictions that no worker could carry out."""
+    """Restart the timeout of requests that were made before a controller or responder outage.
+
+    No worker could carry them out meanwhile, so that time must not make them overdue.
+    """
     outage = update.outage_boot_seconds
     if outage is not None and rules.profile.failed_victim_moves_on:
         for request in state.evictions.requests:
@@ -325,8 +332,10 @@ def handle_eviction[State: ManagerState](state: State, update: EvictionUpdate) -
 def _find_orphan(state: ManagerState, eviction: Eviction, pod: PodTarget) -> Orphan | None:
     """Describe a running pressure eviction whose request an earlier evictor process has lost."""
     status = eviction.status
-    is_own = any(requester.name == NODE_PRESSURE for requester in status.requesters)
-    if not is_own or any(request.pod.uid == pod.uid for request in state.evictions.requests):
+    is_from_evictor = any(requester.name == NODE_PRESSURE for requester in status.requesters)
+    if not is_from_evictor or any(
+        request.pod.uid == pod.uid for request in state.evictions.requests
+    ):
         return None
     is_hard = status.type == RequestType.HARD
     return Orphan(
@@ -338,7 +347,7 @@ def _find_orphan(state: ManagerState, eviction: Eviction, pod: PodTarget) -> Orp
 
 
 def _follow_orphans[State: ManagerState](state: State, now: Now) -> State:
-    """Start the wait for each orphaned eviction, and end it like that for a tracked request."""
+    """Start the wait for each orphaned eviction, and drop those that have ended or are overdue."""
     targets = state.evictions.target_uids
     if not state.evictions.orphans:
         return state

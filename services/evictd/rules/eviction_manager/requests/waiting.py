@@ -1,6 +1,9 @@
 """Decide whether an eviction in progress keeps the pass from selecting another victim.
 
 The kubelet blocks in `waitForPodsCleanup`. evictd keeps running passes, and waits in each of them.
+
+A *pass* is the evictor's handling of one evaluated sample. An *orphan* is a running eviction whose
+request the evictor lost in a crash.
 """
 
 from collections.abc import Iterable
@@ -45,16 +48,16 @@ def wait_reason(
             return f"{orphan.target} is being evicted"
 
     # The kubelet has no such pause, because it has waited for the pod's cleanup.
-    gone = state.evictions.last_victim_exit
+    last_exit = state.evictions.last_victim_exit
     settle_seconds = context.rules.profile.settle_seconds
-    if gone is None or not settle_seconds:
+    if last_exit is None or not settle_seconds:
         return None
 
-    waited = context.now.boot_seconds - gone.boot_seconds
-    if gone.moment is not None and state.last_pass.observed is not None:
-        if has_rebooted(gone.moment, state.last_pass.observed):
+    waited = context.now.boot_seconds - last_exit.boot_seconds
+    if last_exit.moment is not None and state.last_pass.observed is not None:
+        if has_rebooted(last_exit.moment, state.last_pass.observed):
             return None  # nothing is still being freed after a reboot
-        waited = min(waited, elapsed_seconds(gone.moment, state.last_pass.observed))
+        waited = min(waited, elapsed_seconds(last_exit.moment, state.last_pass.observed))
     if waited < settle_seconds:
         return "waiting for the last eviction to free its resources"
     return None
@@ -63,10 +66,12 @@ def wait_reason(
 def _is_blocking(request: TrackedRequest, threshold: ThresholdStatus, now: Now) -> bool:
     if request.withdrawn or request.resource is not resource_of(threshold.signal):
         return False
+    # A dry run frees nothing, so without this wait every pass would name another victim.
     if request.dry_run or request.finished:
         return True
     if request.gone or is_stuck(request, now):
         return False
+    # A hard threshold does not wait for a soft eviction.
     return request.hard or not is_hard_threshold(threshold)
 
 

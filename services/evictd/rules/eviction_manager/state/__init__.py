@@ -1,6 +1,9 @@
 """What the eviction manager remembers between passes, like the fields of `managerImpl`.
 
 The state is immutable. The evictor extends it, so each function returns the type that it was given.
+
+A *pass* is the evictor's handling of one evaluated sample. A *breach* lasts while a threshold is
+met.
 """
 
 from datetime import datetime
@@ -44,7 +47,7 @@ class BreachRecords(Struct, frozen=True, kw_only=True):
     """The progress of each threshold breach, by signal."""
 
     announced: dict[str, str] = {}
-    """The breach for which `EvictionThresholdMet` was emitted."""
+    """What events have reported about the breach, so that they are not repeated."""
     postponed_until_boot_seconds: dict[str, float] = {}
     """When to start acting on a breach that predates `act` mode."""
     no_victim_boot_seconds: dict[str, float] = {}

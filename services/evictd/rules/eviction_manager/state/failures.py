@@ -1,4 +1,8 @@
-"""Temporarily skip workloads whose eviction failed or was undone by an external restart."""
+"""Temporarily skip workloads whose eviction failed or was undone by an external restart.
+
+A *last resort* is the retry of such a workload when no other victim is left. Failures are published
+in the evictor's Decision message, from which a restarted evictor recovers them.
+"""
 
 from collections.abc import Iterable, Mapping
 

@@ -15,7 +15,8 @@ class PendingReclaim(Struct, frozen=True, kw_only=True):
       and empty after a restart.
     - `outcome`: the order's final status, once received.
     - `latest`: the newest update received in the meantime.
-    - `is_routine`: it has had the same lack of effect as the one before, so no event reports it.
+    - `is_routine`: this repeated cleanup removed nothing and had no new error, so no event reports
+      it.
     """
 
     order_uid: str
@@ -35,7 +36,7 @@ class ReclaimAttempt(Struct, frozen=True, kw_only=True):
 
     boot_seconds: float
     pause_seconds: float
-    """How long to wait with the next one, unless it is urgent."""
+    """How long to wait before the next reclaim, unless that is urgent."""
     available: Number = 0
 
 

@@ -1,6 +1,11 @@
-"""Step 2: compare the consumers' growth, and find those that cause memory or PID pressure.
+"""Compare the growth that `growth` has measured, and find the causes of memory or PID pressure.
 
-This step knows how each workload is classified, but nothing about holds or dependents.
+A *consumer* is a workload, a host process, or the *remainder* of the usage outside both. Growth is
+*settled* if it came quickly and then fitted for long, and counts less toward a consumer's *weight*.
+The heaviest consumers are the *causes*. The *reserve* is the headroom that an eviction should leave
+above the threshold. A consumer is *exempt* if it may not be stopped.
+
+This step knows how each workload is classified, but nothing about operators' holds or dependents.
 """
 
 from collections import defaultdict
@@ -35,7 +40,7 @@ NOTABLE_FRACTION = 0.25
 """A weight is notable from this fraction of the reserve, or of the largest weight.
 
 Less of the reserve is noise. Less of an exempt cause's weight does not justify stopping a candidate
-in its place, or steering toward a process beside a protected cause.
+in its place, or raising the OOM score of a process beside a protected cause.
 """
 TOGETHER_COUNT = 4
 """If this many services have a notable weight and none dominates, there is no cause.
@@ -85,7 +90,7 @@ class GrowingConsumer(Struct, frozen=True):
         """The amount by which consumers are compared.
 
         Settled growth counts only if an eviction or `lastResort` could take it back. Otherwise it
-        would shield a smaller leak, and others would yield to a rise that has ended.
+        would hide a smaller leak, and other workloads would be stopped for a rise that has ended.
         """
         is_stoppable = self.pod is not None and self.exemption < Exemption.PROTECTED
         settled = self.amount - self.unsettled if is_stoppable else 0

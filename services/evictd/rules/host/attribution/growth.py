@@ -1,8 +1,10 @@
-"""Step 1: measure how far a consumer has grown above its baseline. This reads only the history.
+"""Measure how far a consumer has grown above its baseline, from the usage history alone.
 
-The baseline is a peak that the consumer reaches every day, so garbage collection, a daily cycle and
-a nightly job are not growth. Growth that came quickly and then fitted for long is settled, like a
-model that was loaded this morning. docs/reference/decision-details.md has examples.
+A *consumer* is a workload, a host process, or the usage outside all workloads. Usage *fits* while
+the host is not under pressure. The *baseline* is a peak that the consumer reaches every day, so
+garbage collection, a daily cycle and a nightly job are not growth. Growth that came quickly and
+then fitted for long is *settled*, like a model that was loaded this morning.
+docs/reference/decision-details.md has examples.
 """
 
 from bisect import bisect_left, bisect_right
@@ -188,8 +190,8 @@ class Timeline:
     def baseline(self) -> float:
         """The lowest peak of the earlier periods in which the consumer was running.
 
-        One that was inherited from an instance that was cut short applies until two days are known.
-        The start of the next instance is no guide, because it may be leaking already.
+        After an eviction or a kill, the new instance inherits the old baseline until it has two
+        days of history. Its own start is no guide, because it may be leaking already.
 
         For example, a service has peaked at 300Mi, 900Mi and 320Mi on three days, and at 800Mi in
         the last 24 hours. Its baseline is 300Mi. Another has leaked evenly from 100Mi to 600Mi in
@@ -360,7 +362,7 @@ class Timeline:
         return self._trace(start, before, self.times[-1] - self.times[start], self.fitted_until)
 
     def measure_build(self) -> Growth | None:
-        """Return a build's growth. That earlier builds have fitted makes none of it usual."""
+        """Return a build's growth above its idle builder. Earlier builds raise no baseline."""
         times = self.times
         usage = self.usage
         first = min(bisect_left(times, self.fitted_until - BUILD_SECONDS), len(times) - 1)

@@ -1,7 +1,8 @@
 """Find how long a resource has been under pressure, which can begin before a threshold is met.
 
 Swap absorbs a rise until its pages are needed again, and the average of stalls follows them slowly.
-Such a rise did not fit, so it must not settle while the threshold lags.
+Growth counts less as a cause once it has lasted for a while without pressure. The time by which a
+threshold lags must therefore count as pressure.
 """
 
 from collections.abc import Sequence
@@ -22,14 +23,15 @@ def measure_pressure_seconds(
 ) -> float | None:
     """Return how long the thresholds' resource has been under pressure, or None if it is not.
 
-    `continued_seconds` is the duration if the previous sample already showed pressure, or else 0.
-    A forecast does not count.
+    `continued_seconds` is the duration if the previous sample already showed pressure, or else 0. A
+    threshold that only predicts pressure does not count.
     """
     durations = [
         elapsed_seconds(item.first_observed or now, now)
         + (STALL_DELAY_SECONDS if item.signal in STALL_SIGNALS else 0)
         for item in thresholds
-        # A database that is larger than memory is starved for months, so that counts as low only.
+        # Starvation is left to the check below, since a database that is larger than memory can be
+        # starved for months.
         if item.met and item.lead_seconds is None and item.signal != PSI_STARVED
     ]
     if durations:

@@ -1,4 +1,7 @@
-"""Extract a node's memory or PID usage from an observation."""
+"""Extract a node's memory or PID usage from an observation.
+
+A *gauge* is the memory or PID signal that rises by a workload's usage when the workload stops.
+"""
 
 from collections.abc import Sequence
 

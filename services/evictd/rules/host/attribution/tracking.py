@@ -1,4 +1,9 @@
-"""Add each observation to the usage history, following workloads across their instances."""
+"""Add each observation to the usage history, following workloads across their instances.
+
+A history has one *series* of usage per workload name, and one (`OUTSIDE`) for the usage outside all
+workloads. An *instance* is one run of a workload, with its own UID. A workload's *baseline* is its
+usual peak, above which usage counts as growth.
+"""
 
 from array import array
 from collections.abc import Collection, Mapping
@@ -77,9 +82,9 @@ def record_disk(
 def follow_renames(history: UsageHistory, running: Mapping[str, Pod]) -> UsageHistory:
     """Move the usage of each renamed workload to its present name.
 
-    A workload was renamed if its instance is known by another name, or if it is a new instance of
-    a first replica that had the other name of that replica, or a deployment whose predecessor has
-    stopped.
+    The former name is the one under which the same UID was recorded. For a new instance, it is the
+    name of the deployment that it replaces, or the name that a first replica had before scaling,
+    provided that nothing runs under that name.
     """
     changed = {name: pod for name, pod in running.items() if not _is_known(history, name, pod.uid)}
     if not changed:
@@ -185,7 +190,8 @@ def forget_growth(
     """Keep the growth of `uids` out of later baselines, if they have just ended or released it.
 
     The workload keeps its baseline and none of the peaks, so that the same growth is found again.
-    For those that are `relieved` of one process, any decline counts as a release.
+    `relieved` has the UIDs of the workloads that lost one process to an eviction. For those, any
+    decline counts as a release.
     """
     reset = {}
     notable = capacity * RESERVE_FRACTION_MAX * NOTABLE_FRACTION

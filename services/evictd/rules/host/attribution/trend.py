@@ -2,6 +2,8 @@
 
 This is the test that `evaluation/decline.py` applies to a signal, turned around: noise, garbage
 collection and a single allocation soon stop setting new highs, and a leak keeps setting them.
+
+A *consumer* is a workload or host process, and `name` is the key of its series in the history.
 """
 
 from bisect import bisect_left, bisect_right

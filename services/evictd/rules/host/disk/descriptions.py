@@ -1,4 +1,12 @@
-"""Put disk writes into words, and explain why no workload is stopped for them."""
+"""Put disk writes into words, and explain why no workload is stopped for them.
+
+Under disk pressure, evictd stops only a *writer*, a workload whose growth will fill the disk, and
+only if it is a *candidate*, which means that it may be evicted. `diagnose` explains the absence of
+a victim, and the other functions format single writers.
+
+A `DiskDecline` is a disk's measured drop in free space (`lost`), with the workloads that were
+`growing` meanwhile and the `unattributed` rest. A `DiskGrowth` is one of those workloads.
+"""
 
 from collections.abc import Sequence
 
@@ -27,7 +35,13 @@ NEGLIGIBLE_SHARE = 0.01
 
 
 class Diagnosis(Struct, frozen=True):
-    """Why no workload is stopped, with the `writer` that it names and the `outlook` for that."""
+    """Why no workload is stopped for a low disk.
+
+    - `text`: the explanation; empty if there is neither a writer nor a candidate.
+    - `outlook`: whether the writes will fill the disk. It is also `ENDED` if no running writer is
+      known, and `MINOR` if the workloads do not explain the drop.
+    - `writer`: the running workload that `text` names, if any.
+    """
 
     text: str
     outlook: DiskForecast = DiskForecast.ENDED
@@ -42,62 +56,69 @@ def diagnose(
 ) -> Diagnosis:
     """Explain why no pod is stopped for its writes; empty if there is no writer or candidate."""
     signal = threshold.signal
-    least = NEGLIGIBLE_SHARE * (threshold.available or 0)
-    lost = _drop_negligible(find_loss(context.layout, state, signal), least)
+    negligible_below = NEGLIGIBLE_SHARE * (threshold.available or 0)
+    decline = _drop_negligible(find_loss(context.layout, state, signal), negligible_below)
 
-    has_writers = lost is not None and bool(lost.growing)
+    has_writers = decline is not None and bool(decline.growing)
     if not has_writers and not eligible_uids(ranking):
         return Diagnosis("")
 
-    if lost is None:
+    if decline is None:
         result = Diagnosis("no workload is known to be filling the disk; stopping frees no space")
     else:
-        result = _diagnose_writers(context, lost, signal, ranking)
+        result = _diagnose_writers(context, decline, signal, ranking)
     return structs.replace(result, text=result.text + _describe_unmeasured(context, ranking))
 
 
-def _drop_negligible(lost: DiskDecline | None, least: float) -> DiskDecline | None:
-    """Leave out writes below `least`, unless they may fill the disk; None if none is left.
+def _drop_negligible(decline: DiskDecline | None, least: float) -> DiskDecline | None:
+    """Leave out writes below `least`, unless they may fill the disk; None if no drop is left.
 
     On a disk that is full of old data, the busiest workload is not the cause.
     """
-    if lost is None or lost.lost <= 0:
+    if decline is None or decline.lost <= 0:
         return None
-    if forecast(significant_writers(lost)) in (DiskForecast.FILLING, DiskForecast.UNCONFIRMED):
-        return lost
+    if forecast(significant_writers(decline)) in (DiskForecast.FILLING, DiskForecast.UNCONFIRMED):
+        return decline
 
-    growing = tuple(item for item in lost.growing if max(item.grown, item.sustained) >= least)
-    return structs.replace(lost, growing=growing) if growing or lost.unattributed > least else None
+    growing = tuple(item for item in decline.growing if max(item.grown, item.sustained) >= least)
+    is_notable = bool(growing) or decline.unattributed > least
+    return structs.replace(decline, growing=growing) if is_notable else None
 
 
 def _diagnose_writers(
-    context: PassContext, lost: DiskDecline, signal: str, ranking: Sequence[RankedPod]
+    context: PassContext, decline: DiskDecline, signal: str, ranking: Sequence[RankedPod]
 ) -> Diagnosis:
     """Explain why the disk writers are not stopped, or that no pod accounts for the growth."""
     # 1. Find the writers that are worth naming, and what they will do.
-    writers = significant_writers(lost) or lost.growing
+    # `growing` has the fastest writer first. That one alone is named if it is within an earlier
+    # peak, or if it has paused.
+    writers = significant_writers(decline) or decline.growing
     outlook = forecast(writers)
-    if outlook is not DiskForecast.FILLING and forecast(lost.growing[:1]) is DiskForecast.BOUNDED:
-        writers = lost.growing[:1]
+    fastest = decline.growing[:1]
+    if outlook is not DiskForecast.FILLING and forecast(fastest) is DiskForecast.BOUNDED:
+        writers = fastest
         outlook = DiskForecast.BOUNDED
-    is_unexplained = lost.unattributed > disk_growth.EXPLAINED_SHARE * lost.lost
+    is_unexplained = decline.unattributed > disk_growth.EXPLAINED_SHARE * decline.lost
     if outlook is DiskForecast.MINOR and not is_unexplained:  # The main writer has paused.
-        writers = lost.growing[:1]
+        writers = fastest
         outlook = DiskForecast.ENDED
 
     if not writers or is_unexplained:
-        total = format_with_unit(signal, lost.lost)
-        unknown = format_with_unit(signal, lost.unattributed)
+        total = format_with_unit(signal, decline.lost)
+        unknown = format_with_unit(signal, decline.unattributed)
         return Diagnosis(
-            f"no workload's growth explains the {total} consumed in {lost.seconds:.0f} s, "
+            f"no workload's growth explains the {total} consumed in {decline.seconds:.0f} s, "
             f"of which {unknown} is unattributed",
             DiskForecast.MINOR,
         )
 
-    # 2. Name one of them. A running writer that cannot be evicted needs the operator most.
+    # 2. Name one of them. Prefer a running writer that cannot be evicted, since only the operator
+    # can stop it, then one that has exited, and then a candidate.
     candidates = eligible_uids(ranking)
     rows = {row.pod.uid: row for row in ranking}
-    writer = min(writers, key=lambda item: (item.pod.uid in candidates, item.pod.uid not in rows))
+    unevictable = [item for item in writers if item.pod.uid not in candidates]
+    running_unevictable = [item for item in unevictable if item.pod.uid in rows]
+    writer = (running_unevictable or unevictable or writers)[0]
     wrote = f"{qualified_name(writer.pod)} {format_writes(signal, writer)}"
 
     # 3. Say why it is not stopped.
@@ -116,6 +137,7 @@ def _diagnose_writers(
 
 
 def _describe_obstacle(context: PassContext, pod: Pod, row: RankedPod) -> str:
+    """Say why a writer that fills the disk cannot be stopped."""
     classification = classify(context.rules, pod)
     if classification.is_protected or pod.protected:
         return f"it is {'critical' if row.verdict == Verdict.CRITICAL else 'protected'}"
@@ -204,8 +226,8 @@ def add_disk_usage(
     details: NothingLeftToEvict, context: PassContext, state: EvictorState, signal: str
 ) -> NothingLeftToEvict:
     """Add the growing pods and the unattributed usage to the event data on a full disk."""
-    lost = find_loss(context.layout, state, signal)
-    if lost is not None:
+    decline = find_loss(context.layout, state, signal)
+    if decline is not None:
         growing = tuple(
             GrowingWorkload(
                 pod=qualified_name(entry.pod),
@@ -213,13 +235,13 @@ def add_disk_usage(
                 seconds=entry.seconds,
                 per_second=round(entry.per_second, 1),
             )
-            for entry in lost.growing[:GROWING_MAX]
+            for entry in decline.growing[:GROWING_MAX]
         )
         details = structs.replace(
             details,
-            lost=lost.lost,
-            lost_seconds=lost.seconds,
-            lost_unattributed=lost.unattributed,
+            lost=decline.lost,
+            lost_seconds=decline.seconds,
+            lost_unattributed=decline.unattributed,
             growing=growing,
         )
 

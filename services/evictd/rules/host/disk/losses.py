@@ -1,4 +1,9 @@
-"""Keep the measured disk growth up to date, and allow for logs that a reclaim will truncate."""
+"""Keep the measured disk growth up to date, and allow for logs that a reclaim will truncate.
+
+A disk's *loss*, or decline, is its drop in free space, and a *track* is one workload's recent disk
+usage scans. A workload is not stopped while its growth is bounded by a peak that fits on the disk.
+If `reclaim.truncateLogs` is enabled, the size at which a log is truncated is such a peak.
+"""
 
 from collections.abc import Iterator
 

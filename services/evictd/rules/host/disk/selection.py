@@ -1,4 +1,8 @@
-"""Select the workloads to stop under disk pressure (host profile)."""
+"""Select the workloads to stop under disk pressure (host profile).
+
+Only *writers* are stopped: the workloads whose growth will fill the disk. A *candidate* is a
+workload that may be evicted. A disk's *loss* is its measured drop in free space.
+"""
 
 from collections.abc import Callable, Collection, Iterable
 
@@ -34,7 +38,8 @@ def select_disk_victims(
     """Return the candidates that are filling the disk, each with its dependents and group."""
     lost = find_loss(context.layout, state, signal)
 
-    # Only thresholds from evictionHard and evictionSoft have no name.
+    # A threshold without a name comes from evictionHard or evictionSoft, so the operator has asked
+    # for that space to be kept free.
     is_reserved = any(
         threshold.signal == signal and threshold.met and threshold.name is None
         for threshold in context.newest.pressure.thresholds

@@ -1,9 +1,11 @@
-"""Never repeat a stop that did not help.
+"""Notice when a stop did not help the workload that it was made for, and do not repeat it.
 
-A workload that others yield to, or whose starvation gets another stopped, is the *beneficiary*.
-The stop did not help if the beneficiary soon crashed or lost a process, or stayed starved. Its
-record then bars further stops for its sake until `EXPIRY_SECONDS` have passed. Evicting a cause, or
-the victim of a full host, has no beneficiary, and is always repeated.
+evictd may stop one workload in place of a *cause*, whose growth explains the pressure, or to help a
+*starved* workload, which keeps waiting for its pages. That cause or starved workload is the
+*beneficiary*. The stop did not help if the beneficiary soon crashed or lost a process, or stayed
+starved. Its record then bars further stops for its sake until `EXPIRY_SECONDS` have passed. There
+is no beneficiary if the cause itself is evicted, or if the host is simply full, so such evictions
+may always be repeated.
 """
 
 from evictd.core import structs

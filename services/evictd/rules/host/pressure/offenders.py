@@ -1,4 +1,8 @@
-"""Describe the cause of pressure, so that reports and notifications can advise on it."""
+"""Describe the cause of pressure, so that reports and notifications can advise on it.
+
+An *offender* is the workload or host process whose growth causes the pressure, with the amounts
+that the advice needs. A *pool* is a server's set of worker processes.
+"""
 
 from evictd.core import structs
 from evictd.core.protocol.offender import Offender

@@ -1,4 +1,9 @@
-"""Follow each eviction of a single process until its outcome is known."""
+"""Follow each eviction of a single process until its outcome is known.
+
+Such an eviction is an *attempt* to free memory without stopping the whole workload. It succeeds if
+the process exits, the workload survives, and a pool worker gets a successor. `process_fallback`
+acts on a failure.
+"""
 
 from math import ceil
 
@@ -27,13 +32,15 @@ has to start, and the scan that a sample reports can be a second old.
 UNVERIFIED_SECONDS = 30.0
 """A replacement that the collector cannot confirm for this long counts as missing."""
 RETRY_SECONDS = 60.0
+"""How long any failure but the `LASTING_OUTCOMES` bars further attempts on the service."""
 ATTEMPTS_MAX = 50
 FLOOR_WITH_KILL = 1 / 4
 FLOOR_WITHOUT_KILL = 2 / 3
 """The fraction of the free memory at which the evictor stops waiting for a process's exit.
 
-Without the attempt, a victim would get SIGKILL at one half. If the process gets none, the usual
-rules must therefore apply before that. If it does, stopping its container would be no faster.
+An evicted workload would get SIGKILL at one half. If the process may not be killed, the evictor
+must give up earlier, so that the workload can still be stopped in time. If it may be killed,
+stopping its container would be no faster, so the evictor waits longer.
 """
 LASTING_OUTCOMES = (ProcessOutcome.NOT_REPLACED, ProcessOutcome.WORKLOAD_EXITED)
 """These follow from how the service is built, so the next attempt would fail as well."""
@@ -134,6 +141,7 @@ def _check_workload(
         return structs.replace(attempt, outcome=ProcessOutcome.STILL_GROWING)
 
     # Only a process with a slot in a pool needs a successor. The collector may not know of one yet.
+    # `is_filled` is None in that case.
     is_filled = attempt.process.slot is None or observation.replacements.get(attempt.process.uid)
     if seconds < (UNVERIFIED_SECONDS if is_filled is None else REPLACEMENT_SECONDS):
         return attempt

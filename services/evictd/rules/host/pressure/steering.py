@@ -1,7 +1,11 @@
-"""Decide what `lastResort` does about a cause of pressure, whether or not it is a candidate.
+"""Choose the workloads and processes that the kernel's OOM killer should pick first.
 
-`update_steering` lists the causes whose OOM score the responder raises. `cause.admission` lets a
-hard threshold evict an unlisted workload or a host process.
+To *steer* is to raise the OOM score of a *cause*, a workload or host process whose growth explains
+the pressure. The `lastResort` setting enables this, even for a cause that may not be evicted.
+`update_steering` lists the causes while memory is near a threshold, and the responder raises their
+scores. A cause is *released* when its score is reset.
+
+With `lastResort: evict`, `cause.admission` also lets a hard threshold evict such a cause.
 """
 
 import math
@@ -57,7 +61,7 @@ def update_steering(
     earlier = steering.steered
     if (threshold := _find_near_threshold(context, previous, sample, NEAR_RATIO)) is not None:
         steering = _follow_causes(Breach(context, state, threshold, sample))
-    elif steering.near_boot_seconds > now_seconds:
+    elif steering.near_boot_seconds > now_seconds:  # It is infinite while memory is near.
         steering = structs.replace(steering, near_boot_seconds=now_seconds)
     elif _has_recovered(context, steering, sample):
         steering = SteeringState(released=steering.released)
@@ -90,8 +94,8 @@ def _keep_causes(
 ) -> tuple[GrowingConsumer, ...]:
     """Drop the causes that may not be touched, and those that have freed their growth.
 
-    While a threshold is met, a cause also shrinks because the kernel takes its pages. One that has
-    been released before is known to grow again.
+    Shrinking does not count while a threshold is met, because the kernel is then taking the cause's
+    pages. Nor does it count for a cause that was released before, which is known to grow again.
     """
     pods = (*context.active_pods, *context.host_processes)
     uids = {cause.uid for cause in steering.steered}

@@ -1,4 +1,9 @@
-"""Remember the pressure that no eviction can relieve, for as long as its threshold is met."""
+"""Remember the pressure that no eviction can relieve, for as long as its threshold is met.
+
+A *concern* is a lasting problem that the evictor lists in its Decision message. Each record here is
+one, with the workload at fault and advice for the operator. A *Shortfall* is the part of the
+published Decision that says how much is lacking, and which rule chose the victim.
+"""
 
 from collections.abc import Iterator
 
@@ -51,7 +56,7 @@ def record_unrelieved(
 
 
 def list_unrelieved(context: PassContext, state: EvictorState) -> Iterator[Concern]:
-    """Yield the records whose threshold is still met. The condition would outlast that."""
+    """Yield the records whose threshold is still met. The node condition would clear too late."""
     met = {
         (item.signal, is_hard_threshold(item))
         for item in context.update.pressure.thresholds

@@ -1,4 +1,9 @@
-"""Write a workload's restore plan into its request, for the responder and the controller."""
+"""Write a workload's restore plan into its request, for the responder and the controller.
+
+The *plan* says how long the workload waits before it starts again. A *cause* is evicted for its own
+growth, and a *writer* for filling a disk. A *hold* is an operator's command that pauses a
+workload's eviction and restore.
+"""
 
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.annotations import RequestAnnotations
@@ -26,8 +31,9 @@ def restore_annotations(
 ) -> RequestAnnotations:
     """Say when the workload starts again, and turn its restart into a stop if it has to wait.
 
-    A restart gets one chance to help if the workload is not the cause. Where the restore rule does
-    not apply, a stop lasts long, so only the third eviction within an hour becomes one.
+    A workload that is not the cause is restarted once, and stopped if it is evicted again. If
+    restores wait for the transition period, a stop lasts long, so only the third eviction within an
+    hour becomes a stop.
     """
     record = state.restores.record_of(qualified_name(pod))
     plan = record.plan if record.plan and record.plan.pod.uid == pod.uid else None

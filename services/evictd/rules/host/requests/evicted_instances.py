@@ -1,7 +1,7 @@
 """Keep workload instances whose eviction succeeded out of later decisions.
 
-An incomplete observation cannot prove that an instance is gone, so a stopped victim can stay in
-the merged view with its last statistics. It would then outrank every running candidate.
+An incomplete observation cannot prove that an instance is gone, so a stopped victim can stay in the
+evictor's pod list with its last statistics. It would then outrank every running candidate.
 """
 
 from evictd.core import structs
@@ -23,12 +23,12 @@ def is_outdated(rules: Rules, state: EvictorState, update: PressureUpdate, now: 
     An eviction's result can overtake such a sample, whose pressure the eviction may have ended.
     """
     sampled_seconds = update.observation.uptime_seconds
-    gone = state.evictions.last_victim_exit
-    if rules.simulated or sampled_seconds is None or gone is None:
+    last_exit = state.evictions.last_victim_exit
+    if rules.simulated or sampled_seconds is None or last_exit is None:
         return False
     return (
-        sampled_seconds < gone.boot_seconds
-        and now.boot_seconds - gone.boot_seconds < IN_FLIGHT_SECONDS_MAX
+        sampled_seconds < last_exit.boot_seconds
+        and now.boot_seconds - last_exit.boot_seconds < IN_FLIGHT_SECONDS_MAX
         and not _list_running(update.observation).isdisjoint(state.evictions.evicted_uids)
     )
 
@@ -46,21 +46,23 @@ def exclude(
     the kubelet profile, because the kubelet ranks every active pod, or on a demo node, where
     listing a pod starts it again.
     """
-    view = update.observation
-    if not state.evictions.evicted_uids or view.pods is None:
+    observation = update.observation
+    if not state.evictions.evicted_uids or observation.pods is None:
         return state, update
-    if view.pods_complete and (rules.simulated or not rules.profile.failed_victim_moves_on):
+    if observation.pods_complete and (rules.simulated or not rules.profile.failed_victim_moves_on):
         return state.with_evictions(evicted_uids=()), update
 
-    listed = {pod.uid for pod in view.pods} | process_uids(view)
+    listed = {pod.uid for pod in observation.pods} | process_uids(observation)
     stale = listed.intersection(state.evictions.evicted_uids)
 
-    running = structs.replace(view, pods=tuple(pod for pod in view.pods if pod.uid not in stale))
-    if view.tracked_processes:
-        processes = tuple(item for item in view.tracked_processes if item.uid not in stale)
+    running = structs.replace(
+        observation, pods=tuple(pod for pod in observation.pods if pod.uid not in stale)
+    )
+    if observation.tracked_processes:
+        processes = tuple(item for item in observation.tracked_processes if item.uid not in stale)
         running = structs.replace(running, tracked_processes=processes)
-    if view.workload_processes:
-        members = tuple(item for item in view.workload_processes if item.uid not in stale)
+    if observation.workload_processes:
+        members = tuple(item for item in observation.workload_processes if item.uid not in stale)
         running = structs.replace(running, workload_processes=members)
 
     tracked = tuple(uid for uid in state.evictions.evicted_uids if uid in stale)

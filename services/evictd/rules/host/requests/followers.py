@@ -1,7 +1,7 @@
 """Evict the rest of a group after its first member, one request at a time.
 
-These followers are requested even if the first eviction relieved the pressure, because a partial
-group is useless.
+A victim's *followers* are the dependents and group members that must stop with it. They are
+requested even if the first eviction relieved the pressure, because a partial group is useless.
 """
 
 from collections.abc import Mapping
@@ -104,13 +104,13 @@ def _remaining_followers(
     evicted completely.
     """
     queued = [active[item.uid] for item in following.pods if item.uid in active]
-    staying = [
+    unevictable = [
         pod
         for pod in queued
         if _find_request(state, pod) is None and not _can_evict(rules, state, pod, following, now)
     ]
     queued_names = set(map(qualified_name, queued))
-    staying_names = set(map(qualified_name, staying))
+    unevictable_names = set(map(qualified_name, unevictable))
 
     for index, reference in enumerate(following.pods):
         pod = active.get(reference.uid)
@@ -123,8 +123,8 @@ def _remaining_followers(
 
         # A dependent is stopped only for the sake of a dependency that is still going to stop.
         dependencies = queued_names.intersection(pod.depends_on)
-        is_needless = not pod.group and bool(dependencies) and dependencies <= staying_names
-        if request is not None or not (qualified_name(pod) in staying_names or is_needless):
+        is_needless = not pod.group and bool(dependencies) and dependencies <= unevictable_names
+        if request is not None or not (qualified_name(pod) in unevictable_names or is_needless):
             return following.pods[index:]
     return ()
 
@@ -163,7 +163,8 @@ def _can_evict(
 ) -> bool:
     """Return whether a queued member may still be evicted.
 
-    One that is no candidate was queued as the cause, or for sharing the cause's namespace.
+    A member that is not generally evictable was queued because it causes the pressure, or shares a
+    Linux namespace with the cause. Any operator's hold keeps such a member running.
     """
     classification = classify(rules, pod)
     if classification.is_candidate:

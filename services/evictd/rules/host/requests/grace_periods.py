@@ -1,7 +1,9 @@
-"""Give the victim of a hard eviction the time that there is, and take it away when it runs out.
+"""Choose the grace period of a hard eviction, and shorten it if the pressure gets worse.
 
-Memory and PIDs can be gone in seconds, so their victims get the profile's hard grace period. A disk
-fills slowly enough for its victim's own stop timeout.
+The grace period is the time between SIGTERM and SIGKILL. Memory and PIDs can run out in seconds, so
+their victims get the profile's short `hard_grace_seconds`, which is cut to zero if the pressure
+worsens. A disk fills more slowly, so its victim keeps its own stop timeout, but at most a share of
+the time until the disk is full.
 """
 
 from evictd.core import structs
@@ -31,17 +33,22 @@ CUTOFF_UNSTALLED_PERCENT = 60
 With PSI `full` above 40%, the victim's own shutdown stalls too.
 """
 TOLERANCE_SECONDS = 1.0
-"""A disk victim's grace period is not shortened by less, since that repeats its stop signal."""
+"""A disk victim's grace period is shortened only by more than this.
+
+Each change sends the victim its stop signal again.
+"""
 
 
 def choose_grace_seconds(
     rules: Rules, state: EvictorState, pod: Pod, signal: str, *, hard: bool
 ) -> int | None:
     """Return a victim's seconds between SIGTERM and SIGKILL; None leaves them to its runtime."""
-    if not (hard and stops_only_writer(rules, signal)):
+    is_hard_disk_eviction = hard and stops_only_writer(rules, signal)
+    if not is_hard_disk_eviction:
         return pressure_grace_seconds(rules, pod, hard=hard)
 
     allowed_seconds = find_allowed_seconds(state, signal)
+    # In this case the runtime applies a default stop timeout, which evictd does not know.
     if pod.has_default_grace_period:
         return _limit_unknown_timeout(rules, allowed_seconds)
     if (own_seconds := pod.termination_grace_period_seconds) is None:
@@ -60,7 +67,7 @@ def _limit_unknown_timeout(rules: Rules, seconds: float) -> int | None:
 def shorten_grace_periods(
     rules: Rules, state: EvictorState, update: PressureUpdate, now: Now
 ) -> Step:
-    """Republish the running hard evictions for which less time is left than they were given.
+    """Republish each running hard eviction whose grace period the host can no longer afford.
 
     The responder counts a shorter grace period from its arrival, and ignores a longer one.
     """
@@ -70,14 +77,14 @@ def shorten_grace_periods(
     effects: list[BusEffect] = []
     for tracked in filter(_can_shorten, state.evictions.requests):
         if stops_only_writer(rules, tracked.signal):
-            shortened = _follow_disk(rules, state, tracked, update, now)
+            updated = _follow_disk(rules, state, tracked, update, now)
         elif _has_pressure_worsened(tracked, update):
-            shortened = _with_grace_seconds(tracked, 0)
+            updated = _with_grace_seconds(tracked, 0)
         else:
             continue
-        state = state.with_request(shortened)
-        if shortened.request != tracked.request:
-            effects.append(publish_request(shortened))
+        state = state.with_request(updated)
+        if updated.request != tracked.request:
+            effects.append(publish_request(updated))
     return state, tuple(effects)
 
 
@@ -94,7 +101,7 @@ def _with_grace_seconds(tracked: TrackedRequest, seconds: int | None) -> Tracked
 def _follow_disk(
     rules: Rules, state: EvictorState, tracked: TrackedRequest, update: PressureUpdate, now: Now
 ) -> TrackedRequest:
-    """Bring the end of a disk victim's grace period forward to what this sample allows."""
+    """Shorten a disk victim's grace period to the time that the latest sample leaves."""
     allowed_seconds = find_allowed_seconds(state, tracked.signal)
     if _is_other_resource_running_out(update):
         allowed_seconds = min(allowed_seconds, rules.profile.hard_grace_seconds)
@@ -113,7 +120,10 @@ def _follow_disk(
 
 
 def _is_other_resource_running_out(update: PressureUpdate) -> bool:
-    """Whether memory or PIDs need a hard eviction, which may be waiting for this very victim."""
+    """Return whether a hard memory or PID threshold calls for an eviction.
+
+    That eviction may be waiting for the disk victim to exit, so the victim must not take long.
+    """
     return any(
         item.due
         and is_hard_threshold(item)
@@ -124,10 +134,13 @@ def _is_other_resource_running_out(update: PressureUpdate) -> bool:
 
 
 def _has_pressure_worsened(tracked: TrackedRequest, update: PressureUpdate) -> bool:
+    """Return whether memory has stalled, or the signal has fallen far below a hard threshold."""
     if tracked.resource is Resource.MEMORY and _is_memory_stalled(update):
         return True
+    if tracked.signal == PSI_STARVED:  # One workload's wait for its pages cannot exhaust the host.
+        return False
     return any(
-        item.signal == tracked.signal != PSI_STARVED  # Starvation does not endanger the host.
+        item.signal == tracked.signal
         and item.met
         and is_hard_threshold(item)
         and item.available is not None

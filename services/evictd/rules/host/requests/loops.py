@@ -1,4 +1,8 @@
-"""Detect workloads that are evicted and restarted repeatedly."""
+"""Detect workloads that are evicted and restarted repeatedly.
+
+A workload's record has two counts: `evictions`, which the evictor requested itself, and `stops`,
+the `Stopped` records that the responder published for any requester.
+"""
 
 from evictd.core.backoff import back_off_seconds
 from evictd.core.compiled_config import Rules
@@ -18,10 +22,11 @@ LOOP_EVICTIONS = 3
 def detect_loop(
     rules: Rules, before: RestoreState, restores: RestoreState, key: str, now: Now
 ) -> tuple[RestoreState, tuple[Emit, ...]]:
-    """Emit `EvictionLoop` once for an instance that its record has counted since `before`.
+    """Emit `EvictionLoop` once if the record `key` has reached the limit since `before`.
 
-    A restart in place leaves no `Stopped` record, and a stop during the evictor's downtime no
-    request of its own, so the higher count applies. A requested stop never counts.
+    Either count can miss an eviction, so the higher one applies: a restart in place leaves no
+    `Stopped` record, and the evictor does not count a stop that happens while it is down. A stop
+    that was requested without resource pressure never counts.
     """
     earlier = before.record_of(key)
     record = restores.record_of(key)

@@ -4,6 +4,14 @@ An automatic restore needs headroom and no pressure, both in memory and in the r
 workload was stopped for. It also needs its `dependencies` and the end of its wait (see `waits`),
 and must not take another stopped workload's address. A requested restore needs only that resource
 above its hard thresholds. `orders` acts on the result.
+
+Each reason not to start is a *blocker*. *Headroom* is what is free above the thresholds and a
+margin. A *requested* restore comes from an operator's Restore command. A workload's *plan* records
+why it was stopped: as the *cause* of the pressure, as a bystander that *yielded* in the cause's
+place, or as the *follower* of a *leader* that it had to stop with.
+
+A stopped container *owns* its former IP address, which the next container to start could take. An
+owner is therefore *hurried*, which skips most of its waits, if another workload waits for it.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -161,6 +169,7 @@ def _find_automatic_blockers(
         yield from _find_headroom_blockers(context, name)
     yield from find_node_blockers(context, name)
 
+    # Only the wait that ends last is reported.
     until, reason = max(_list_waits(context, name, is_hurried=is_hurried))
     yield Blocker(BlockerKind.WAIT, reason, until)
     if not is_hurried:

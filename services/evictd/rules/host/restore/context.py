@@ -1,4 +1,8 @@
-"""The inputs of the restore check."""
+"""The inputs of the restore check.
+
+That check, in `conditions`, decides which stopped workloads may start again. A `Stopped` record is
+the responder's retained message about a workload that it has stopped.
+"""
 
 from datetime import datetime
 from functools import cached_property
@@ -58,14 +62,20 @@ class RestoreContext(Struct, frozen=True, kw_only=True, dict=True):
 
     @cached_property
     def pods(self) -> dict[str, Pod]:
-        """The active pods by `namespace/name`. A first replica is listed under both its names."""
+        """The active pods by `namespace/name`.
+
+        Scaling renames a first replica, so it is listed under both its names.
+        """
         pods = list(filter(is_active, self.update.observation.pods or ()))
         renamed = {former: pod for pod in pods if (former := find_former_name(pod))}
         return renamed | {qualified_name(pod): pod for pod in pods}
 
     @cached_property
     def address_conflicts(self) -> dict[str, list[AddressConflict]]:
-        """The conflicts of each stopped workload, except those that an operator has restored."""
+        """The addresses that each stopped workload could take from another stopped workload.
+
+        A workload whose restore an operator has requested is left out.
+        """
         records = {name: workload.stopped for name, workload in self.restores.stopped.items()}
         pods = list(filter(is_active, self.update.observation.pods or ()))
         return {

@@ -1,6 +1,8 @@
 """Decide which of its dependencies a stopped workload waits for.
 
-Only a declared dependency that evictd has stopped keeps it waiting without a limit.
+A dependency is *declared* by a setting, or *optional* if it is only inferred from Compose's
+`depends_on`. Only a declared dependency that evictd has stopped keeps the workload waiting without
+a limit. A *blocker* is one reason not to start yet.
 """
 
 from collections.abc import Iterator
@@ -45,6 +47,7 @@ def find_dependency_blockers(context: RestoreContext, name: str) -> Iterator[Blo
             yield Blocker(BlockerKind.READINESS, f"its dependency {other} is stopping")
 
     for other in _list_unmet(context, workload.stopped):
+        # A workload that was evicted for its own growth does not wait for optional dependencies.
         is_ignored = plan is not None and plan.is_cause and other in optional
         if is_ignored or (is_requested(name) and not is_requested(other)):
             continue
@@ -65,7 +68,7 @@ def _list_unmet(context: RestoreContext, stopped: Stopped) -> Iterator[str]:
     pods = context.pods
     records = context.restores.stopped
 
-    # A late list can still have an instance that has stopped.
+    # The pod list may be outdated, and still have an instance that evictd has stopped.
     running = {
         name
         for name in pods.keys() & stopped.depends_on

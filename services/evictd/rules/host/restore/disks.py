@@ -26,14 +26,17 @@ The drop is larger because other workloads keep writing.
 
 
 def has_left_files(restores: RestoreState, name: str) -> bool:
-    """Return whether the stop of a workload, or of the writer that it follows, freed too little."""
+    """Return whether the disk stayed low after the stop of this workload, or of its leader.
+
+    The leader is the writer that this workload was stopped together with.
+    """
     if (plan := restores.plan_of(name)) is None:
         return True
     return (restores.record_of(qualified_name(plan.leader)).plan or plan).left_files
 
 
 def find_space_blockers(restores: RestoreState, name: str, pressure: Pressure) -> Iterator[Blocker]:
-    """Yield how much must be freed. A writer that left its files needs a margin to write into."""
+    """Yield a reason not to start if the disk is too full. Remaining files call for a margin."""
     signal = restores.stopped[name].stopped.signal or ""
     available, level = _read_level(pressure, signal)
     needed = level * (1 + HEADROOM_MARGIN) if has_left_files(restores, name) else level

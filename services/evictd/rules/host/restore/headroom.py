@@ -3,6 +3,10 @@
 Its usage at eviction is a poor estimate: if that usage caused the pressure, it never fits again.
 A cause needs what it used before its growth, and another victim its median. Where those are not
 known, as in the kubelet profile, the normal usage is derived from a baseline taken while it ran.
+
+A *cause* was evicted for its own growth, and a *bystander* for another's or for a full host. The
+*restore level* is a threshold plus a margin, and *headroom* is what is free above it. A *baseline*
+is a pod's usage at the time when the node had the most headroom.
 """
 
 from collections.abc import Mapping
@@ -125,6 +129,7 @@ def _update_resource(
     for pod in observation.pods:
         baseline = baselines.get(pod.uid)
         if baseline is None or headroom > baseline.headroom:
+            # Record no headroom during a warm-up, so that a later sample replaces this baseline.
             proven = min(headroom, 0) if _is_warming_up(pod, observation.time) else headroom
             baseline = _sample_baseline(pod, resource, proven) or baseline
         if baseline is not None:
@@ -175,8 +180,8 @@ def estimate_usage(
 ) -> Number:
     """Return the memory or PIDs needed to restore a workload.
 
-    A guess is halved for every `HALVING_SECONDS` since the stop. The usage at eviction is one, and
-    so is a cause's earlier level that may include part of a leak.
+    An uncertain amount is halved for every `HALVING_SECONDS` since the stop. That applies to the
+    usage at eviction, and to a cause's earlier level if it may include part of a leak.
     """
     last = int(_last_usage(stopped))
 

@@ -5,6 +5,10 @@ carries out. `conditions` decides which workloads may be started.
 
 The responder owns the records, so forgetting one also takes an order. That order stays retained
 until the record is gone, across restarts of either worker.
+
+An *order* is a message in which the evictor asks the responder to do a task. A `Stopped` record is
+the responder's retained message about a workload that it has stopped. A *blocker* is a reason not
+to start a workload yet.
 """
 
 import math
@@ -281,13 +285,13 @@ def _clear_stale_order(rules: Rules, restores: RestoreState) -> RestoreStep:
 
 def _note_blockers(workload: StoppedWorkload, blockers: list[Blocker], now: Now) -> StoppedWorkload:
     """Keep the main blocker for the Decision, and the times that later passes need."""
-    # The wait ends with its blocker. Without one, it has ended already, at the latest just now.
+    # The workload is due when its WAIT blocker ends. Without such a blocker, it is due already.
     since = workload.since_boot_seconds
     fits = workload.fits_boot_seconds
     ends = (item.until_boot_seconds for item in blockers if item.kind is BlockerKind.WAIT)
     ended = min(max(workload.due_boot_seconds or since, fits or since), now.boot_seconds)
 
-    # The limit for a dependency's readiness runs once nothing else of substance is in the way.
+    # The timeout for a dependency's readiness starts once only that and pacing block the restore.
     awaiting = workload.awaiting_boot_seconds
     kinds = {item.kind for item in blockers}
     if BlockerKind.DEPENDENCY in kinds:

@@ -2,6 +2,11 @@
 
 The plan says how long the workload will wait (see `waits`), and how much it is expected to use.
 It outlives the restore by `HEALTHY_SECONDS`, so that the next eviction can double its wait.
+
+A *unit* is the workloads that are evicted together, for the sake of its *leader*. The leader is the
+*cause* if its own growth explains the pressure. Otherwise it is a *bystander*, which *yields* to a
+cause by stopping in its place, or makes room on a full host. A *traffic carrier* is a proxy, DNS
+server or VPN.
 """
 
 import math
@@ -197,8 +202,9 @@ def _choose_back_off(
     is_repeat = previous_seconds is not None
     harm = next(_list_harm(context, cause, signal, is_repeat=is_repeat), None)
 
-    # `restartAbove` comes here even if restores wait for the transition period. That setting rules
-    # out the engine's short back-off.
+    # `restartAbove` comes here even if restores wait for the transition period.
+    # `restores_early(None)` is false under that setting, which rules out the container engine's
+    # short back-off.
     follows_engine = context.rules.restores_early(None) and waits.is_restarted_by_engine(cause)
     rule, why = waits.choose_back_off(
         cause, run.uptime_seconds, harm, is_repeat=is_repeat, follows_engine=follows_engine
@@ -243,7 +249,7 @@ def _measure_run(context: PassContext, state: EvictorState, pod: Pod) -> _Run:
 def _list_harm(context: PassContext, cause: Pod, signal: str, *, is_repeat: bool) -> Iterator[str]:
     """Yield what other workloads have suffered because of this instance.
 
-    A yield is no harm, because the operator's priorities have asked for it.
+    Being stopped in its place does not count, because the operator's priorities ask for that.
     """
     if cause.protected:  # The operator has asked for others to yield to it.
         return

@@ -2,6 +2,9 @@
 
 Docker gives a starting container the lowest free address, and a proxy keeps using the one that it
 once resolved. Starting in any but ascending order would send its requests to the wrong service.
+
+`blockers` has each stopped workload's reasons not to start, most important workload first.
+Workloads share an *incident* if they were stopped for, or together with, the same instance.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -24,7 +27,8 @@ def choose_starts(context: RestoreContext, blockers: Mapping[str, Sequence[Block
     if (first := next((name for name in blockers if not blockers[name]), None)) is None:
         return []
 
-    # Of workloads that are being stopped together, one with a lower address may lack its record.
+    # Wait briefly for a victim that has exited but has no `Stopped` record yet, since it may have a
+    # lower address.
     restores = context.restores
     incident = restores.incident_of(first)
     until = restores.stopped[first].due_boot_seconds + ORDER_SECONDS
@@ -50,9 +54,9 @@ def choose_starts(context: RestoreContext, blockers: Mapping[str, Sequence[Block
         starts = [*lower, *starts]
 
     # Use that order if its first workload can start, and all of them fit together.
-    is_unchecked = len(starts) == 1 or all(map(context.overrides.is_requested, starts))
+    needs_no_check = len(starts) == 1 or all(map(context.overrides.is_requested, starts))
     lacks = (explain_lack_of_headroom(context, starts, resource) for resource in HEADROOM_SIGNALS)
-    if not blockers[starts[0]] and (is_unchecked or not any(lacks)):
+    if not blockers[starts[0]] and (needs_no_check or not any(lacks)):
         return starts
     return [] if may_wait else [first]
 

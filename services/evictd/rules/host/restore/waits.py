@@ -1,9 +1,10 @@
 """The restore rule: how long an evicted workload waits before it starts again.
 
-A cause does not wait, unless running it again is useless or harmful. The cause of starvation also
-lets the starved workload recover. A victim that yielded returns at once when the cause has released
-its memory, and any other victim once it has fitted for a short while. A wait doubles with each
-repetition, and is forgotten once the workload has run for `HEALTHY_SECONDS`.
+A *cause*, which was evicted for its own growth, does not wait, unless its last run was too short to
+be useful or harmed other workloads. If it starved another workload of memory, it also waits for
+that one to recover. A victim that *yielded*, by stopping in a cause's place, starts as soon as the
+cause has released its memory. Any other victim starts once it has fitted for a short while. A wait
+doubles with each repetition, and is forgotten once the workload has run for `HEALTHY_SECONDS`.
 """
 
 from msgspec import Struct
@@ -31,13 +32,13 @@ class Wait(Struct, frozen=True):
 NO_WAIT = Wait(0, 0)
 USELESS_RUN = Wait(10, 300)
 CRASH_LOOP = Wait(0.1, USELESS_RUN.longest_seconds)
-"""A container's useless run. Docker's restart policies start with the same wait."""
+"""Replaces `USELESS_RUN` for a container. Docker's restart policies start with the same wait."""
 HARMFUL_RUN = Wait(120, 1_800)
 FULL_HOST = Wait(30, 1_800)
 DISK_WRITER = Wait(300, 1_800)
 """How long free space must be steady, since an operator may be moving the workload's files."""
 YIELDED = Wait(10, 10)
-"""Applies while the cause keeps its memory. Repeats are the cause's fault, so it does not grow."""
+"""The wait while the cause keeps its memory. It never doubles, since the cause is at fault."""
 
 
 def is_restarted_by_engine(pod: Pod) -> bool:

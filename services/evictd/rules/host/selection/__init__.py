@@ -4,5 +4,6 @@ The eviction manager ranks the workloads, and gives each a verdict. `relations` 
 stop together, and `groups` applies that to the ranking. A policy then chooses: `cause` for memory
 and PIDs, `disk_writer` for disks, or `covering` where growth is not attributed.
 
-Read `victim` first, which selects the policy for a threshold.
+A *verdict* says whether a workload may be evicted. Read `victim` first, which selects the policy
+for a threshold.
 """

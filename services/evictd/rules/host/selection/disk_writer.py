@@ -1,4 +1,11 @@
-"""Stop the workloads that are filling a disk, whatever their rank, since a stop frees no space."""
+"""Select the victims of disk pressure: the *writers*, whose growth will fill the disk.
+
+Stopping a workload deletes none of its files, so stopping any other workload would not help,
+however low it ranks. `select` picks the writers among the *candidates*, the workloads that may be
+evicted. If there is none, `explain` decides whether to wait or to alert the operator.
+
+A `Subject` is the threshold that needs a victim, with the pass's inputs and the evictor's state.
+"""
 
 from evictd.core import structs
 from evictd.core.protocol.annotations import RequestAnnotations
@@ -19,15 +26,18 @@ from evictd.rules.host.selection.policy_helpers import Subject, build_ranking, w
 
 
 def select(subject: Subject) -> VictimChoice:
-    """Select the candidates that are filling the threshold's disk, with their followers."""
-    # No other workload can be stopped in a writer's place, so a restarted one is not skipped, and
-    # a failed stop is retried.
+    """Select the candidates that are filling the disk, with their dependents and groups."""
+    # A workload is normally skipped for a while if its stop failed, or if something else restarted
+    # it (`all_instances`). No other workload can be stopped in a writer's place, so forget the
+    # restarts here, and retry the failed stops.
     failures = subject.state.evictions.failures
-    lasting = {name: item for name, item in failures.items() if not item.published.all_instances}
-    state = subject.state.with_evictions(failures=lasting)
+    failed_stops = {
+        name: item for name, item in failures.items() if not item.published.all_instances
+    }
+    state = subject.state.with_evictions(failures=failed_stops)
     subject = structs.replace(subject, state=state)
 
-    # Every victim is a cause, so no inferred dependency shields it.
+    # Compose's `depends_on` must not keep a writer running, so inferred dependencies are detached.
     context = subject.context
     signal = subject.threshold.rank_by or subject.threshold.signal
     ranking = build_ranking(subject, context.active_pods, detach=detach_inferred, retry_failed=True)
@@ -35,11 +45,13 @@ def select(subject: Subject) -> VictimChoice:
     rows = descriptions.annotate_write_rates(loss, signal, ranking.rows)
 
     candidates = eligible_uids(rows)
-    unit = writers.select_disk_victims(context, state, signal, candidates, ranking.relations.unit)
-    if not unit:
+    victims = writers.select_disk_victims(
+        context, state, signal, candidates, ranking.relations.unit
+    )
+    if not victims:
         return VictimChoice(ranking=rows)
 
-    choice = VictimChoice(ranking=mark_victim(rows, unit[0].uid), unit=unit, is_writer=True)
+    choice = VictimChoice(ranking=mark_victim(rows, victims[0].uid), unit=victims, is_writer=True)
     return _describe_writes(subject, choice)
 
 
@@ -77,7 +89,7 @@ def explain(subject: Subject, selection: VictimChoice) -> NoVictim:
     # 2. Wait while the pressure may end by itself, or has been dealt with.
     diagnosis = descriptions.diagnose(context, state, threshold, selection.ranking)
     is_filling = writers.is_disk_filling(context, state, threshold.signal)
-    if _is_known_dip(subject):
+    if _is_temporary_usage(subject):
         if diagnosis.writer and not is_filling:
             return NoVictim(why=diagnosis.text, is_waiting=True)
         why = "this much was written and deleted again before, and its peak fits"
@@ -95,8 +107,11 @@ def explain(subject: Subject, selection: VictimChoice) -> NoVictim:
     return NoVictim(why=result.why, details=details, is_cause_known=True)
 
 
-def _is_known_dip(subject: Subject) -> bool:
-    """Return whether the disk is below its threshold only for a cycle that fits."""
+def _is_temporary_usage(subject: Subject) -> bool:
+    """Return whether the disk is low only for data that is regularly written and deleted again.
+
+    An example is a nightly archive. Its peak must also fit on the disk.
+    """
     threshold = subject.threshold
     available = threshold.available or 0
     key = signals_on_same_disk(subject.context.layout, threshold.signal)[0]
@@ -107,12 +122,13 @@ def _is_known_dip(subject: Subject) -> bool:
 
 
 def _explain_wait(subject: Subject, diagnosis: descriptions.Diagnosis) -> str | None:
-    """Explain why finding no victim is not a failure; None if it is one."""
+    """Return why the lack of a victim needs no alert yet, or None if it needs one."""
+    # The writer's log will be truncated, or its growth may be only a burst.
     is_truncated = diagnosis.writer is not None and diagnosis.writer.truncated
     if is_truncated or diagnosis.outlook is DiskForecast.UNCONFIRMED:
         return diagnosis.text
 
-    # Otherwise, a stop or a reclaim must have acted on this pressure already.
+    # In any other case, wait only if a stop or a reclaim has already acted on this pressure.
     signal = subject.threshold.signal
     stopped = subject.state.disk.stopped_writers.get(signal)
     if stopped is None and signal not in subject.state.reclaims.removal_boot_seconds:

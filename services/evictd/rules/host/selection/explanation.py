@@ -2,6 +2,11 @@
 
 The ranking comes from the code that the eviction pass uses, and every suggested position is
 verified by ranking again.
+
+A *candidate* is a workload that may be evicted. Any other is *exempt*. An exempt workload also
+keeps a candidate running if it would have to stop with that candidate. Such a relation is a *tie*
+if it is explicit, and the exempt workload is its *holder*. A dependency that is only inferred from
+Compose *shields* the candidate, unless the candidate causes the pressure.
 """
 
 from collections.abc import Iterator
@@ -126,8 +131,8 @@ def explain_ranking(snapshot: NodeSnapshot, signal: str | None = None) -> Explan
     threshold = _find_threshold(snapshot.update, signal)
     rules = snapshot.rules
     context = snapshot.context
-    subject = threshold.rank_by or threshold.signal
-    entries = rank(rules.profile, subject, context.layout, context.active_pods)
+    ranked_signal = threshold.rank_by or threshold.signal
+    entries = rank(rules.profile, ranked_signal, context.layout, context.active_pods)
     choice = select_victim(context, snapshot.state, threshold, described_max=None)
     chosen = find_chosen(choice)
     related = [entry.pod for entry in entries] if rules.profile.evicts_groups else []
@@ -141,7 +146,7 @@ def explain_ranking(snapshot: NodeSnapshot, signal: str | None = None) -> Explan
         shortfall=choice.shortfall,
         reliefs=snapshot.state.victims.reliefs,
         entries=entries,
-        between=tuple(explain_order(rules, subject, entries)),
+        between=tuple(explain_order(rules, ranked_signal, entries)),
         spared=stops_only_writer(rules, threshold.signal),
         decline=find_loss(context.layout, snapshot.state, threshold.signal),
         steps=list_reclaim_steps(context, threshold.signal),

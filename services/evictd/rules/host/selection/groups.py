@@ -2,6 +2,11 @@
 
 `apply_relations` rules out each unit with a member that cannot be evicted, and `rank_units` orders
 the others. `requests.followers` evicts the members after the first.
+
+A *unit* is a victim together with the dependents and group members that must stop with it. A
+*verdict* says whether a pod may be evicted. A dependent that is only inferred from Compose is no
+member of the unit, but if it cannot be evicted, it *shields* the pod from eviction. Sets of pods
+are bit sets, in which bit i stands for row i of the ranking.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -59,6 +64,8 @@ def apply_relations(
         if (shield := find_blocker(shields, pod)) is None:
             why = "; ".join((row.why, *_describe_members(relations, pod)))
             return structs.replace(row, why=why)
+        # A member of the unit always blocks the pod. A mere shield does not if the pod is the
+        # cause.
         if (member := find_blocker(relations, pod)) is not None:
             return _block(row, pod, member, rows[member.uid].verdict)
         row = _block(row, pod, shield, rows[shield.uid].verdict)

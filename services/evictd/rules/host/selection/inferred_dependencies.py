@@ -1,7 +1,8 @@
 """Remove the dependencies that are inferred from Compose's `depends_on`, where they do not apply.
 
-Such a dependency only orders a start, so it adds nothing to an eviction unit (`detach_inferred`).
-A dependent that cannot be evicted still shields it, unless it is a cause (`detach_causes`).
+`depends_on` only orders a start, so such a dependent is not stopped together with its dependency
+(`detach_inferred`). But if the dependent cannot be evicted, it *shields* the dependency from
+eviction, unless the dependency is a *cause*, whose growth explains the pressure (`detach_causes`).
 """
 
 from collections.abc import Collection, Sequence

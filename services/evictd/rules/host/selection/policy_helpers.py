@@ -1,4 +1,10 @@
-"""What the host's selectors share: their subject, and the ranking that they start from."""
+"""What the host's victim selectors share: their input, and the ranking that they start from.
+
+A *unit* is a victim together with the dependents and group members that must stop with it. A
+*verdict* says whether a pod may be evicted. A dependent that cannot be evicted *shields* its
+dependency from eviction. A *Shortfall* is the part of the published Decision that says how much is
+lacking, and which rule chose the victim.
+"""
 
 from collections.abc import Callable, Collection, Sequence
 from itertools import chain
@@ -27,7 +33,7 @@ from evictd.rules.host.state import EvictorState
 from evictd_schemas import Pod, RankedPod, ThresholdStatus
 
 MARGIN_FRACTION = 0.1
-"""At least this fraction of the threshold is needed, since a new breach has almost no deficit."""
+"""An eviction should free at least this fraction of the threshold, even if less is lacking."""
 
 
 class Subject(BaseSubject, frozen=True, kw_only=True):

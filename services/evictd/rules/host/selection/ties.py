@@ -1,6 +1,10 @@
 """Find the explicit relations through which an exempt workload exempts a candidate too.
 
 Such a candidate is not evicted even if it causes the pressure, which is rarely intended.
+
+A *candidate* is a workload that may be evicted. Any other is *exempt*. A group, a declared
+dependency or a shared Linux namespace makes workloads stop together, so one exempt member keeps
+them all running. Such a relation is a *tie*.
 """
 
 from collections.abc import Iterator, Sequence
@@ -45,11 +49,12 @@ def find_ties(rules: Rules, pods: Sequence[Pod]) -> Iterator[Tie]:
     by_name = {qualified_name(pod): pod for pod in active}
 
     for holder in (pod for pod in active if not is_evictable(rules, pod)):
+        # Only a dependency that no other replica can replace is a tie.
         needed = {names[0] for names in list_alternatives(holder, by_name) if len(names) == 1}
         for names, relation, remedy in _list_relations(rules, holder, needed, candidates):
-            if targets := sum(bits.get(name, 0) for name in names):
+            if tied_bits := sum(bits.get(name, 0) for name in names):
                 pairs = zip(candidates, units, strict=True)
-                exempted = tuple(pod for pod, unit in pairs if unit & targets)
+                exempted = tuple(pod for pod, unit in pairs if unit & tied_bits)
                 yield Tie(holder=holder, relation=relation, remedy=remedy, exempted=exempted)
 
 

@@ -1,7 +1,8 @@
-"""Evict on a forecast only to give the victim time that it needs.
+"""Decide how early a forecast threshold, which predicts a shortage, should evict its victim.
 
-A forecast cannot tell a warm-up from a leak. A victim that can stop within the hard grace period
-therefore waits for a hard threshold, which growth that fits never reaches.
+A forecast cannot tell a warm-up from a leak, so it evicts only a victim that needs long to stop. A
+victim that can stop within the hard grace period is left running until a hard threshold is met,
+which a harmless warm-up never causes. The *lead* is the time before that threshold is reached.
 """
 
 import math

@@ -1,4 +1,10 @@
-"""Select the victim for a threshold with the policy that applies to its resource."""
+"""Select the victim for a threshold with the policy that applies to its resource.
+
+`disk_writer` stops the workloads that fill a disk, and `cause` those whose growth explains memory
+or PID pressure. Otherwise the kubelet's ranking decides, and `covering` adds that an eviction must
+be able to end the pressure. A `Subject` is the threshold that needs a victim, with the pass's
+inputs and the evictor's state.
+"""
 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules

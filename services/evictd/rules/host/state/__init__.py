@@ -2,6 +2,9 @@
 
 After a restart, `recovery` rebuilds it from the retained Decision and requests. The usage history
 is read from a file.
+
+A *hold* is an operator's command that pauses a workload's eviction and restore. The *Decision* is
+the message in which the evictor reports its latest choice.
 """
 
 from collections.abc import Iterable

@@ -1,4 +1,4 @@
-"""The lasting states that the evictor publishes, and since when each of them has held."""
+"""Define *concerns*: the lasting problems that the evictor publishes, each with its start."""
 
 from collections.abc import Iterable
 from enum import StrEnum
@@ -26,7 +26,10 @@ class ConcernKind(StrEnum):
 def continue_concerns(
     earlier: Iterable[Concern], present: Iterable[Concern]
 ) -> tuple[Concern, ...]:
-    """Return the first of the `present` concerns of each kind and subject, with its first start."""
+    """Deduplicate the `present` concerns by kind and subject, keeping the first of each.
+
+    A concern that is also among the `earlier` ones keeps its earlier start.
+    """
     starts = {(item.kind, item.subject): item.since for item in earlier}
     concerns: dict[tuple[str, str], Concern] = {}
     for item in present:

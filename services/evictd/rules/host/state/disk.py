@@ -10,7 +10,7 @@ from evictd_schemas import DiskDecline, Moment, Number, PodReference
 
 
 class DiskWarning(Struct, frozen=True, kw_only=True):
-    """The worst news that has been reported about a disk, and the `writers` that it named.
+    """The most urgent warning that has been sent about a disk, and the `writers` that it named.
 
     It is forgotten at `until_boot_seconds`, or once more than `recovered` is available.
     """

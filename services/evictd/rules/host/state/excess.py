@@ -1,4 +1,9 @@
-"""Follow a workload's memory while it is above its restart level, and decide when to act."""
+"""Follow a workload's memory while it is above its restart level, and decide when to act.
+
+The *level* is the workload's `restartAbove` setting, and the *limit* is its cgroup's memory limit.
+In a `MemoryUse`, `headroom` is what is left below the limit, and `kill_headroom` adds the swap that
+the workload may still use.
+"""
 
 import math
 from itertools import pairwise

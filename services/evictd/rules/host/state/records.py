@@ -3,6 +3,9 @@
 A record outlasts the replica's instances, and follows it when scaling renames it. The pods of a
 Kubernetes controller share one, because each replacement has a new name. The Decision publishes
 the parts of all records as separate lists, from which a restarted evictor rebuilds them.
+
+The *Decision* is the evictor's retained status message, and a `Stopped` record is the responder's
+message about a workload that it has stopped.
 """
 
 import math

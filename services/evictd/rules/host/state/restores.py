@@ -3,6 +3,10 @@
 Everything is keyed by `namespace/name`, because each start creates a new UID. Records hold
 wall-clock times, which are published in the Decision and survive a restart, and boot-clock times
 (`*boot_seconds`), which drive the timers.
+
+The *Decision* is the evictor's retained status message, and a `Stopped` record is the responder's
+message about a workload that it has stopped. An *order* is a message in which the evictor asks the
+responder to do a task.
 """
 
 import math
@@ -190,7 +194,7 @@ class RestoreState(Struct, frozen=True, kw_only=True):
     - `last`: the last workload restored; the next restore waits for it to be ready.
     - `next_boot_seconds`: the end of the pause after that restore.
     - `forgetting`: the workload whose `Stopped` record, or entry in `reported`, is being deleted.
-    - `reported`: as in the latest `ReportedUpdate`.
+    - `reported`: by name, the UIDs of workloads with a problem that a Forget command can dismiss.
     - `swept`: any restore order left by a previous evictor process has been cleared.
     - `baselines`: the usage of running workloads, from which their normal usage is derived.
     - `latest`: the update received at `latest_boot_seconds`, for a Restore command that arrives

@@ -1,4 +1,8 @@
-"""What the evictor remembers about memory and PID usage, its causes and leaks."""
+"""What the evictor remembers about memory and PID usage, its causes and leaks.
+
+A *cause* is a workload or host process whose growth explains the pressure. It is *steered* while
+`lastResort` has its OOM score raised, so that the kernel would kill it first.
+"""
 
 import math
 

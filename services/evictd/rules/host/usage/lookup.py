@@ -1,4 +1,10 @@
-"""Keep the evictor's usage samples, history and growth up to date, and look up the causes."""
+"""Keep the evictor's usage samples, history and growth up to date, and look up the causes.
+
+A *cause* is a workload or host process whose growth explains the pressure. A *gauge* is the memory
+or PID signal that rises by a workload's usage when the workload stops. `OUTSIDE` is the usage
+outside all workloads. The *reserve* is the headroom that an eviction should leave, and growth is
+*notable* from a fraction of it.
+"""
 
 from collections.abc import Iterable, Sequence
 
@@ -113,7 +119,8 @@ def _find_exemption(rules: Rules, pod: Pod) -> Exemption:
         return Exemption.TRAFFIC_CARRIER
     if classification.is_stoppable:
         return Exemption.NONE
-    # Only a protection that the operator has confirmed lets every priority yield.
+    # Workloads of any priority are stopped in place of a PROTECTED cause, so that requires a
+    # protection which the operator has confirmed.
     is_implicit = classification.is_automatic or bool(pod.implicit_protection)
     is_confirmed = classification.is_protected and not is_implicit
     return Exemption.PROTECTED if is_confirmed else Exemption.UNLISTED

@@ -1,4 +1,8 @@
-"""Describe a workload's use of memory or PIDs with the amounts that advice must respect."""
+"""Describe a workload's use of memory or PIDs with the amounts that advice must respect.
+
+The resulting `Offender` lets a notification suggest a limit: above the workload's steady usage
+(`normal`), and below what the host can spare (`ceiling`).
+"""
 
 from math import inf
 

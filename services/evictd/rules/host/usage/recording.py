@@ -1,4 +1,10 @@
-"""Record each observation in the evictor's usage samples, history and growth."""
+"""Record each observation in the evictor's usage samples, history and growth.
+
+A *gauge* is the memory or PID signal that rises by a workload's usage when the workload stops. A
+workload's *baseline* is its usual peak. Growth that an eviction or a kill has *cut short* must not
+raise it, or the same leak would look normal next time. A workload is *endangered* if its exit now
+would probably be such a kill.
+"""
 
 from collections.abc import Iterable, Iterator
 
@@ -121,7 +127,7 @@ def _list_endangered(state: EvictorState, gauge: str, sample: UsageSample) -> It
 
 
 def _list_cut_short(state: EvictorState, gauge: str) -> Iterator[str]:
-    """Yield the instances whose growth, if it ends now, has not fitted."""
+    """Yield the UIDs of the instances whose growth, if it ends now, counts as cut short."""
     for record in state.restores.records.values():
         for item in (record.beneficiary, record.plan and record.plan.yielded_to):
             if item and item.cause and item.cause.pod:

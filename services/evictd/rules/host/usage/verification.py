@@ -3,6 +3,9 @@
 Usage that a stopped workload has not released belongs to no workload. The amount freed (the
 "relief") is therefore the victim's usage minus the rise in usage outside all workloads, which makes
 it independent of what the other workloads do in the meantime.
+
+A relief's *baseline* is the usage just before the victim's exit. A *gauge* is the memory or PID
+signal that rises by a workload's usage when the workload stops.
 """
 
 from enum import StrEnum

@@ -1,7 +1,9 @@
 """Warn when a cause grows clearly faster since a workload yielded to it.
 
-The victim may be the consumer of a queue. But rising traffic looks the same, and starting the
-victim could get the cause killed, so the operator decides.
+A *cause* is a workload or host process whose growth explains the pressure. A workload *yields* to a
+cause if it is stopped in the cause's place. If the stopped workload consumed a queue that the cause
+holds, the stop makes the growth worse. But rising traffic looks the same, and starting the workload
+again could get the cause killed, so the operator decides.
 """
 
 from evictd.core import structs

@@ -1,4 +1,4 @@
-"""List the lasting states that only the evictor can see, for the node's open problems.
+"""List the *concerns*: lasting problems that only the evictor can see, and that it publishes.
 
 The list is rebuilt from each sample, and only the start of each concern is carried over.
 """
@@ -21,7 +21,7 @@ LONG_WAIT_SECONDS = 60.0
 
 
 def update_concerns(context: PassContext, state: EvictorState) -> EvictorState:
-    """Rebuild the list. Coverage stays as it was while the list of workloads is incomplete."""
+    """Rebuild the list. Gaps in the settings are rechecked only on a complete workload list."""
     observation = context.update.observation
     is_complete = observation.pods is not None and observation.pods_complete
     known_gaps = (item for item in state.concerns if item.kind in COVERAGE_KINDS)
@@ -49,7 +49,7 @@ def _list_crash_loops(context: PassContext, state: EvictorState) -> Iterator[Con
 
 
 def _list_warnings(context: PassContext, state: EvictorState) -> Iterator[Concern]:
-    """Yield what the Decision describes elsewhere, but without its start."""
+    """Yield a concern for each warning in the Decision, which would otherwise have no start."""
     warnings = (
         *((ConcernKind.STUCK, x.reported.pod) for x in state.own_limits.values() if x.reported),
         *((ConcernKind.GROWTH, forecast.pod) for forecast in state.forecasts.published),

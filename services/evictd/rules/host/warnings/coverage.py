@@ -1,4 +1,8 @@
-"""Find the running services that the settings of a host in `act` mode do not cover."""
+"""Find the running services that the settings of a host in `act` mode do not cover.
+
+Each gap becomes a *concern*, a lasting problem that the evictor publishes. A service is *unlisted*
+if no entry under `workloads`, label or automatic rule applies to it.
+"""
 
 from collections.abc import Iterator, Sequence
 

@@ -1,6 +1,10 @@
 """Warn of a workload or host process whose growth is on course to exhaust the host or its limit.
 
 A warning never stops anything. It lasts until the instance ends, or its growth settles or is freed.
+
+*Growth* is usage above a workload's usual peak, and is *settled* if it came quickly and then fitted
+for long. The *evidence* for a leak is the growth that is not settled, recent or a single step. It
+is compared with the *headroom*, which is what the workload can still take.
 """
 
 from collections.abc import Iterator, Sequence
@@ -62,8 +66,9 @@ class _Headroom(Struct, frozen=True):
 def check_for_leaks(rules: Rules, state: EvictorState, update: PressureUpdate, now: Now) -> Step:
     """Update the suspected leaks, and emit `LeakSuspected` for each new one.
 
-    An instance is reported at most once a day, because a dip in its usage can end the suspicion.
-    The history is searched once a minute, and not under pressure, where it could delay an eviction.
+    An instance is reported at most once a day, because a brief drop in its usage can end the
+    suspicion. The history is searched once a minute, and not under pressure, where it could delay
+    an eviction.
     """
     state = _drop_exited(state, update)
     if not _is_check_due(state, update, now):

@@ -1,7 +1,7 @@
 """Recognize disk usage that rises and is deleted again, like a nightly archive or a rotated log.
 
-Rises are compared by their size, and not by the level that they reach, because other files grow
-in the meantime. No stop depends on this.
+Rises are compared by their size, and not by the level that they reach, because other files grow in
+the meantime. Cycles affect only warnings and reports, never whether a workload is stopped.
 """
 
 from bisect import bisect_right
@@ -36,6 +36,7 @@ def list_cycles(history: UsageHistory, available: float) -> list[Cycle]:
         seconds = DURATION_RATIO * duration
         first = max(0, bisect_right(times, times[-1] - seconds) - 1)
         written = usage[-1] - min(usage[first:])
+        # `size - written` is still to come. It may be slightly negative, and must fit on the disk.
         if -OVERSHOOT_SHARE * size <= size - written <= FITTING_SHARE * available:
             cycles.append(Cycle(seconds=seconds, written=written, remaining=max(0, size - written)))
     return cycles

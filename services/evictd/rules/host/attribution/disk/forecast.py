@@ -1,7 +1,11 @@
 """Predict whether a set of workloads will fill a disk, and find the ones to stop.
 
-A stop frees no space. Its only benefit is that the workload's writes end, so it requires evidence
-that they would otherwise continue until the disk is full.
+Stopping a workload deletes none of its files. The only benefit is that its writes end, so a
+workload is stopped only if they would otherwise continue until the disk is full.
+
+A *writer* is a workload whose disk usage grows. In its `DiskGrowth`, `lost` is the drop in the
+disk's free space and `left` what remains. `until_peak` is set if the writer is only returning to an
+earlier peak, and is what it will write until then.
 """
 
 from collections.abc import Collection, Sequence

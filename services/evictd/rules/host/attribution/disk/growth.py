@@ -3,6 +3,9 @@
 Scans are slow and infrequent. Each result therefore carries its own timestamp, and the drop in free
 space (the "loss") is measured between the same two samples as the workload's growth.
 `peaks` relates that growth to earlier usage, and `forecast` decides which workloads to stop.
+
+A *track* is one pod's `GrowthWindow` of recent scans. A *location* is a writable layer, a log or a
+volume, and is *shared* if others can write to it too.
 """
 
 from collections import Counter
@@ -58,6 +61,7 @@ EXITED_RETENTION_SECONDS = 2 * WINDOW_SECONDS
 EXPLAINED_SHARE = 0.5
 """Fraction of the drop in free space that workloads must have written to be its cause."""
 LOGGING_SHARE = 0.9
+"""A pod counts as logging if this fraction of its growth is in its logs."""
 PEAK_MARGIN_SCANS = 2
 """It takes one scan interval to notice that a pod has passed its peak, and another to stop it."""
 READINGS_MAX = 40
@@ -482,12 +486,12 @@ def _compute_loss(tracker: GrowthTracker, signal: str) -> Iterator[DiskDecline]:
     basis = fastest if fastest.lost > 0 and is_main_cause(fastest) else longest
 
     growing = list(_fit_peaks(growth for growth in (*present, *ended) if growth.grown > 0))
-    known = sum(min(one.grown, round(one.per_second * basis.seconds)) for one in growing)
+    attributed = sum(min(one.grown, round(one.per_second * basis.seconds)) for one in growing)
     yield DiskDecline(
         signal=signal,
         lost=basis.lost,
         seconds=basis.seconds,
-        unattributed=max(0, basis.lost - known),
+        unattributed=max(0, basis.lost - attributed),
         growing=tuple(sorted(growing, key=lambda growth: -growth.per_second)),
     )
 

@@ -1,4 +1,8 @@
-"""Read from an observation what each workload stores on a file system, and what is free there."""
+"""Read from an observation what each workload stores on a file system, and what is free there.
+
+A *scan* is one measurement of a workload's files. The *layout* says which file systems exist, and
+several signals, such as nodefs and imagefs, can refer to the same one.
+"""
 
 from collections.abc import Collection, Iterator
 from datetime import datetime
@@ -54,6 +58,7 @@ def read_file_systems(observation: Observation, layout: Layout) -> dict[str, Sig
     return {
         signal: observation.signals[name]
         for signal in list_distinct_signals(layout)
+        # Later entries overwrite earlier ones, so the signal's own reading takes precedence.
         for name in reversed(signals_on_same_disk(layout, signal))
         if name in observation.signals
     }

@@ -1,7 +1,7 @@
 """Tell a workload that keeps filling a disk from one that returns to an earlier peak.
 
-A peak counts as long as it fits into the free space. Its age does not matter, because a writer that
-passes its peak can still be stopped in time.
+An earlier peak is a harmless bound on the workload's usage as long as it fits into the free space.
+Its age does not matter, because a writer that passes its peak can still be stopped in time.
 """
 
 from array import array
@@ -30,7 +30,11 @@ RESOLUTION = 0.2
 
 
 class PeakComparison(Struct, frozen=True, kw_only=True):
-    """A workload's disk usage in relation to its earlier peak. See `evictd_schemas.Growth`."""
+    """A workload's disk usage in relation to its earlier peak. See `DiskGrowth`.
+
+    `sustained` is its steady rise, or 0 if that may be a burst. `until_peak` is what it may write
+    until it passes the peak, or None if no peak bounds it.
+    """
 
     sustained: int = 0
     until_peak: int | None = None

@@ -1,6 +1,9 @@
 """Tell a steady rise of disk usage from a burst, given its rising `levels` at each of `times`.
 
-The stop rule applies this to a workload's peaks, and the forecast to what has stayed on a disk.
+A rise is *steady* if each of several equal `parts` of its period has a share of it. It is *under
+way* unless its latest *slice*, an equal share of the amount, took much longer than the others.
+
+`peaks` applies this to a workload's peak usage, and `trend` to the usage that has stayed on a disk.
 """
 
 from bisect import bisect_left, bisect_right
@@ -28,6 +31,7 @@ def find_steady_start(times: Sequence[float], levels: Sequence[float], parts: in
         *earlier, latest = _measure_slices(*rise, PAUSE_SLICES)
         if latest <= PAUSE_RATIO * max(earlier):
             return start
+        # This rise has paused, so only one that began during the pause can still be under way.
         seconds_max = min(seconds_max, latest)
     return None
 

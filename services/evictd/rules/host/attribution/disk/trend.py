@@ -2,6 +2,10 @@
 
 Only the usage that has stayed counts, so a temporary file stops counting once it is deleted.
 A log flood is steady in intervals of seconds, and a backup that is kept in intervals of days.
+
+The *floor* at a sample is the least usage since then. Each *spacing* is one length of interval that
+is tried. A *cycle* is a rise that is regularly deleted again, and *steps* are regular jumps that
+stay.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -57,7 +61,8 @@ def list_trends(history: UsageHistory, headroom: float, available: float) -> lis
     """Return the steady growth at each spacing, up to the first that comes in steps.
 
     `headroom` is the part of `available` that may be used. A cycle that fits into it is left out.
-    So is the speed of a regular step that fits.
+    If the next regular step fits, only the trend of the steps is returned, because the shorter
+    spacings would show the high rate during one step.
     """
     trends = []
     for trend in _measure_trends(history, available):

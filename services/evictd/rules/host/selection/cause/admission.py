@@ -1,7 +1,13 @@
-"""Let a cause of pressure be evicted although it is no candidate, or has dependents that are none.
+"""Decide whether a workload that is normally left running may be evicted for causing pressure.
 
-Such workloads are classified as `Coverage.ONLY_AS_CAUSE`. For one ranking, they are *admitted* as
-candidates, so that the rules choose the same victim as if they were listed.
+A *candidate* may be evicted by any rule, and every other workload is *exempt*. An exempt workload
+with `Coverage.ONLY_AS_CAUSE` may still stop if it is the *cause*, whose growth explains the
+pressure, or shares a Linux namespace with the cause. For one ranking, it is then *admitted* as a
+candidate, so that the rules choose the same victim as if it had opted in.
+
+A cause's *unit* is the workloads that must stop with it. A *traffic carrier*, which is a proxy, DNS
+server or VPN, is admitted only if it can restart at once. A *hold* is an operator's command that
+pauses a workload's eviction and restore.
 """
 
 from collections.abc import Collection, Mapping, Sequence

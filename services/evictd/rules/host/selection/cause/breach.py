@@ -1,4 +1,10 @@
-"""Describe a met memory or PID threshold: what is lacking, its causes, and earlier evictions."""
+"""Describe a met memory or PID threshold: what is lacking, its causes, and earlier evictions.
+
+A *cause* is a workload or host process whose growth explains the pressure. A `Relief` records what
+an earlier eviction freed. Growth is *settled* if it came quickly and then fitted for long. A
+*Shortfall* is the part of the published Decision that says how much is lacking, and which rule
+chose the victim. A *traffic carrier* is a proxy, DNS server or VPN.
+"""
 
 from collections.abc import Collection, Sequence
 from datetime import datetime
@@ -170,9 +176,10 @@ class Breach:
         return record.find_futility_end(self.context.now)
 
     def is_unchanged_since(self, stop: Relief) -> bool:
-        """Return whether this breach predates the stop, and half of what was free still is."""
-        is_same = elapsed_seconds(stop.observed, self.began) == 0
-        return is_same and self.sample.free >= stop.free_before / 2
+        """Return whether the breach began before the stop, and free memory has not halved since."""
+        # `elapsed_seconds` is never negative, so 0 means that the breach did not begin later.
+        began_before_stop = elapsed_seconds(stop.observed, self.began) == 0
+        return began_before_stop and self.sample.free >= stop.free_before / 2
 
 
 def find_breach(

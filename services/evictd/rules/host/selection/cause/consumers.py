@@ -1,4 +1,7 @@
-"""Name the main consumer of memory or PIDs that evictd cannot stop, and suggest a remedy."""
+"""Name the main consumer of memory or PIDs that evictd cannot stop, and suggest a remedy.
+
+A workload is *exempt* if it may not be evicted, and *held* if an operator has paused its eviction.
+"""
 
 from collections.abc import Collection, Sequence
 

@@ -1,4 +1,10 @@
-"""Keep bystanders running while a slow host delays naming or stopping the cause."""
+"""Keep other workloads running while the cause of the pressure is about to be found or stopped.
+
+A *cause* is a workload or host process whose growth explains the pressure. On a thrashing host, the
+container runtime can take long to list a new workload or to stop one. Evicting another workload in
+the meantime would be needless. A cause is *exempt* if it cannot be selected, and has no `pod` if
+the growth is outside all listed workloads.
+"""
 
 from evictd.core.time import elapsed_seconds
 from evictd.rules.host.attribution.causes import NOTABLE_FRACTION

@@ -1,6 +1,12 @@
 """Evict the workload whose growth causes memory or PID pressure.
 
 This module ranks the workloads, applies the `rules` to them, and builds the VictimChoice.
+
+A `Subject` is the threshold that needs a victim, with the pass's inputs and the evictor's state. A
+*candidate* is a workload that may be evicted. A *cause* is a workload or host process whose growth
+explains the pressure. A *unit* is a victim together with the dependents and group members that must
+stop with it. A *Shortfall* is the part of the published Decision that says how much is lacking, and
+which rule chose the victim.
 """
 
 from collections.abc import Collection, Mapping
@@ -119,8 +125,8 @@ def _is_refilling(subject: Subject) -> bool:
 def _retry_restarted_causes(subject: Subject, breach: Breach | None) -> Subject:
     """End the retry delay of each cause that something else has restarted.
 
-    The delay avoids a fight over a workload that must stay stopped. There is none over a cause
-    that evictd would restore itself.
+    The delay keeps evictd from fighting a supervisor over a workload that must stay stopped. A
+    cause with `restore: auto` need not stay stopped, so it may be evicted again at once.
     """
     context = subject.context
     uids = breach.cause_uids if breach else ()
@@ -178,7 +184,7 @@ def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> V
     if (selection := select_process(breach, shortfall, ranking.rows)) is not None:
         return selection
 
-    # What is stopped only with the cause must not yield, alone or with another workload.
+    # A workload that was admitted only to stop with the cause must not be stopped in its place.
     own_units = {uid: unit for uid, unit in units.items() if _may_lead(subject, unit, cause_uids)}
     choice = case.choose(breach, own_units)
     skipped = dict.fromkeys(units.keys() - own_units.keys(), "it stops only with the cause")
@@ -203,7 +209,7 @@ def _select(subject: Subject, breach: Breach | None, *, retry_failed: bool) -> V
 
 
 def _may_lead(subject: Subject, unit: EvictionUnit, cause_uids: Collection[str]) -> bool:
-    """Return whether a unit has a cause, or else consists of full candidates."""
+    """Return whether a unit may be the victim: it has a cause, or only ordinary candidates."""
     has_cause = any(pod.uid in cause_uids for pod in unit)
     return has_cause or all(is_evictable(subject.context.rules, pod) for pod in unit)
 

@@ -1,4 +1,10 @@
-"""End one process of a cause before any workload is stopped, if `evictProcesses` allows it."""
+"""End one process of a cause before any workload is stopped, if `evictProcesses` allows it.
+
+A *cause* is a workload whose growth explains the pressure, and a *pool* is a server's set of worker
+processes. A process is ended only if it, or its pool, accounts for most of that growth. A
+*Shortfall* is the part of the published Decision that says how much is lacking, and which rule
+chose the victim.
+"""
 
 from collections.abc import Sequence
 
@@ -48,7 +54,7 @@ def select_process(
     if resource_of(breach.signal) is not Resource.MEMORY or shortfall.cause is None:
         return None
 
-    # A command only repeats the choice that the evictor has published; see `Breach.published`.
+    # A CLI command such as `evictd rank` only repeats the choice that the evictor has published.
     if shortfall.process is not None:
         uid = shortfall.process.workload_uid
         workload = next((pod for pod in breach.context.active_pods if pod.uid == uid), None)
@@ -101,8 +107,9 @@ def _holds_growth(breach: Breach, cause: GrowingConsumer, process: WorkloadProce
     if process.role == ProcessRole.BACKEND:
         return is_alone and process.growth_bytes >= cause.growth.amount / 2
 
-    # After a restart, the collector has seen only the end of a slow leak. A pool's workers do the
-    # same work, so the end shows where the rest went. One query says nothing about earlier ones.
+    # A restarted collector has seen only the end of a slow leak. A pool's workers all do the same
+    # work, so the part that was seen suffices here. For a database backend, above, it does not,
+    # because one query says nothing about earlier ones.
     seen = cause.growth.levels[-1] - process.workload_before_bytes
     half = min(cause.growth.amount, max(seen, breach.reserve * NOTABLE_FRACTION)) / 2
     if is_alone and process.growth_bytes >= half:

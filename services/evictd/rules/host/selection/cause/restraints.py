@@ -1,4 +1,10 @@
-"""The reasons for which no workload is stopped, although a threshold is met."""
+"""The reasons for which no workload is stopped, although a threshold is met.
+
+A *cause* is a workload or host process whose growth explains the pressure. A workload *yields* to a
+cause if it is stopped in the cause's place. A workload is *starved* if it spends much of its time
+waiting for pages that were pushed out of memory. A *hold* is an operator's command that pauses a
+workload's eviction and restore.
+"""
 
 from datetime import datetime
 

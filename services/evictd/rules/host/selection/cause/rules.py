@@ -6,12 +6,15 @@ They are those of docs/operating/choosing-the-victim.md, in the same order:
 2. `YieldToCause`: the cause is not a candidate.
 3. `FullHost`: there is no cause.
 
-`assess` finds the rule that applies. Each rule's `of` computes its terms, and its `choose` applies
-them: the victim is the first candidate that the rule does not skip. Candidates are ranked by
-priority, lowest first, and among equals by usage above their request, largest first.
+`assess` finds the rule that applies. Each rule's `of` computes its *terms*, the conditions that a
+victim must meet, and its `choose` applies them: the victim is the first candidate that the rule
+does not skip. Candidates are ranked by priority, lowest first, and among equals by usage above
+their request, largest first.
 
-A *candidate* is a workload that may be stopped. Anything else is *exempt*, and a *held* candidate
-is exempt until its hold ends. A cause that `admission` has admitted counts as a candidate.
+A *candidate* is a workload that may be stopped. Anything else is *exempt*, and so is a *held*
+candidate, whose eviction an operator has paused. A candidate's *unit* is all that must stop with
+it. A *traffic carrier* is a proxy, DNS server or VPN. A cause that `admission` has admitted counts
+as a candidate.
 
 The *cause* is whatever has grown most above its usual peak, however long that took, together with
 anything that has grown at least half as much (see `attribution`). A candidate *yields* if it is
@@ -147,7 +150,7 @@ class StopCause(Struct, frozen=True, kw_only=True):
 
     def choose(self, breach: Breach, units: Units) -> Choice:
         cause_uid = next((uid for uid in self.cause_uids if uid in units), None)
-        if cause_uid is None:  # A command is reading a Decision whose cause has left since.
+        if cause_uid is None:  # `evictd rank` read a Decision whose cause has since exited.
             relief = self.relief_to_yield
             fallback = StopNothing(None) if relief is None else FullHost(minimum_relief=relief)
             return fallback.choose(breach, units)
@@ -295,10 +298,13 @@ def find_priority(cause: GrowingConsumer) -> int:
 
 def choose_exempt_cause(situation: Situation) -> GrowingConsumer:
     """Return the heaviest exempt cause to which something may yield, or else the heaviest."""
-    return min(
-        situation.exempt_causes,
-        key=lambda cause: _carries_traffic(cause) or _is_protected_implicitly(cause),
-    )
+    causes = situation.exempt_causes
+    may_yield_to = [
+        cause
+        for cause in causes
+        if not (_carries_traffic(cause) or _is_protected_implicitly(cause))
+    ]
+    return (may_yield_to or causes)[0]
 
 
 def _carries_traffic(cause: GrowingConsumer) -> bool:
@@ -379,8 +385,8 @@ def _list_ineffective_stops(breach: Breach) -> list[Relief]:
 def _find_settling_stop(breach: Breach) -> Relief | None:
     """Return the eviction that ended this breach's decline, if the host may stay where it is.
 
-    It may not under a threshold from `evictionHard` or `evictionSoft`, the only ones without a
-    name. As in the kubelet, these ask for their amount to be kept free.
+    The host may not stay below a threshold from `evictionHard` or `evictionSoft`, the only ones
+    without a name. As in the kubelet, these ask for their amount to be kept free.
     """
     if breach.signal in STALL_SIGNALS or breach.threshold.name is None:
         return None

@@ -1,6 +1,11 @@
 """Convert the result of the `rules` to and from the Shortfall that a Decision publishes.
 
 `evictd rank` has no usage history, so it reads the rule and its terms from that message.
+
+A *case* is the rule that applies, and its *terms* are the conditions that a victim must meet. A
+*restraint* is a reason to stop nothing. A *cause* is a workload or host process whose growth
+explains the pressure. It is *exempt* if it may not be evicted. `Shortfall.growing` has the UIDs of
+the causes under `Rule.CAUSE`, and otherwise those of the workloads above their median usage.
 """
 
 from typing import assert_never
@@ -39,6 +44,8 @@ def publish_case(situation: Situation, case: Case) -> Shortfall:
                 cause=case.cause,
                 larger_cause=_find_larger_cause(situation),
                 growing=case.cause_uids,
+                # No workload frees the whole capacity, so that amount lets none take the cause's
+                # place.
                 minimum_relief=breach.sample.capacity if relief is None else relief,
             )
         case YieldToCause():

@@ -1,4 +1,10 @@
-"""Combine a breach with what may be evicted, and measure what the `rules` ask about."""
+"""Combine a breach with what may be evicted, and measure what the `rules` ask about.
+
+A *breach* is a met memory or PID threshold. A *cause* is a workload or host process whose growth
+explains the pressure. A *candidate* is a workload that may be evicted. Any other is *exempt*,
+including a *held* one, whose eviction an operator has paused. The *reserve* is the headroom that an
+eviction should leave.
+"""
 
 from collections.abc import Mapping, Sequence
 from functools import cached_property

@@ -1,8 +1,9 @@
 """Find the workloads that are starved of memory, and the growth that may be blamed for it.
 
-A database that is larger than memory is always starved, and no eviction helps it. So only large
-growth counts here, and only if the starvation began or clearly worsened with it. Nothing is ever
-evicted in place of a cause.
+A workload is *starved* if it spends much of its time waiting for pages that were pushed out of
+memory. A database that is larger than memory is always starved, and no eviction helps it. So only
+large growth counts here, and only if the starvation began or clearly worsened with it. Only that
+growing workload, the *cause*, is ever evicted for starvation.
 """
 
 from collections.abc import Iterable, Sequence
@@ -50,8 +51,8 @@ def find_sufferer(
         began_with_growth = elapsed_seconds(since, sample.moment) <= cause.growth.main_seconds
         is_caused = began_with_growth or _takes_freed_memory(state, cause.pod, pod)
 
-        is_spared = service_key(pod) not in map(service_key, unit)
-        is_worthwhile = max(map(_rank, unit)) <= _rank(pod) and is_spared
+        is_outside_unit = service_key(pod) not in map(service_key, unit)
+        is_worthwhile = max(map(_rank, unit)) <= _rank(pod) and is_outside_unit
         if is_caused and is_worthwhile and not record.find_futility_end(context.now):
             return pod
     return None

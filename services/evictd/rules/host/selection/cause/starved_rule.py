@@ -1,4 +1,9 @@
-"""The rule for a starved workload: stop the cause of the starvation, and nothing in its place."""
+"""The rule for a starved workload: stop the cause of the starvation, and nothing in its place.
+
+A workload is *starved* if it spends much of its time waiting for pages that were pushed out of
+memory. A *cause* is a workload or host process whose growth explains the pressure. After a stop,
+the starved workload needs time to *refill*, or read its pages back in.
+"""
 
 from evictd.core import structs
 from evictd.core.time import elapsed_seconds

@@ -1,4 +1,9 @@
-"""Put the result of the `rules` into sentences. Nothing here affects a decision."""
+"""Put the result of the `rules` into sentences. Nothing here affects a decision.
+
+A *case* is the rule that applies, and its *terms* are the conditions that a victim must meet. A
+*restraint* is a reason to stop nothing. A *cause* is a workload or host process whose growth
+explains the pressure. A workload *yields* to a cause if it is stopped in the cause's place.
+"""
 
 from datetime import datetime
 from typing import assert_never

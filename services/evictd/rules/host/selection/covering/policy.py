@@ -1,4 +1,10 @@
-"""Apply the covering rule to the ranking of a threshold."""
+"""Apply the covering rule to the ranking of a threshold.
+
+That rule follows the kubelet's ranking, but evicts only if the pods that may be evicted can
+together *cover* what is lacking. A `Subject` is the threshold that needs a victim, with the pass's
+inputs and the evictor's state. A *Shortfall* is the part of the published Decision that says how
+much is lacking, and which rule chose the victim.
+"""
 
 from collections.abc import Sequence
 

@@ -2,6 +2,10 @@
 
 For example, 500Mi is needed, and the ranking has pods of 20Mi, 200Mi, 400Mi and 900Mi. The first is
 too small to count. The next two suffice together, so the larger of them is evicted first.
+
+A *candidate* is a workload that may be evicted. The *deficit* is the distance to the threshold, and
+what is *needed* is the deficit, but at least a tenth of the threshold. A pod is *blocked* if its
+eviction has failed.
 """
 
 from collections.abc import Mapping, Sequence

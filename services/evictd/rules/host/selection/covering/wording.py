@@ -1,4 +1,8 @@
-"""Say why the covering rule skips a pod, or evicts none."""
+"""Say why the covering rule skips a pod, or evicts none.
+
+That rule evicts only if the pods that may be evicted can together *cover* what is needed to end the
+pressure. A `Coverage` has that amount, and what each pod would free.
+"""
 
 from collections.abc import Sequence
 from itertools import takewhile

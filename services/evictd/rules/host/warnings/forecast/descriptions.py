@@ -1,4 +1,9 @@
-"""Put a forecast into words, for events, `evictd status` and the dashboard."""
+"""Put a forecast into words, for events, `evictd status` and the dashboard.
+
+A *forecast* says when a workload's growth will reach a *boundary*, such as a threshold or its own
+limit, and what evictd will do then. A *hold* is an operator's command that pauses a workload's
+eviction and restore. A workload is *steered* if its OOM score is raised.
+"""
 
 from collections.abc import Collection, Iterator
 

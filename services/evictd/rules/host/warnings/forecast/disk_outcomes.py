@@ -1,4 +1,9 @@
-"""Forecast what a disk's growth leads to, by running the selection on all of its writers."""
+"""Forecast what a disk's growth leads to, by running the selection on all of its writers.
+
+A *writer* is a workload whose disk usage grows steadily. The *stop rule* chooses the writers to
+stop under disk pressure. It is run here on a projection of the disk's *loss*, its drop in free
+space, so that the forecast agrees with what evictd will do.
+"""
 
 import math
 from collections.abc import Mapping, Sequence

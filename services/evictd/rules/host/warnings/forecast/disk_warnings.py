@@ -1,7 +1,9 @@
-"""Warn that a disk is filling, again whenever the news is worse, and when it is full.
+"""Warn when a disk is filling, again whenever that becomes more urgent, and when it is full.
 
-A warning never stops anything. It takes more evidence than a forecast, because it reaches an
-operator who is not looking.
+A warning never stops anything. It notifies the operator, so it needs more *evidence* than a
+forecast on the dashboard: the growth so far must be a larger multiple of the space that is left.
+*Headroom* is the free space above the threshold, and a *writer* is a workload whose disk usage
+grows.
 """
 
 import math

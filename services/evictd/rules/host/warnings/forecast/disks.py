@@ -1,4 +1,8 @@
-"""Record each disk's usage in the history, and find the disks that are filling."""
+"""Record each disk's usage in the history, and find the disks that are filling.
+
+A *trend* is steady growth of a disk's usage. `evidence` is the multiple of the remaining space that
+a recent trend must have written before it counts.
+"""
 
 import math
 from collections.abc import Iterator

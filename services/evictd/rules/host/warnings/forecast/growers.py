@@ -1,4 +1,8 @@
-"""Find the workloads and host processes whose growth will soon use up what is left for them."""
+"""Find the workloads and host processes whose growth will soon use up what is left for them.
+
+*Headroom* is what is left until a threshold, a `restartAbove` level or a memory limit. *Growth* is
+usage above a workload's usual peak, and is *settled* if it came quickly and then fitted for long.
+"""
 
 import math
 from collections.abc import Iterator, Sequence
@@ -47,7 +51,8 @@ class Grower(Struct, frozen=True, kw_only=True):
 def measure_host_scale(context: PassContext, state: EvictorState, signal: str) -> float:
     """Return the headroom that growth is compared with, for a forecast of a host threshold.
 
-    On a full host, any noise would match the real headroom. Growth must be notable, as a cause's.
+    On a full host, the real headroom is so small that any noise would match it. The result
+    therefore has a minimum, so that a forecast needs as much growth as a cause of pressure does.
     """
     pressure = context.update.pressure
     thresholds = [item for item in pressure.thresholds if item.signal == signal]

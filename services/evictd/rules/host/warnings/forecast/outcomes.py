@@ -1,4 +1,10 @@
-"""Ask the evictor's own rules what it will do when growth reaches a boundary."""
+"""Ask the evictor's own rules what it will do when growth reaches a boundary.
+
+A *boundary* is a host threshold, or the workload's own `restartAbove` or memory limit. A *grower*
+is a workload or host process that grows steadily. An *obstacle* keeps evictd from evicting it, as
+an operator's hold does. A *unit* is a victim together with the dependents and group members that
+must stop with it.
+"""
 
 import math
 from collections.abc import Mapping, Sequence

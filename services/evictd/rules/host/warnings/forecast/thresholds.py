@@ -1,4 +1,8 @@
-"""Work out when a declining signal makes each of its thresholds due."""
+"""Work out when a declining signal makes each of its thresholds due.
+
+A threshold is *met* while its signal is too low, and *due* once its grace period has passed. A
+composite threshold also has *terms*, which are conditions on other signals.
+"""
 
 import math
 

@@ -3,6 +3,9 @@
 `growers` finds steady growth, `thresholds` the time that it leaves, and `outcomes` runs the victim
 selection on a `projection` of the node at that time. Only the first step runs on an idle host.
 `disks` and `disk_outcomes` do the same for each file system.
+
+A forecast says when growth will reach a *boundary*, which is a host threshold or the workload's own
+`restartAbove` or memory limit, and what evictd will do then.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -98,10 +101,10 @@ def _choose_renewal_seconds(published: Sequence[GrowthForecast], now: Now) -> fl
 
 def _is_under_way(state: EvictorState, item: GrowthForecast) -> bool:
     """Return whether the workload, or another one for the same threshold, is being evicted."""
-    is_hosts = item.boundary in (Boundary.THRESHOLD, Boundary.FULL)
+    is_host_boundary = item.boundary in (Boundary.THRESHOLD, Boundary.FULL)
     return any(
         request.pod.uid == item.pod.uid
-        or (is_hosts and request.resource is resource_of(item.signal))
+        or (is_host_boundary and request.resource is resource_of(item.signal))
         for request in state.evictions.requests
         if not (request.withdrawn or request.dry_run or request.gone)
     )
@@ -117,7 +120,7 @@ def _forecast(
 ) -> Iterator[GrowthForecast]:
     """Yield the first thing that happens to each grower, and one forecast for each signal."""
     for signal, found in growers.items():
-        own = {
+        by_uid = {
             item.pod.uid: result
             for item in (found if signal == MEMORY_AVAILABLE else ())
             if (result := forecast_own_boundary(context, state, item))
@@ -127,14 +130,14 @@ def _forecast(
         seconds = headroom / sum(item.trend.per_second for item in found)
         # Growth that ends at a workload's own boundary does not go on to the host's threshold.
         lasting = [
-            item for item in found if not _ends_within(context, own.get(item.pod.uid), seconds)
+            item for item in found if not _ends_within(context, by_uid.get(item.pod.uid), seconds)
         ]
 
         if lasting and is_heading_for(lasting, measure_host_scale(context, state, signal)):
             rate = sum(item.trend.per_second for item in lasting)
             if result := forecast_threshold(context, state, signal, lasting, rate):
-                own[result.pod.uid] = result
-        yield from own.values()
+                by_uid[result.pod.uid] = result
+        yield from by_uid.values()
 
 
 def _ends_within(context: PassContext, item: GrowthForecast | None, seconds: float) -> bool:
