@@ -1,4 +1,7 @@
-"""The phrases that the event and the notification about faster growth after a yield share."""
+"""Word the warning that a workload grows faster since others were stopped in its place.
+
+The `GrowthAccelerated` event and its notification share these phrases.
+"""
 
 import shlex
 

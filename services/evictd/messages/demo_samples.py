@@ -7,6 +7,9 @@ as for any sample.
 As in the kubelet, a threshold acts only on a reading that is newer than the last one. A repeated
 reading therefore keeps its time, unless its grace period is the reason for the sample. Otherwise
 the end of one period would evict another pod for every threshold that is still met.
+
+A *demo node* exists only as observations that a user publishes by hand. A threshold is *met* while
+its signal is too low, and *due* once its grace period has passed.
 """
 
 from collections.abc import Collection, Iterator

@@ -2,6 +2,9 @@
 
 The evaluator, evictor, controller and responder share these functions so that they agree on which
 observations are valid and which workloads exist.
+
+A pod list is *complete* if it has every pod of the node. A *gap* is an interruption of the
+sampling, such as a suspend.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -284,6 +287,7 @@ class _PodValidator:
         index_by_uid: dict[str, int] = {}
         for index, pod in enumerate(pods):
             # Validate only what has changed since the last valid list.
+            # The identity test only saves the slower comparison.
             if (known := valid.get(pod.uid)) is not pod and known != pod:
                 if known is not None and structs.replace(known, stats=pod.stats) == pod:
                     yield from _validate_value(f"pods[{index}].stats", pod.stats)

@@ -1,4 +1,8 @@
-"""Events about data that evictd has deleted to free disk space, or would delete."""
+"""Events about data that evictd has deleted to free disk space, or would delete.
+
+A *step* is one kind of cleanup, such as removing unused images. An *offender* is a workload that
+reports name as the cause.
+"""
 
 from evictd.core.protocol.offender import NAME_LENGTH_MAX, Excess, Offender
 from evictd.core.protocol.orders import TRUNCATE_LOGS

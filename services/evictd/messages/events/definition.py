@@ -1,4 +1,8 @@
-"""The base classes of event definitions, and the lookup of a definition by its reason."""
+"""The base classes of event definitions, and the lookup of a definition by its reason.
+
+An event's *reason* is its name, such as `Evicted`. An *offender* is the service that caused it. An
+*open problem* is a lasting fault that evictd lists, and notifies, separately from events.
+"""
 
 from enum import Enum, IntEnum, auto
 from typing import Annotated, ClassVar

@@ -1,4 +1,9 @@
-"""Events about the course of an eviction, from its request through its responders to its end."""
+"""Events about the course of an eviction, from its request through its responders to its end.
+
+An *Eviction* runs the responders of one workload, its *target*, in order. A class with a `title` is
+one event, and its other class variables select where that is shown (see `definition`). An `IfSet`
+field is omitted while it has its default.
+"""
 
 from typing import ClassVar
 

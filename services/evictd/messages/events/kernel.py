@@ -1,4 +1,9 @@
-"""Events about the kernel's OOM killer, and about the OOM scores that direct it."""
+"""Events about the kernel's OOM killer, and about the OOM scores that direct it.
+
+A class with a `title` is one event, and its other class variables select where that is shown (see
+`definition`). An `IfSet` field is omitted while it has its default. An *offender* describes the
+workload at fault, so that a notification can advise on it.
+"""
 
 from evictd.core.protocol.offender import Offender
 from evictd.messages.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent

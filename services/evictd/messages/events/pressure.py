@@ -1,4 +1,11 @@
-"""Events about node conditions, met thresholds, and pressure that evictions do not relieve."""
+"""Events about node conditions, met thresholds, and pressure that evictions do not relieve.
+
+A class with a `title` is one event, and its other class variables select where that is shown (see
+`definition`). An `IfSet` field is omitted while it has its default. An *offender* describes the
+workload at fault, so that a notification can advise on it. A workload *yields* to a cause if it is
+stopped in the cause's place. A *hold* is an operator's command that pauses a workload's eviction
+and restore.
+"""
 
 from msgspec import Struct
 

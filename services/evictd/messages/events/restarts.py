@@ -1,4 +1,7 @@
-"""Events about the outcome of a restart."""
+"""Events about the outcome of a restart.
+
+Each class with a `title` is one event (see `definition`).
+"""
 
 from enum import StrEnum
 
@@ -22,7 +25,7 @@ FAILURE_PHRASES: dict[str, str] = {
     RestartFailure.EXITED: "has exited",
     RestartFailure.UNHEALTHY: "fails its health check",
 }
-"""What a workload does after its restart, as predicates of a sentence."""
+"""What a workload does after its restart, worded to follow its name in a sentence."""
 
 
 class RestartFailed(EventData, frozen=True, kw_only=True):

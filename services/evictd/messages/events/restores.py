@@ -1,4 +1,10 @@
-"""Events about stopped workloads, their restores, and the addresses that they get then."""
+"""Events about stopped workloads, their restores, and the addresses that they get then.
+
+A *restore* starts a workload that evictd has stopped. Its container may then get another IP
+address, while a proxy keeps using the old one. A *drain* stops a node's workloads on request. A
+class with a `title` is one event, and its other class variables select where that is shown (see
+`definition`). An `IfSet` field is omitted while it has its default.
+"""
 
 from msgspec import field
 

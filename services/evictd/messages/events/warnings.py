@@ -1,4 +1,10 @@
-"""The evictor's warnings about workloads and disks. A warning stops nothing."""
+"""The evictor's warnings about workloads and disks. A warning stops nothing.
+
+A class with a `title` is one event, and its other class variables select where that is shown (see
+`definition`). An `IfSet` field is omitted while it has its default. An *offender* describes the
+workload at fault, so that a notification can advise on it. A *writer* is a workload that fills a
+disk.
+"""
 
 from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.protocol.offender import Offender

@@ -1,4 +1,9 @@
-"""Events about the workers themselves: their faults, and their answers to messages."""
+"""Events about the workers themselves: their faults, and their answers to messages.
+
+A class with a `title` is one event, and its other class variables select where that is shown (see
+`definition`). An `IfSet` field is omitted while it has its default. "Wish" is the wire name of an
+operator command.
+"""
 
 from msgspec import Struct, field
 

@@ -1,6 +1,7 @@
 """Tell hand-written messages from those of evictd's own programs, of any version.
 
-A field that this version does not know is a mistake in the former, and an addition in the latter.
+An unknown field is a mistake in a hand-written message, but may be an addition of a later version
+in a program's message. Workers number their messages with `epoch` and `rev`, which people omit.
 """
 
 import re
@@ -42,7 +43,7 @@ def is_hand_published(observation: Observation) -> bool:
 def is_hand_written(parsed: ParsedTopic[Any], message: Any) -> bool:
     """Whether a message is an input that no collector, worker, command or responder library wrote.
 
-    evictd's commands set no `epoch`, but publish under its domain.
+    evictd's CLI sets no `epoch`, so it is recognized by the domain in its topic.
     """
     if parsed.kind is topics.OBSERVATION:
         return is_hand_published(message)
@@ -61,7 +62,8 @@ def is_from_command_line(parsed: ParsedTopic[Any]) -> bool:
 def needs_retain_flag(parsed: ParsedTopic[Any], payload: bytes) -> bool:
     """Whether a payload sets or deletes a registration by hand.
 
-    A restart would undo that unless it is retained. evictd retains requests and holds itself.
+    A restart would undo that unless the message is retained. Requests and operator commands need no
+    such flag, because evictd retains them itself.
     """
     is_registration = parsed.kind is topics.REGISTRATION
     return is_registration and is_hand_written(parsed, None) and _EPOCH.search(payload) is None

@@ -3,6 +3,9 @@
 msgspec stops at the first error and skips unknown fields. Payloads that evictd wrote need nothing
 more. Any other payload is also walked field by field to collect every error, to find unknown
 fields, and to expand the shorthand that hand-written observations may use.
+
+A *safety field*, such as `dryRun`, changes what a message does, so a *near miss* of its name is an
+error. *Hints* are the priority class and the evictd labels of a hand-written pod.
 """
 
 import json
@@ -128,6 +131,7 @@ def decode(message_type: type, payload: bytes, node: str, time: datetime = _EPOC
 
     return Decoded(
         message=message,
+        # Shorthand always fails the strict decoding, so that error counts only without it.
         problems=tuple(walker.problems) or (() if walker.is_shorthand else strict_problems),
         is_shorthand=walker.is_shorthand,
         has_default_time=walker.has_default_time,
@@ -157,9 +161,9 @@ def _is_encoding_of(message: object, payload: bytes) -> bool:
     A float field can hold an integer, which is encoded as `0` but decoded as `0.0`.
     """
     encoded = msgspec.json.encode(message)
-    return encoded == payload or _ZERO_FRACTION.sub(b"", encoded) == _ZERO_FRACTION.sub(
-        b"", payload
-    )
+    if encoded == payload:
+        return True
+    return _ZERO_FRACTION.sub(b"", encoded) == _ZERO_FRACTION.sub(b"", payload)
 
 
 def _needs_walk(message: object, payload: bytes) -> bool:

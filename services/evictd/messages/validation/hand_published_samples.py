@@ -1,7 +1,8 @@
 """Complete and check observations that do not come from a collector.
 
-Workers in separate processes would each choose a different default time and UID. Therefore only
-the evaluator reads a shorthand observation; it publishes the complete form for all other readers.
+A *shorthand* observation omits fields such as the time and the UIDs. Workers in separate processes
+would each choose a different default time and UID. Therefore only the evaluator reads a shorthand
+observation; it publishes the complete form for all other readers.
 """
 
 from collections.abc import Collection, Iterator

@@ -1,4 +1,9 @@
-"""Guess which field the sender meant by an unknown one."""
+"""Guess which known field the sender of a message meant by an unknown JSON key.
+
+The guess becomes the "did you mean" in a validation error. A key may be spelled differently
+(`dry_run`), be at the wrong depth, lack its unit (`gracePeriod`), or have a typo. A *word* is a key
+or field name in lower case, without separators.
+"""
 
 import re
 from collections.abc import Collection, Iterable, Iterator
@@ -24,7 +29,10 @@ _WRAPPERS = frozenset({"metadata", "spec", "status", "resources"})
 def suggest_field(
     struct: inspect.StructType, present: Collection[str], key: str, value: object
 ) -> str | None:
-    """Return the path, relative to `struct`, of the field that `key` was meant to be, or None.
+    """Return what to suggest in place of the unknown `key` of an object, or None.
+
+    The result is a field's path relative to `struct`, the object's type. If `key` is a needless
+    wrapper around `value`, the result is a phrase such as "name, outside metadata".
 
     `present` has the object's keys. A field that is set already is suggested only for another
     spelling of its own name.
@@ -34,13 +42,23 @@ def suggest_field(
     word = normalize_key(key)
     names = [field.encode_name for field in struct.fields]
     absent = [name for name in names if name not in present]
-    wrapped = value if word in _WRAPPERS and isinstance(value, dict) else ()
-    guesses = (
-        *(name for name in names if normalize_key(name) == word),
-        *(path for name, path in _list_nested_fields(struct) if normalize_key(name) == word),
-        *(f"{name}, outside {key}" for name in absent if name in wrapped),
-    )
-    return next(iter(guesses), None) or find_similar(key, absent)
+
+    # The key is a field of this object, with other case or separators.
+    for name in names:
+        if normalize_key(name) == word:
+            return name
+
+    # The key belongs in a nested object.
+    for name, path in _list_nested_fields(struct):
+        if normalize_key(name) == word:
+            return path
+
+    # The key wraps a field that belongs in this object itself.
+    if word in _WRAPPERS and isinstance(value, dict):
+        for name in absent:
+            if name in value:
+                return f"{name}, outside {key}"
+    return find_similar(key, absent)
 
 
 def find_similar(text: str, names: Iterable[str]) -> str | None:
@@ -48,8 +66,9 @@ def find_similar(text: str, names: Iterable[str]) -> str | None:
     word = normalize_key(text[:KEY_LENGTH_MAX])
     by_word = {normalize_key(name): name for name in names}
     for known, name in by_word.items():
-        is_close = len(word) > SHORT_WORD and is_within_one_edit(word, known)
-        if is_close or (word and word in (known, _UNIT.sub("", known))):
+        has_typo = len(word) > SHORT_WORD and is_within_one_edit(word, known)
+        is_same_but_for_unit = bool(word) and word in (known, _UNIT.sub("", known))
+        if has_typo or is_same_but_for_unit:
             return name
     if len(word) < LONG_WORD:
         return None
@@ -59,10 +78,10 @@ def find_similar(text: str, names: Iterable[str]) -> str | None:
 def _list_nested_fields(struct: inspect.StructType) -> Iterator[tuple[str, str]]:
     """Yield the name and path of each field of the struct's nested objects, outermost first."""
     pending = [("", struct)]
-    for prefix, outer in pending:
+    for prefix, outer in pending:  # Breadth first: the loop appends each nested object.
         for field in outer.fields:
             path = prefix + field.encode_name
-            if prefix:
+            if prefix:  # The struct's own fields are not nested.
                 yield field.encode_name, path
             options = (
                 field.type.types if isinstance(field.type, inspect.UnionType) else [field.type]

@@ -1,7 +1,9 @@
 """Detect misspelled and misplaced safety fields.
 
-A withdrawal, hold, report or registration applies despite an unknown field, and so does a worker's
-message. A near miss of a safety field is the exception, since it changes what the message means.
+A *safety field*, such as `dryRun`, changes what a message does, and a *near miss* is an unknown key
+within one edit of its name. Many messages apply despite an unknown field: withdrawals, holds,
+reports, registrations and those of workers. A near miss gets even these rejected, because ignoring
+it could stop a workload that the sender meant to spare.
 """
 
 import re
@@ -94,4 +96,10 @@ def is_within_one_edit(left: str, right: str) -> bool:
     """Return whether two words differ by at most one added, lost, changed or transposed letter."""
     while left and right and left[0] == right[0]:
         left, right = left[1:], right[1:]
-    return left[1:] == right[1:] or right in (left[1:], right[:1] + left, left[1::-1] + left[2:])
+
+    # The common prefix is gone, so the edit must be at the first letter.
+    is_changed = left[1:] == right[1:]
+    is_lost = right == left[1:]
+    is_added = right == right[:1] + left
+    is_transposed = right == left[1::-1] + left[2:]
+    return is_changed or is_lost or is_added or is_transposed

@@ -1,4 +1,8 @@
-"""Validate operator commands, and parse the hold file."""
+"""Validate operator commands, and parse the hold file.
+
+A *hold* is an operator's command that pauses a workload's eviction and restore. It can come from
+the bus, or from a file on the node.
+"""
 
 import re
 from collections.abc import Iterator
@@ -64,9 +68,10 @@ def _parse_commands(text: str, modified: datetime) -> tuple[OperatorCommand, ...
         except msgspec.MsgspecError, RecursionError:
             return (hold_all,)
         commands = decoded if isinstance(decoded, tuple) else (decoded,)
-        # A near miss of a safety field is invalid content, as on the bus. The decoded holds stay,
-        # so that a typo cannot lift a longer hold or one that includes hard evictions. Only one
-        # with a mistyped target is dropped, because its terms were not meant for every workload.
+        # A misspelled field such as `includeHard` is invalid content, as on the bus. The decoded
+        # holds stay, so that a typo cannot lift a longer hold or one that includes hard evictions.
+        # Only one with a mistyped target is dropped, because its terms were not meant for every
+        # workload.
         problems = [decode(OperatorCommand, bytes(entry), node="").problems for entry in entries]
         kept = tuple(
             command

@@ -1,7 +1,8 @@
 """Honor the priority class and the evictd labels of a pod in a hand-written observation.
 
-A collector turns these into `priority` and `protected` itself, and then applies the operator's
-settings. Its observations must therefore never pass through here.
+These *hints* are turned into the pod's `priority` and `protected`. A collector does that itself,
+and then applies the operator's settings, which may override them. Its observations must therefore
+never pass through here.
 """
 
 from collections.abc import Iterator, Mapping
@@ -96,7 +97,8 @@ def _apply_protection(
     if text is None or (value := BOOLEANS.get(unquote(text).lower())) is False:
         return
     if pod.get("protected") is False:
-        # The complete form omits a false field, so the label would take effect there.
+        # The evaluator republishes the observation without fields that are false. Reset the label,
+        # or it would take effect in that copy.
         if isinstance(labels := pod.get("labels") or {}, dict):
             changes["labels"] = labels | {PROTECT_LABEL: "false"}
         yield f"label {PROTECT_LABEL} is ignored, because protected is false"

@@ -20,6 +20,7 @@ _WORDS: Mapping[Topic[Any], str] = {
     topics.REGISTRATION: "responders registration register",
     topics.OPERATOR_COMMAND: "wishes wish holds restore forget commands",
 }
+"""By input topic, the words that a sender might use in its place."""
 _KIND_BY_WORD = {word: kind for kind, words in _WORDS.items() for word in words.split()}
 _PURPOSES: Mapping[Topic[Any], str] = {
     topics.OBSERVATION: "report signals and workloads",
@@ -36,6 +37,7 @@ _INPUTS_BY_OUTPUT: Mapping[Topic[Any], tuple[Topic[Any], ...]] = {
     topics.EVICTION: (topics.REQUEST, topics.REPORT),
     topics.STOPPED: (topics.REQUEST, topics.OPERATOR_COMMAND),
 }
+"""For each topic that only evictd writes, the input topics that influence it."""
 
 
 def explain_output_topic(parsed: ParsedTopic[Any]) -> str:
@@ -56,6 +58,7 @@ def _describe_input(kind: Topic[Any], used: ParsedTopic[Any]) -> str:
 def explain_unknown_topic(topic: str) -> str:
     """Suggest the input topic that an unknown one resembles, or else list them."""
     levels = [normalize_key(level) for level in topic.split("/")]
+    # A topic is `evictd/v1/NODE/WORD/...`, so the word is expected at index 3.
     word = _find_word(levels[3:4]) or _find_word(levels[2:3])  # The node may be left out.
     if word is None or _KIND_BY_WORD[word] is topics.OBSERVATION:
         # In a path of the Kubernetes API, such as pods/web/eviction, the action comes last.

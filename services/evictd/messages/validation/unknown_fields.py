@@ -1,4 +1,7 @@
-"""Decide what an unknown field means for a message, and what its author should use instead."""
+"""Decide what an unknown field means for a message, and what its author should use instead.
+
+A *safety field*, such as `dryRun`, changes what a message does.
+"""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -62,7 +65,7 @@ _REMEDIES: Mapping[type, Mapping[str, str]] = {
 
 
 class UnknownField(Struct, frozen=True, kw_only=True):
-    """A field that its message does not have. A near miss resembles one that it has."""
+    """A key that is not in the message's schema. `is_near_miss` means that it resembles one."""
 
     path: str
     advice: str
@@ -80,8 +83,8 @@ class UnknownField(Struct, frozen=True, kw_only=True):
 def tolerates_unknown_fields(message: object) -> bool:
     """Return whether a hand-written message applies despite an unknown field.
 
-    One that could stop or start a workload does not, since the field may have been meant to prevent
-    that. The others protect a workload, so rejecting them would be the greater risk.
+    A message that could stop or start a workload is rejected, since the field may have been meant
+    to prevent that. Other messages protect a workload, so rejecting them would be the greater risk.
     """
     match message:
         case EvictionRequest():
