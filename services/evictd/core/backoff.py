@@ -1,7 +1,7 @@
 """Compute exponential back-off."""
 
 USEFUL_SECONDS = 10.0
-"""A shorter run of a workload is useless. Docker's restart policies draw the same limit."""
+"""A workload that ran for less than this backs off, as under Docker's restart policies."""
 BACK_OFF_SECONDS = 60.0
 """The delay before a workload is first started or evicted again."""
 BACK_OFF_SECONDS_MAX = 3_600.0

@@ -1,6 +1,8 @@
 """The compiled configuration of one node, passed to every step function as `rules`.
 
-A profile is a set of behaviour switches. Code tests the switches, never the profile's name.
+A *step function* is a worker's pure decision logic, and a *pass* is its handling of one sample. A
+*candidate* is a workload that may be evicted. A *profile* is a set of behaviour switches. Code
+tests the switches, never the profile's name.
 """
 
 from enum import StrEnum
@@ -35,7 +37,11 @@ class Candidates(StrEnum):
 
 
 class LastResort(StrEnum):
-    """What is done about a cause of pressure beyond evicting candidates."""
+    """What is done about a cause of pressure beyond evicting candidates.
+
+    `STEER` raises the cause's OOM score, so that the kernel would kill it first. `EVICT` also lets
+    a hard threshold evict a cause that has not opted in.
+    """
 
     NONE = "none"
     STEER = "steer"
@@ -263,7 +269,7 @@ class Rules(Struct, frozen=True, kw_only=True):
     """`mode` was lowered from `act` to `observe`, because nothing is opted in."""
 
     def restores_early(self, signal: str | None) -> bool:
-        """Whether a stop for this signal follows the restore rule, not the transition period."""
+        """Whether a stop for this signal may be restored before the transition period ends."""
         knows_causes = self.restores_causes_early and self.profile.attributes_growth
         return knows_causes or signal == RESTART_SIGNAL
 
@@ -314,7 +320,8 @@ class ControllerRules(Struct, frozen=True, kw_only=True):
     - `era`: identifies a period of continuous boot time, within which wall clock jumps are
       detectable.
     - `simulated`: true for a demo node, on which the controller simulates the built-in responder.
-    - `holds`: those of a demo node, which that responder obeys.
+    - `holds`: the operator's commands that pause a demo node's evictions. The simulated responder
+      obeys them.
     - `pod_list`: None until the node has been observed.
     """
 

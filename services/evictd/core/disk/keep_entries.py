@@ -1,4 +1,9 @@
-"""Match the entries of the reclaim steps' `keep` lists, and find those that can never match."""
+"""Match the entries of the reclaim steps' `keep` lists, and find those that can never match.
+
+A `keep` list names the images, containers or logs that a disk cleanup step must not delete. An
+entry that can never match is probably a mistyped protection, so its step is *suspended* until the
+operator corrects it.
+"""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,8 @@
-"""The topics below `evictd/v1/{node}/` that describe a node's bridge. They are not JSON objects."""
+"""The topics below `evictd/v1/{node}/` that describe a node's bridge. They are not JSON objects.
+
+In a fleet, each node has its own broker, and a Mosquitto *bridge* connects that to the *central*
+broker.
+"""
 
 from evictd_schemas.topics import ROOT
 

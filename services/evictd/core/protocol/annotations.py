@@ -3,6 +3,10 @@
 On the bus, annotations map keys to strings. They carry facts from the requester to the controller's
 events, to the responder, and to the evictor itself after a restart. Only this module knows their
 keys and encodings. Any requester can write them, so an unusable value counts as absent.
+
+The *cause* is the workload whose growth explains the pressure, and an `Offender` describes it for
+the advice in notifications. A *hold* is an operator's command that pauses a workload's eviction and
+restore.
 """
 
 import math

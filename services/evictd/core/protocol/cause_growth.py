@@ -18,10 +18,11 @@ class CauseGrowth(Struct, frozen=True, kw_only=True, rename="camel", omit_defaul
     """`workload` has grown from `before` to `amount` in `seconds`, in the unit of the signal.
 
     - `workload`: empty for usage outside all workloads.
-    - `before`: None for a disk, to which it has written `amount`, and for `restartAbove`.
+    - `before`: None for `restartAbove`, and for a disk, where `amount` is what was written.
     - `restart_above`: the level in bytes that it has exceeded.
     - `program`: set if the amounts are those of one of its processes.
-    - `replicas`, `service_growth`: as in a `Cause`.
+    - `replicas`, `service_growth`: how many replicas of its service grew, and their total growth; 0
+      if it grew alone.
     - `starved`: the workload that the growth has starved of memory.
     - `is_automatic`: only `candidates: auto` covers `workload`.
     """

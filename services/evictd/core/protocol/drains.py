@@ -1,4 +1,8 @@
-"""Recognize the requests of a drain, and describe the workloads that it has left stopped."""
+"""Recognize the requests of a drain, and describe the workloads that it has left stopped.
+
+A *drain* stops a node's workloads on an operator's request, as for maintenance. Its requests are
+marked by the annotation `drain_boot_id`.
+"""
 
 import shlex
 from collections.abc import Mapping

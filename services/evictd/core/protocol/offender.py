@@ -1,4 +1,7 @@
-"""The service behind an incident, as requests and events carry it. `text.advice` has the remedy."""
+"""Define `Offender`, the service that caused an incident, as requests and events carry it.
+
+`text.advice` turns it into a suggested setting, such as a memory limit.
+"""
 
 from enum import StrEnum
 from typing import Annotated

@@ -1,4 +1,10 @@
-"""The values of `Shortfall.rule`."""
+"""Name the rules that choose a victim, as the evictor publishes them in `Shortfall.rule`.
+
+A *cause* is a workload or host process whose growth explains the pressure. A *candidate* is a
+workload that may be evicted. A workload *yields* to a cause if it is stopped in the cause's place.
+A workload is *held* if an operator has paused its eviction, and *starved* if it keeps waiting for
+pages that were pushed out of memory.
+"""
 
 from enum import StrEnum
 

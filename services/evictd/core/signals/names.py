@@ -1,4 +1,8 @@
-"""The table of known signals. Other modules look up a signal's properties here."""
+"""The table of known signals. Other modules look up a signal's properties here.
+
+A *signal* is a measured quantity that thresholds refer to, such as `memory.available`. PSI is the
+kernel's pressure stall information.
+"""
 
 from collections.abc import Mapping
 from enum import StrEnum
@@ -243,7 +247,8 @@ def resource_of(signal: str) -> Resource | None:
 def urgency(signal: str) -> int:
     """Return a sort key: memory signals first, then other known signals, then unknown ones.
 
-    Starvation exhausts nothing and can last indefinitely, so it must not hide other pressure.
+    `psi.workload.starved` comes last among the known signals. It can stay low indefinitely without
+    exhausting the host, so it must not hide other pressure.
     """
     if signal == PSI_STARVED:
         return 2

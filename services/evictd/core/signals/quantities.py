@@ -149,6 +149,7 @@ def parse_quantity(text: str) -> Quantity:
 
     scale = _parse_suffix(text, match["suffix"])
     digits = match["whole"] + match["part"]
+    # Kubernetes reads a bare suffix as zero, but rejects it if its power is this extreme.
     if not digits and (scale.power >= 50 if scale.base == 2 else scale.power < -9):
         raise QuantityError(text, QuantityFault.NUMERIC)
 

@@ -111,7 +111,7 @@ class Threshold(Struct, frozen=True, kw_only=True):
     dedicated_only: bool = False
     """Applies only if the signal's file system is separate, so that it cannot override nodefs."""
     is_forecast: bool = False
-    """A default that anticipates a hard threshold, and only gives slow victims time to stop."""
+    """A built-in threshold that predicts a hard one, so that a slow victim has time to stop."""
 
     @property
     def hard(self) -> bool:

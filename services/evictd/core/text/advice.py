@@ -2,6 +2,9 @@
 
 The worker that sees an incident describes its cause as an `Offender` in the event's data. A
 workload that was evicted for another's growth is no offender, so no limit is suggested for it.
+
+`normal` is the offender's steady usage, `peak` its usage in the incident, and `ceiling` the most
+that the host can spare for it.
 """
 
 import math
@@ -23,7 +26,7 @@ from evictd.core.workloads.policy import RestorePolicy
 from evictd_schemas import Pod, ThresholdStatus
 
 GROWTH_FACTOR_MIN = 2
-"""A limit is suggested if the peak is this many times the normal usage. It would be tight below."""
+"""A limit is suggested only if the peak is at least this many times the normal usage."""
 LIMIT_FACTOR_MIN = 1.25
 """A suggested limit is at least this many times the normal usage."""
 MARGIN_FACTOR = 1.1
@@ -73,9 +76,12 @@ def build_offender(
     ceiling: int | None = None,
 ) -> Offender:
     """Describe a workload or host process as the cause of an incident."""
+    # Try the advice on a copy, to find out whether `restartAbove` would take effect.
     advised = structs.replace(pod, restart_above=f"{RESTART_PERCENTS[0]}%", limits={MEMORY: MIB})
     name = service_key(pod)  # That of a host process ends in its PID.
-    returns = pod.restore != RestorePolicy.NEVER or pod.kind == Kind.SWARM_TASK or bool(pod.owner)
+    can_run_again = (
+        pod.restore != RestorePolicy.NEVER or pod.kind == Kind.SWARM_TASK or bool(pod.owner)
+    )
     return Offender(
         workload=name.rpartition("-")[0] if pod.runtime == PROCESS_RUNTIME else name,
         excess=excess,
@@ -83,7 +89,7 @@ def build_offender(
         peak=peak,
         at_limit=at_limit,
         runtime=BUILD_RUNTIME if is_build(pod) else str(pod.kind or pod.runtime),
-        restartable=returns and not pod.restart_above and has_restart_level(advised),
+        restartable=can_run_again and not pod.restart_above and has_restart_level(advised),
         image=pod.image if is_unnamed_job(pod) else "",
         ceiling=ceiling,
     )
@@ -152,7 +158,8 @@ def _suggest_cleanup(offender: Offender) -> str:
 def _suggest_limit(offender: Offender) -> str:
     """Suggest a limit halfway from the normal usage to the peak that exhausted the host.
 
-    Without a normal usage, any lower limit than the host requires might keep it from starting.
+    If the normal usage is unknown, suggest the most that the host can spare, because a lower limit
+    might keep the workload from starting.
     """
     unit = _get_unit(offender)
     normal = offender.normal or 0

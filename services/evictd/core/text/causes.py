@@ -1,4 +1,8 @@
-"""Put the cause of memory or PID pressure into words, for requests, events and commands."""
+"""Put the cause of memory or PID pressure into words, for requests, events and commands.
+
+A *cause* is a workload whose growth explains the pressure. A *shortfall* is what the node lacks,
+and *candidates* are the workloads that may be evicted.
+"""
 
 from datetime import datetime
 

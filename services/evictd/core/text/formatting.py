@@ -92,15 +92,15 @@ def describe_breach(threshold: ThresholdStatus) -> str:
 
 def describe_conditions(threshold: ThresholdStatus) -> str:
     """Describe the other signals that make a threshold met, such as stalls; empty if none does."""
+    terms = (*(threshold.all_of or ()), *(threshold.any_of or ()))
+    by_signal = {
+        term.signal: term for term in terms if term.met and term.signal != threshold.signal
+    }
     return " and ".join(
         f"tasks stalled {100 - term.available:.3g}% of the time"
         if term.signal in STALL_SIGNALS
         else f"{term.signal} was down to {format_reading(term.signal, term.available)}"
-        for term in {
-            term.signal: term
-            for term in (*(threshold.all_of or ()), *(threshold.any_of or ()))
-            if term.met and term.signal != threshold.signal
-        }.values()
+        for term in by_signal.values()
         if term.available is not None
     )
 

@@ -114,7 +114,8 @@ def describe_pressure(reason: Reason) -> str | None:
     growth = annotations.growth_text
     note = annotations.note
 
-    # A follower's request has only a note, and one of an earlier release only the growth.
+    # The amounts may be missing. A workload that is evicted together with the victim has only a
+    # note, and a request from an earlier release has only the growth.
     if annotations.available is not None and annotations.threshold is not None:
         kind = "soft" if annotations.threshold_kind == "soft" else "hard"
         level = _describe_level(signal, annotations.available, annotations.threshold, kind)

@@ -1,4 +1,9 @@
-"""Describe what a reclaim freed, would remove or kept, for events and `evictd rank`."""
+"""Describe what a reclaim freed, would remove or kept, for events and `evictd rank`.
+
+A *reclaim* is a disk cleanup in several *steps*. A step's `taken` items are those that it deleted
+or truncated, and its `kept` items those that it left. A kept item is *releasable* if changing a
+setting would let the step remove it.
+"""
 
 from collections.abc import Callable, Iterable, Sequence
 

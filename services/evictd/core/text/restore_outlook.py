@@ -2,6 +2,10 @@
 
 The evictor writes its plan into the request's annotations, from which the controller completes the
 `Evicted` event.
+
+That statement is the *outlook*. In a plan, the *cause* was evicted for its own growth, a workload
+that *yielded* was stopped in a cause's place, and the *leader* is the workload that others had to
+stop with.
 """
 
 import shlex

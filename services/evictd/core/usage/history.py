@@ -3,6 +3,9 @@
 A consumer is a workload, by `namespace/name`, or everything outside the workloads. Each sample adds
 an interval. Once the history is full, two neighbors are merged and keep their higher usage, so that
 resolution decreases with age: an interval spans about a tenth of its age, up to about two hours.
+
+A consumer's *baseline* is its usual peak. After an eviction, the next instance *inherits* the
+earlier baseline, so that the same leak is recognized again.
 """
 
 import math
@@ -149,6 +152,7 @@ def drop_stopped(history: UsageHistory) -> UsageHistory:
     were running `ABSENCE_SECONDS` ago are kept in addition, so a reboot loses none.
     """
     times = history.times
+    # `usage[-age]` is the sample from `ABSENCE_SECONDS` ago. Activity counts nonzero intervals.
     age = len(times) - max(0, bisect_right(times, times[-1] - ABSENCE_SECONDS) - 1)
     activity = {
         name: len(item.usage) - item.usage.count(0)

@@ -1,8 +1,9 @@
 """Define when a workload is starved of memory, and the signal that reports the worst case.
 
-The kernel counts file cache as available, and takes it from a database for any workload that grows.
-The database then spends its time reading the same pages again. No figure of the whole host shows
-that. docs/benchmarks/thrashing-benchmark.md has the measurements behind these constants.
+A workload is *starved* if it keeps waiting for pages that were pushed out of memory. The kernel
+counts file cache as available, and takes it from a database for any workload that grows. The
+database then spends its time reading the same pages again. No figure of the whole host shows that.
+docs/benchmarks/thrashing-benchmark.md has the measurements behind these constants.
 """
 
 from collections.abc import Iterable
@@ -36,7 +37,8 @@ def is_at_own_limit(pod: Pod) -> bool:
         return False
     is_measured = memory.stall_percent is not None or memory.starved_percent is not None
     used = (is_measured and memory.usage_bytes) or memory.working_set_bytes or 0
-    return 0 < pod.limits.get(MEMORY, 0) * AT_LIMIT_FRACTION <= used
+    limit = pod.limits.get(MEMORY, 0)
+    return limit > 0 and used >= limit * AT_LIMIT_FRACTION
 
 
 def measure_starvation(pod: Pod) -> float:

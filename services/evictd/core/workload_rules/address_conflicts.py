@@ -2,6 +2,9 @@
 
 Docker gives a starting container the lowest free address, which may be that of another stopped
 container. A proxy that has resolved that container's name keeps forwarding to the address.
+
+The stopped container is the address's *owner*, and an *upstream* is a workload that a proxy may
+forward to. A *record* is the `Stopped` message about a workload that evictd has stopped.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -39,7 +42,7 @@ def find_address_conflicts(
     if not others or not record.addresses:
         return []
 
-    # A late list can still have an instance that has stopped.
+    # The pod list may be outdated, and still have an instance that evictd has stopped.
     ended = {record.uid, *(item.uid for item in others.values())}
     running = [pod for pod in pods if pod.uid not in ended]
     service = service_key(identify_stopped(name, record))

@@ -1,4 +1,8 @@
-"""Compare a workload's IP addresses before and after a stop, and describe the difference."""
+"""Compare a workload's IP addresses before and after a stop, and describe the difference.
+
+Docker may give a restarted container another address, even one that another container had. A proxy
+that has cached the old address then sends its requests to the wrong place.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address

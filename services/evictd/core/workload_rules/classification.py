@@ -1,8 +1,12 @@
 """Decide what a workload is, and what resource pressure may do to it.
 
-Attribution, victim selection, followers, disks, drains, restores, kill reports, `evictd init` and
-the commands all read `classify`, so that they cannot disagree. It uses only the configuration and
-the workload itself. Holds, failed evictions and dependents restrict an eviction further.
+Every rule, report and command reads `classify`, so that they cannot disagree. It uses only the
+configuration and the workload itself. An operator's pause, a failed eviction or a dependent can
+restrict an eviction further.
+
+A *cause* is a workload or host process whose growth explains the pressure. Another workload
+*yields* to it if it is stopped in the cause's place. To *steer* is to raise a cause's OOM score, so
+that the kernel would kill it first. An *entry* is a key under `workloads`.
 """
 
 from collections.abc import Collection
@@ -140,18 +144,18 @@ def _classify(rules: Rules, pod: Pod) -> Classification:
     # No operator has reviewed it, so it never becomes a full candidate.
     guess = guess_role(pod) if pod.runtime in CONTAINER_RUNTIMES else None
     carries_traffic = guess is not None and guess.carries_traffic
-    is_reachable = not is_excluded(rules, pod)
+    is_included = not is_excluded(rules, pod)
     if _is_subject_to_auto(rules, pod):
         if guess is not None and guess.needs_protection:
             return Classification(lifetime, Coverage.PROTECTED, Basis.AUTOMATIC, carries_traffic)
         # An invalid label may have been meant to protect it.
-        if lifetime is Lifetime.SERVICE and is_reachable and not pod.label_problems:
+        if lifetime is Lifetime.SERVICE and is_included and not pod.label_problems:
             return Classification(lifetime, Coverage.ONLY_AS_CAUSE, Basis.AUTOMATIC)
         # What is left of the plain containers is mostly CI jobs, each with a name of its own.
         if lifetime is Lifetime.JOB and not is_compose_service(pod):
             lifetime = Lifetime.ONE_OFF_JOB
 
-    if rules.last_resort is LastResort.EVICT and is_reachable:
+    if rules.last_resort is LastResort.EVICT and is_included:
         return Classification(lifetime, Coverage.ONLY_AS_CAUSE, Basis.LAST_RESORT)
     return Classification(lifetime, Coverage.NOT_COVERED, Basis.LAST_RESORT, carries_traffic)
 
@@ -204,7 +208,7 @@ def find_last_resort(rules: Rules, pod: Pod) -> LastResort:
 
 
 def forbids_steering(pod: Pod) -> bool:
-    """Whether its protection covers its OOM score. That of a `--rm` job only prevents a stop."""
+    """Whether protection forbids raising the OOM score. A `--rm` job's only prevents a stop."""
     is_disposable = pod.implicit_protection == ImplicitProtection.AUTO_REMOVE
     return is_critical(pod) or (pod.protected and not is_disposable)
 

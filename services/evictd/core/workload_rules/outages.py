@@ -1,4 +1,8 @@
-"""The values of an `Outage`, and a runtime's account of a workload that should run."""
+"""The values of an `Outage`, and a runtime's account of a workload that should run.
+
+An *outage* is a workload that is down although evictd expects it to run, for example after evictd
+has restarted it or the kernel has killed it.
+"""
 
 from datetime import datetime
 from enum import StrEnum
@@ -63,5 +67,8 @@ class ExitStatus(Struct, frozen=True, kw_only=True):
 
 
 def list_reported(status: WorkerStatus) -> list[PodReference]:
-    """Return the subjects of a responder's outages and stale proxies, which can be forgotten."""
+    """Return the workloads with an outage, and the proxies with outdated addresses.
+
+    An operator can dismiss each of these problems with `evictd forget`.
+    """
     return [*(item.pod for item in status.outages), *(item.pod for item in status.stale_proxies)]

@@ -2,6 +2,8 @@
 
 See docs/guides/ending-one-process.md. The collector finds the process, the evictor requests its
 eviction and checks the result, and the responder signals it like a host process.
+
+A *pool* is a server's set of worker processes. A *candidate* is a workload that may be evicted.
 """
 
 from enum import StrEnum
@@ -34,7 +36,7 @@ PREFIX_BYTES_MAX = topics.SEGMENT_BYTES_MAX - 40
 EXIT_SECONDS = 5.0
 """How long a process may take to exit after its last signal."""
 POOL_SIZE_ASSUMED = 4
-"""Stands for a pool's former size if that was zero or is unknown, so that a few are not a crowd."""
+"""Replaces a former pool size of zero or unknown, so that a few new processes are not a surge."""
 POSTGRESQL_PROGRAMS = ("postgres", "postmaster")
 REDIS_PREFIXES = ("redis-", "valkey-", "keydb-")
 """After the loss of a save child, these servers refuse all writes."""
@@ -105,9 +107,9 @@ def find_scope(rules: Rules, pod: Pod) -> Scope:
 
     is_candidate = classification.is_candidate or classification.is_automatic
     timeout = pod.termination_grace_period_seconds or 0
-    is_slow = (
-        rules.profile.hard_grace_seconds < timeout != RUNTIME_TIMEOUTS_SECONDS.get(pod.runtime)
-    )
+    is_runtime_default = timeout == RUNTIME_TIMEOUTS_SECONDS.get(pod.runtime)
+    is_slow = timeout > rules.profile.hard_grace_seconds and not is_runtime_default
+    # A long stop timeout, a group or a responder shows that the workload must stop as a whole.
     needs_own_stop = is_slow or pod.group or pod.eviction_responders
     return Scope.SERVERS if is_candidate and not needs_own_stop else Scope.NONE
 
@@ -137,7 +139,10 @@ def is_process(pod: Pod) -> bool:
 
 
 def build_target(workload: Pod, process: WorkloadProcess) -> Pod:
-    """Describe a process as the pod `WORKLOAD.PROGRAM-PID`, which the workload's holds cover."""
+    """Describe a process as the pod `WORKLOAD.PROGRAM-PID`, with the workload's names as aliases.
+
+    An operator's hold on the workload therefore also pauses the eviction of the process.
+    """
     return Pod(
         namespace=workload.namespace,
         name=_name_prefix(workload.name) + name_process(process.name, process.pid),

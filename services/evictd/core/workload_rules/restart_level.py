@@ -1,4 +1,8 @@
-"""Parse a workload's `restartAbove`, and compare the workload's memory with that level."""
+"""Parse a workload's `restartAbove`, and compare the workload's memory with that level.
+
+evictd restarts a workload that stays above its *level*, which is a size or a percentage of its
+cgroup's memory *limit*.
+"""
 
 import math
 import re

@@ -3,6 +3,9 @@
 While a victim is stopped, an operator may deploy another release of it, or stop the rest of its
 Compose project. Starting it would then undo their work, so it waits. A runtime reports these facts
 as `Surroundings`, and leaves out whatever it cannot establish, so that the workload is started.
+
+A *release* is one deployed version of a service, and a *record* is the `Stopped` message about the
+victim. Its `cause` is the workload whose growth led to the eviction.
 """
 
 from dataclasses import dataclass

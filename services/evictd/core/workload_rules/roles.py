@@ -3,6 +3,8 @@
 The strongest evidence decides: a known image, then the program, then a port that only stores use,
 and last the name. A container's runtime publishes the result, because a command can hold secrets.
 Any other workload is classified by what its pod shows.
+
+A *hint* is the last word of a name that suggests a role, such as `db` in `shop-db`.
 """
 
 import re

@@ -5,6 +5,9 @@ a Swarm service, or the pods of a Kubernetes controller. Any other workload is a
 
 A workload's name changes when its service is scaled or redeployed. Its service does not, so state
 that must outlast an instance is keyed by `service_key`.
+
+An *entry* is a key under `workloads`. A *release* is one deployed version of a service, on
+platforms that put the version in the container's name.
 """
 
 import glob
@@ -81,7 +84,8 @@ def find_shortened_name(pod: Pod) -> str | None:
     """Return the `namespace/name` of a release without its version; None for other workloads."""
     if (application := find_application(pod.labels, pod.runtime_name)) is None:
         return None
-    return service_key(pod) if pod.service == application.name != pod.runtime_name else None
+    is_shortened = pod.service == application.name and application.name != pod.runtime_name
+    return service_key(pod) if is_shortened else None
 
 
 def index_by_name(pods: Iterable[Pod]) -> dict[str, list[Pod]]:
@@ -97,6 +101,7 @@ def refers_to(reference: PodReference, pod: Pod) -> bool:
     """Whether a reference means this instance, which scaling or an update may have renamed."""
     if (reference.uid, reference.namespace) != (pod.uid, pod.namespace):
         return False
+    # The added dashes match `web` and `web-1`, but not `webhooks`.
     is_replica_name = f"{reference.name}-".startswith(f"{_service_name(pod)}-")
     return reference.name == pod.name or (is_replica_name and bool(pod.service))
 
