@@ -1,6 +1,9 @@
 """Compute one node's effective eviction settings (`Rules`) from the configuration.
 
 Applies per-node overrides and the defaults of the `host` or `kubelet` profile.
+
+A *demo node* exists only as messages that a user publishes by hand. `home` is the name of the local
+node, and a process *serves* the nodes for which it makes decisions.
 """
 
 from collections.abc import Sequence

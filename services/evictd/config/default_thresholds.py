@@ -102,4 +102,4 @@ ANTICIPATES = {
     "memory-declining": "memory-low",
     "swap-declining": "memory-low",
 }
-"""Soft defaults that forecast a hard default, and so apply only together with it."""
+"""For each soft default that predicts a hard one, that hard default. It applies only with it."""

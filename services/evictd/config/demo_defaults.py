@@ -1,10 +1,11 @@
 """The built-in settings of demo nodes, and how they combine with a configuration file.
 
-There are three cases:
+A *demo node* exists only as messages that a user publishes by hand. There are three cases:
 
 - Without an entry under `nodes`, a top-level setting replaces only its own built-in value. The
   walkthrough's node ignores the top level, so that its output is the same on every host.
-- The shipped entry stands for the built-in settings. Keys that were added to it apply as written.
+- The entry that `deploy/evictd.yaml` ships stands for the built-in settings. Keys that were added
+  to it apply as written.
 - Any other entry overrides the top level, as for a real host.
 
 The top-level `mode` and `candidates` say what may happen to real workloads, and never apply.

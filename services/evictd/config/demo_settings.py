@@ -2,6 +2,9 @@
 
 Those settings predate the defaults that now have the same effect. `deploy/evictd.yaml` keeps them,
 because installations have edited it, but the files that `evictd init` writes leave them out.
+
+A *demo node* exists only as messages that a user publishes by hand. `serve` lists the nodes that
+this process decides for, and `nodes` has per-node overrides.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,8 @@
-"""Derive the name of a data disk's signal from a miswritten one, such as a path."""
+"""Derive the name of a data disk's signal from a miswritten one, such as a path.
+
+A *data disk* is a further file system that containers write to. The signal for the one at
+`/mnt/data` is `disk:mnt:data.available`.
+"""
 
 import re
 from urllib.parse import unquote
@@ -11,6 +15,7 @@ DISK_NAME = re.compile(r"disks?(?:[:.=_ -]+|(?=/)|$)|(?=/)", re.IGNORECASE)
 MEASURE = re.compile(
     r"(?:^|[.:])(avail\w*|free\w*|inodes?[\w.-]*|space|used|usage)$", re.IGNORECASE
 )
+"""Matches the end of a name that says what is measured, such as `.free` or `.inodes`."""
 
 
 def suggest_disk_signal(text: str) -> str | None:
@@ -21,8 +26,11 @@ def suggest_disk_signal(text: str) -> str | None:
     if match := MEASURE.search(path):
         path = path[: match.start()]
         measure = INODES_FREE if "inode" in match[1].lower() else AVAILABLE
-    elif did_you_mean((parts := path.rpartition("."))[2], (AVAILABLE, INODES_FREE), 0.8):
-        path, measure = parts[0], INODES_FREE if parts[2][0] in "iI" else AVAILABLE
+    else:
+        stem, _, suffix = path.rpartition(".")
+        if did_you_mean(suffix, (AVAILABLE, INODES_FREE), 0.8):  # a misspelled measure
+            path = stem
+            measure = INODES_FREE if suffix[0] in "iI" else AVAILABLE
     if not path.startswith("/"):  # In a path, colons and percent signs stand for themselves.
         path = unquote(path.replace(":", "/"))
     if not path.strip("/"):

@@ -15,6 +15,7 @@ def without(entries: Sequence[Entry], *names: str) -> list[Entry]:
 
 
 def override(lower: Sequence[Entry], upper: Sequence[Entry]) -> list[Entry]:
+    """Replace each entry of `lower` that `upper` also has, without merging their values."""
     return [*without(lower, *(key.text for key, _ in upper)), *upper]
 
 

@@ -1,4 +1,8 @@
-"""Change settings in a configuration file, keeping its other settings and its comments."""
+"""Change settings in a configuration file, keeping its other settings and its comments.
+
+Each edit changes the text in place. The result is then parsed again and compared with the expected
+values, so that an unusual layout or a YAML anchor cannot change another setting.
+"""
 
 import json
 import re

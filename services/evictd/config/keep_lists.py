@@ -1,7 +1,8 @@
 """Validate the `keep` lists of the `reclaim` section.
 
-An entry that can never match does not make the file unusable, since that would end all protection
-at the next start. It fails `config check`, and suspends its step.
+Such a list names what a disk cleanup step must not delete. An entry that can never match does not
+make the file unusable, since that would end all protection at the next start. It fails `config
+check`, and *suspends* its step, which then deletes nothing.
 """
 
 from collections.abc import Iterator

@@ -43,7 +43,11 @@ def with_kubernetes_defaults(configuration: Configuration) -> Configuration:
 
 
 def _complete_override(entry: NodeOverride, periods: Signals | None) -> NodeOverride:
-    """Share the grace period only in an entry that uses the default thresholds."""
+    """Fill in the soft grace periods of an entry under `nodes`.
+
+    An entry that uses the default thresholds gets the shared grace period. One with its own
+    thresholds falls back to `periods`, the top level's grace periods before they were shared.
+    """
     if entry.eviction_soft is None:
         return _share_grace_period(entry)
     return structs.replace(

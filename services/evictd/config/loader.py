@@ -1,4 +1,8 @@
-"""Load a configuration: parse the file, apply environment and flags, and validate the result."""
+"""Load a configuration: parse the file, apply environment and flags, and validate the result.
+
+Each source is parsed into a tree of YAML nodes, a *layer*. Flags override the environment, which
+overrides the file. A kubelet's file is first *normalized* to evictd's format.
+"""
 
 from collections import abc
 from collections.abc import Iterator
@@ -146,7 +150,8 @@ def _load_normalized(
 ) -> Loaded:
     base = _build_file_layer(normalized)
     if isinstance(base, Mapping) and isinstance(base.get("bridge"), Mapping):
-        # Compose passes the host's name this way, but the bridge's login fits only the file's node.
+        # Compose sets this variable to pass the host's name. A bridge's login is valid only for the
+        # `node` in the file, so the variable must not override that.
         variables = {name: text for name, text in variables.items() if name != "EVICTD_NODE_FILE"}
     if isinstance(base, Mapping):
         base = replace(base, entries=tuple(without(base.entries, *files.omitted)))

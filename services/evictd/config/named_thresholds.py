@@ -1,4 +1,8 @@
-"""Compile and validate the entries of the `thresholds` setting."""
+"""Compile and validate the entries of the `thresholds` setting.
+
+Each entry is a named threshold on one signal. Its *terms*, under `allOf` and `anyOf`, are further
+conditions on other signals.
+"""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -103,6 +107,7 @@ class _Compiler:
     def _parse_value(
         self, path: KeyPath, entry: NamedThreshold | ThresholdTerm
     ) -> Value | Fault | None:
+        """Parse `below`. Return a recorded `Fault`, or None for a value that disables it."""
         if find_signal(entry.signal) is None:
             hint = _suggest_signal(entry.signal)
             self.errors.append(((*path, "signal"), f"unknown signal {entry.signal!r}{hint}"))

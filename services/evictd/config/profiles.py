@@ -185,7 +185,7 @@ def resolve_thresholds(settings: NodeSettings) -> ResolvedThresholds:
         + tuple(
             ((name, signal), describe_fault(problem.code, _setting_text(settings, name, signal)))
             for problem in problems
-            for name, signal in [problem.path]
+            for name, signal in [problem.path]  # unpacks the setting's name and its signal
         ),
     )
 
@@ -246,6 +246,7 @@ def _select_default_thresholds(settings: NodeSettings) -> tuple[Threshold, ...]:
     replaced = {entry.name for entry in settings.thresholds or ()}
     defaults = (*(item for item in hard if item.signal not in configured), *soft)
     kept = {item.name or "": item for item in defaults if item.name not in replaced}
+    # A default that predicts another threshold applies only if that one is kept too.
     return tuple(item for name, item in kept.items() if ANTICIPATES.get(name, name) in kept)
 
 

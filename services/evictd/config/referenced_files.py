@@ -1,4 +1,8 @@
-"""Read the files that variables and kubelet flags name, or the content that stands in for them."""
+"""Read the files that variables and kubelet flags name, or the content that stands in for them.
+
+`_FILE` variables and flags such as `--config` refer to further files. A caller can record their
+contents during one load, and supply them as *substitutes* in a later one.
+"""
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field

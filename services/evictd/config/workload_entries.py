@@ -1,4 +1,9 @@
-"""Classify the entries under `workloads`, and find those that match a workload."""
+"""Classify the entries under `workloads`, and find those that match a workload.
+
+The first entry whose pattern matches a workload applies. An *auxiliary* entry does not allow an
+eviction, so it can *hide* a later entry that would. A *release* is one deployed version of a
+service, and its *shortened name* is its container's name without the version.
+"""
 
 from collections.abc import Iterator
 
@@ -15,12 +20,13 @@ from evictd_schemas.configuration import Configuration, Workload
 
 def is_auxiliary(workload: Workload) -> bool:
     """Whether the entry has only `restartAbove` or the keys of a proxy, which opt nothing in."""
-    kept = Workload(
+    auxiliary_only = Workload(
         restart_above=workload.restart_above,
         reload_command=workload.reload_command,
         resolves_names=workload.resolves_names,
     )
-    return workload == kept != Workload()
+    is_empty = workload == Workload()
+    return workload == auxiliary_only and not is_empty
 
 
 def is_protection(workload: Workload) -> bool:

@@ -3,6 +3,9 @@
 This module recognizes kubelet files, follows their references to other files, and combines the
 settings in the kubelet's order: the configuration file, its drop-in directory, then flags.
 `sections` finds the settings within one file.
+
+An *installer* is a tool that sets up a kubelet, such as kubeadm or K3s. With `bare`, a document
+without a known section is read as a KubeletConfiguration itself.
 """
 
 import os
@@ -171,6 +174,7 @@ class _Resolver:
 
     def _combine(self, sections: Sections) -> list[Entry]:
         self.errors += sections.problems()
+        # The first nonempty section stands for all, since `problems` reports any that differ.
         entries: list[Entry] = next(filter(None, sections.fields), [])
         flags: list[Entry] = next(filter(None, sections.flags), [])
         file, directory = (self._find_reference(flags, name) for name in ("config", "configDir"))

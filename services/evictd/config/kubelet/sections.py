@@ -3,6 +3,9 @@
 A section holds either KubeletConfiguration fields or flags. Sections are recognized by their keys
 at any depth, because tools such as Cluster API and Rancher wrap other installers' formats. Text
 outside them that looks like an eviction setting is an error.
+
+Such text is tracked as *unread*. A `path` has the keys from the top of the document, with an empty
+string for a list item or an embedded document.
 """
 
 import re

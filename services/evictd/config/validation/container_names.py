@@ -1,4 +1,8 @@
-"""Warn about container names in the settings that expect the name of a workload."""
+"""Warn about container names in the settings that expect the name of a workload.
+
+A workload is named `namespace/service`, such as `shop/db`, whereas its container may be
+`shop-db-1`. Coolify and Kamal also put the deployment into a container's name.
+"""
 
 from collections.abc import Iterator, Sequence
 

@@ -1,4 +1,9 @@
-"""Warn about valid settings that have no effect, or that contradict each other."""
+"""Warn about valid settings that have no effect, or that contradict each other.
+
+Under `workloads` and `nodes`, the first matching pattern applies, so a wide pattern *shadows* a
+later, narrower one. An *auxiliary* entry has only `restartAbove` or a proxy's keys, and *hides* a
+later entry that would allow evictions.
+"""
 
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase

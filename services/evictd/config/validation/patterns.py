@@ -2,6 +2,9 @@
 
 A pattern that matches nothing is normal for a job that is not running now. It is reported if it
 looks like a typo, and always if it is meant to protect a workload or its log.
+
+Only the first matching entry under `workloads` applies. An *auxiliary* entry has only
+`restartAbove` or a proxy's keys, and *hides* a later entry that would allow evictions.
 """
 
 import glob
@@ -172,10 +175,11 @@ def _list(pods: Sequence[Pod]) -> str:
 def _list_possibly_meant(
     configuration: Configuration, pattern: str, pods: Sequence[Pod]
 ) -> list[Pod]:
-    """Leave out the workloads that have their own entry, and share only the pattern's namespace.
+    """Return the workloads for which an unmatched `pattern` may be a typo.
 
-    The pattern then more likely names a workload that is stopped. One that has its own protection
-    needs no other either.
+    A workload that has an entry under its exact name is left out, since the pattern then more
+    likely names a stopped workload. It stays only if its name is similar and its entry does not
+    protect it.
     """
     name = pattern.rpartition("/")[2]
     return [

@@ -154,8 +154,8 @@ def _collect_errors(configuration: Configuration, *, kubelet: bool) -> Iterator[
         if broker and (text := _address_problem(broker)):
             yield (section, "broker"), text
     for base, settings in _list_scopes(configuration):
-        fractions = () if kubelet else _validate_threshold_sizes(settings)
-        for path, text in (*_validate_node_settings(settings), *fractions):
+        size_errors = () if kubelet else _validate_threshold_sizes(settings)
+        for path, text in (*_validate_node_settings(settings), *size_errors):
             yield setting_path(configuration, base, path), text
     yield from workloads.validate_workloads(configuration)
 
@@ -172,6 +172,7 @@ def _collect_warnings(
     yield from reclaim.warn_about_reclaim(configuration)
     yield from warn_about_image_cleanup(configuration, kubelet=kubelet)
     for base, settings in _list_scopes(configuration):
+        # `base` is empty for the top level, and otherwise `("nodes", index)`.
         is_demo = bool(base) and configuration.nodes[int(base[1])].demo
         for path, text in warn_about_node_settings(settings):
             location = setting_path(configuration, base, path)
