@@ -185,9 +185,7 @@ class TestDockerRuntime(RuntimeContract):
         assert outcome.result is StopResult.FAILED
         assert outcome.why
 
-    async def test_reclaim_removes_only_unreferenced_dangling_images(
-        self, bench: DockerBench
-    ) -> None:
+    async def test_reclaim_keeps_untagged_commits(self, bench: DockerBench) -> None:
         web = await bench.run("web", script="echo something > /file")
         used = (await bench.docker("commit", web)).strip()
         unused = (await bench.docker("commit", "--message=unused", web)).strip()
@@ -203,13 +201,13 @@ class TestDockerRuntime(RuntimeContract):
         assert outcome.error is None
         left = (await bench.docker("images", "--all", "--quiet", "--no-trunc")).split()
         assert used in left
-        assert unused not in left
+        assert unused in left
         cache = await bench.runtime.reclaim(
             "buildCache", stopped=frozenset(), should_continue=should_continue
         )
         assert cache.error is None
         await bench.clear()
-        await bench.docker("rmi", used)
+        await bench.docker("rmi", used, unused)
 
     async def test_builtin_responder_stops_a_container(self, bench: DockerBench) -> None:
         web = await running(bench, "web")
