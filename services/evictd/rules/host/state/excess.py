@@ -37,41 +37,52 @@ type Samples = tuple[tuple[float, int], ...]
 class Excess(Struct, frozen=True, kw_only=True):
     """What is known about one instance that has been above its level. Times are in seconds.
 
-    - `samples`: the recent times and usages of its present stay above the level; empty if below.
-    - `recent`: its latest times and usages, on either side of the level.
-    - `since`, `last`: when that stay began, and when the instance was last above the level.
+    A *stay* is an unbroken time above the level. There are two series of usages:
+
+    - `samples` covers only the present stay, and is empty below the level. It decides on a restart,
+      for which the rise to the level must not count.
+    - `kill_trend` also has usages below the level, and the polls between samples. It decides on a
+      kill, which cannot wait for a series to build up above the level.
+
+    The other fields:
+
+    - `since`, `last`: when the stay began, and when the instance was last above the level.
     - `raised_level`: replaces a configured level that is below the workload's normal size.
     - `notice`: the last event about this instance, which is not repeated.
     """
 
     samples: Samples = ()
-    recent: Samples = ()
+    kill_trend: Samples = ()
     since: float = 0.0
     last: float = 0.0
     raised_level: int = 0
     notice: str = ""
 
     @property
+    def is_above_level(self) -> bool:
+        return bool(self.samples)
+
+    @property
     def seconds(self) -> float:
         """How long the present stay above the level has lasted."""
-        return self.last - self.since if self.samples else 0.0
+        return self.last - self.since if self.is_above_level else 0.0
 
     def with_polls(self, polls: Samples, time: float) -> Excess:
         """Return a copy that includes the usages polled between the last sample and `time`."""
-        recent = self.recent
-        for polled, usage in polls[-TREND_PERIODS:]:
-            if recent and recent[-1][0] < polled < time:
-                recent = _add_sample(recent, polled, usage)
-        return structs.replace(self, recent=recent)
+        trend = self.kill_trend
+        for poll_time, usage in polls[-TREND_PERIODS:]:
+            if trend and trend[-1][0] < poll_time < time:
+                trend = _add_sample(trend, poll_time, usage)
+        return structs.replace(self, kill_trend=trend)
 
     def with_sample(self, use: MemoryUse, time: float) -> Excess:
         """Return a copy that includes this sample."""
-        recent = _add_sample(self.recent, time, use.usage)
+        trend = _add_sample(self.kill_trend, time, use.usage)
         if use.usage <= max(use.level, self.raised_level):
-            return structs.replace(self, samples=(), recent=recent)
-        since = self.since if self.samples else time
+            return structs.replace(self, samples=(), kill_trend=trend)
+        since = self.since if self.is_above_level else time
         samples = _add_sample(self.samples, time, use.usage)
-        return structs.replace(self, samples=samples, recent=recent, since=since, last=time)
+        return structs.replace(self, samples=samples, kill_trend=trend, since=since, last=time)
 
     def with_raised_level(self, use: MemoryUse) -> Excess:
         """Return a copy whose level is a tenth above this usage, or halfway to the limit."""
@@ -97,26 +108,31 @@ class Excess(Struct, frozen=True, kw_only=True):
 
     def seconds_until_due(self, use: MemoryUse, per_second: float) -> float:
         """Return when `is_due` will hold if the usage keeps growing at this rate."""
-        to_level = max(0, max(use.level, self.raised_level) - use.usage) / per_second
+        level = max(use.level, self.raised_level)
+        to_level = max(0, level - use.usage) / per_second
         to_limit = math.inf if use.headroom is None else use.headroom / per_second
-        sustained = to_level + max(0, SUSTAINED_SECONDS - self.seconds)
-        return min(sustained, max(to_level, to_limit - HORIZON_SECONDS))
+
+        # Either condition of `is_due` suffices, but neither holds before the level is reached.
+        until_sustained = to_level + max(0, SUSTAINED_SECONDS - self.seconds)
+        until_near_limit = max(to_level, to_limit - HORIZON_SECONDS)
+        return min(until_sustained, until_near_limit)
 
     def is_kill_imminent(self, use: MemoryUse) -> bool:
         """Whether sustained growth is about to exhaust both the instance's limit and its swap."""
-        if use.kill_headroom is None or not self.samples:
+        if use.kill_headroom is None or not self.is_above_level:
             return False
-        rate = max(_measure_sustained_rate(self.recent, seconds) for seconds in PERIOD_SECONDS)
+        rate = max(_measure_sustained_rate(self.kill_trend, seconds) for seconds in PERIOD_SECONDS)
         return rate > 0 and use.kill_headroom <= rate * KILL_SECONDS
 
     def is_steady(self, use: MemoryUse) -> bool:
         """Whether the instance has stopped growing."""
         is_safe = self.seconds_to_limit(use) > HORIZON_SECONDS
-        return is_safe and self._gain(STEADY_SECONDS)[0] < use.usage * STEADY_FRACTION
+        gain, _ = self._gain(STEADY_SECONDS)
+        return is_safe and gain < use.usage * STEADY_FRACTION
 
     def _gain(self, span_seconds: float) -> tuple[int, float]:
         """Return the growth in bytes over about this span, and the seconds that it took."""
-        if not self.samples:
+        if not self.is_above_level:
             return 0, 0.0
         time, usage = self.samples[_index_before(self.samples, self.last - span_seconds)]
         return self.samples[-1][1] - usage, self.last - time
@@ -125,8 +141,9 @@ class Excess(Struct, frozen=True, kw_only=True):
 def _add_sample(samples: Samples, time: float, usage: int) -> Samples:
     """Append a sample, and drop those that neither `STEADY_SECONDS` nor a trend reaches back to."""
     earlier = tuple(sample for sample in samples if sample[0] < time)
-    start = min(_index_before(earlier, time - STEADY_SECONDS), len(earlier) - TREND_PERIODS)
-    return (*earlier[max(0, start) :], (time, usage))
+    steady_start = _index_before(earlier, time - STEADY_SECONDS)
+    trend_start = max(0, len(earlier) - TREND_PERIODS)
+    return (*earlier[min(steady_start, trend_start) :], (time, usage))
 
 
 def _index_before(samples: Samples, time: float) -> int:
@@ -139,14 +156,27 @@ def _measure_sustained_rate(samples: Samples, period_seconds: float) -> float:
 
     Their total is spread over at least a second. Returns 0 if the samples cover fewer periods.
     """
-    bounds = list(samples[-1:])
-    for sample in reversed(samples):
-        if len(bounds) <= TREND_PERIODS and sample[0] <= bounds[0][0] - period_seconds:
-            bounds.insert(0, sample)
-
-    if len(bounds) <= TREND_PERIODS:
+    edges = _pick_period_edges(samples, period_seconds)
+    periods = list(pairwise(edges))
+    if len(periods) < TREND_PERIODS:
         return 0.0
 
-    rates = [(after - before) / (end - start) for (start, before), (end, after) in pairwise(bounds)]
-    (start, before), (end, after) = bounds[0], bounds[-1]
-    return min(*rates, (after - before) / max(end - start, 1.0))
+    rates = [(after - before) / (end - start) for (start, before), (end, after) in periods]
+    first_time, first_usage = edges[0]
+    last_time, last_usage = edges[-1]
+    overall_rate = (last_usage - first_usage) / max(last_time - first_time, 1.0)
+    return min(*rates, overall_rate)
+
+
+def _pick_period_edges(samples: Samples, period_seconds: float) -> Samples:
+    """Return the samples that begin and end up to `TREND_PERIODS` successive periods.
+
+    The last period ends with the latest sample, and each lasts at least `period_seconds`.
+    """
+    newest_first: list[tuple[float, int]] = []
+    latest_allowed = math.inf
+    for time, usage in reversed(samples):
+        if time <= latest_allowed and len(newest_first) <= TREND_PERIODS:
+            newest_first.append((time, usage))
+            latest_allowed = time - period_seconds
+    return tuple(reversed(newest_first))
