@@ -1,9 +1,12 @@
 """Suggest the `workloads:` entries that `evictd init` adds, one for each service.
 
-An entry opts the workloads that its pattern matches in to evictions, or protects them. Only the
-first match applies. An *auxiliary* entry does neither: it has only options such as `restartAbove`,
-and *hides* any later entry that also matches. A *carrier* is a proxy, DNS server or VPN, which
-carries the traffic of other workloads.
+An *entry* is a name *pattern* with its settings, or *keys*. It opts the matching workloads in to
+evictions, or protects them; they are then *listed*. Only the first match applies. An *auxiliary*
+entry does neither: it has only options such as `restartAbove`, and *hides* any later entry that
+also matches.
+
+An *alias* is a further name by which patterns match a workload, such as that of its Compose
+service. A *carrier* is a proxy, DNS server or VPN, which carries the traffic of other workloads.
 """
 
 import json
@@ -47,6 +50,11 @@ from evictd_schemas.configuration import Configuration
 type Keys = dict[str, Any]
 
 BACKEND_COMMENT = "evictProcesses ends only the connection of a runaway query"
+UNUSED_REPLICA_SUFFIX = "-0"
+"""Forms the name of a hypothetical replica, to test whether a pattern covers future replicas.
+
+Compose numbers replicas from 1, so a pattern for particular replicas does not match this name.
+"""
 
 
 class SuggestedEntry(Struct, frozen=True, kw_only=True):
@@ -60,6 +68,14 @@ class SuggestedEntry(Struct, frozen=True, kw_only=True):
     comment: str
     keys: Keys | None = None
     auxiliary_entry: str | None = None
+
+
+class _Unlisted(Struct, frozen=True, kw_only=True):
+    """The replicas of one service that share a new entry. See `SuggestedEntry` for the names."""
+
+    name: str
+    auxiliary_entry: str | None
+    pods: Sequence[Pod]
 
 
 def suggest_entries(
@@ -76,45 +92,88 @@ def suggest_entries(
         name for pod in running for name in pod.depends_on if name not in pod.inferred_dependencies
     }
     for service, replicas in sorted(services.items()):
-        # The replicas that need an entry, by the new entry's name and their auxiliary entry.
-        unlisted: dict[tuple[str, str | None], list[Pod]] = {}
-        for pod in replicas:
-            entry = find_entry(configuration, pod)
-            is_listed = entry is not None and not is_auxiliary(configuration.workloads[entry])
-            is_other_service = any(name in services for name in pod.aliases if name != service)
-            is_own = pod.managed_by in OWN_COMPONENTS
-            # A build is running by chance, and the entry for an alias covers this workload too.
-            if not (is_listed or is_other_service or is_build(pod) or is_own):
-                name = name_entry(pod)
-                if entry is not None and not _is_for_service(entry, pod):
-                    name = f"{pod.namespace}/{pod.replica_name or pod.name}"
-                unlisted.setdefault((name, entry), []).append(pod)
-        for (name, entry), members in unlisted.items():
-            written = {} if entry is None else msgspec.to_builtins(configuration.workloads[entry])
-            if exemption := next(filter(None, map(_describe_own_settings, members)), None):
-                comment = exemption + _suggest_reload(members[0], written)
-                yield SuggestedEntry(name=name, comment=comment)
-                continue
-            keys, reason = _copy_keys(configuration, members, replicas) or _guess_keys(
-                members, dependencies, evicts_processes=configuration.evict_processes
+        pods_to_list = [
+            pod
+            for pod in replicas
+            if _needs_entry(configuration, pod) and not _has_alias_in(services, pod, service)
+        ]
+        for unlisted in _group_by_new_entry(configuration, pods_to_list):
+            yield _suggest_entry(
+                configuration, unlisted, replicas, dependencies, runs_commands=runs_commands
             )
-            if runs_commands and (command := find_reload_command(members[0])):
-                keys = {**keys, "reloadCommand": keys.get("reloadCommand", command)}
-            keys = json.loads(json.dumps(keys | written))  # with lists for tuples, as in the file
-            comment = "; ".join(filter(None, (_describe_usage(members), reason)))
-            comment += _suggest_reload(members[0], keys)
-            yield SuggestedEntry(name=name, comment=comment, keys=keys, auxiliary_entry=entry)
+
+
+def _needs_entry(configuration: Configuration, pod: Pod) -> bool:
+    """Whether a workload is unlisted, and is neither a passing build nor a part of evictd."""
+    is_exempt = is_build(pod) or pod.managed_by in OWN_COMPONENTS
+    return not is_exempt and not _is_listed(configuration, pod)
+
+
+def _is_listed(configuration: Configuration, pod: Pod) -> bool:
+    pattern = find_entry(configuration, pod)
+    return pattern is not None and not is_auxiliary(configuration.workloads[pattern])
+
+
+def _has_alias_in(services: Collection[str], pod: Pod, own_service: str) -> bool:
+    """Whether an alias names another of the `services`, whose entry then covers this workload."""
+    return any(alias in services for alias in pod.aliases if alias != own_service)
+
+
+def _group_by_new_entry(configuration: Configuration, pods: Sequence[Pod]) -> list[_Unlisted]:
+    """Group a service's unlisted replicas. One with an auxiliary entry of its own stays apart."""
+    groups: dict[tuple[str, str | None], list[Pod]] = {}
+    for pod in pods:
+        auxiliary = find_entry(configuration, pod)  # Any other match would have listed it.
+        if auxiliary is None or _is_for_service(auxiliary, pod):
+            name = name_entry(pod)
+        else:
+            name = f"{pod.namespace}/{pod.replica_name or pod.name}"
+        groups.setdefault((name, auxiliary), []).append(pod)
+    return [
+        _Unlisted(name=name, auxiliary_entry=auxiliary, pods=members)
+        for (name, auxiliary), members in groups.items()
+    ]
+
+
+def _suggest_entry(
+    configuration: Configuration,
+    unlisted: _Unlisted,
+    replicas: Sequence[Pod],
+    dependencies: Collection[str],
+    *,
+    runs_commands: bool,
+) -> SuggestedEntry:
+    """Choose the keys and comment of one entry. `replicas` are all those of the service."""
+    pods = unlisted.pods
+    auxiliary = unlisted.auxiliary_entry
+    auxiliary_keys = (
+        {} if auxiliary is None else msgspec.to_builtins(configuration.workloads[auxiliary])
+    )
+    if why_needless := next(filter(None, map(_describe_own_settings, pods)), None):
+        comment = why_needless + _suggest_reload(pods[0], auxiliary_keys)
+        return SuggestedEntry(name=unlisted.name, comment=comment)
+
+    keys, reason = _copy_keys(configuration, pods, replicas) or _guess_keys(
+        pods, dependencies, evicts_processes=configuration.evict_processes
+    )
+    if runs_commands and (command := find_reload_command(pods[0])):
+        keys = {**keys, "reloadCommand": keys.get("reloadCommand", command)}
+    keys = json.loads(json.dumps(keys | auxiliary_keys))  # with lists for tuples, as in the file
+
+    comment = "; ".join(filter(None, (_describe_usage(pods), reason)))
+    comment += _suggest_reload(pods[0], keys)
+    return SuggestedEntry(name=unlisted.name, comment=comment, keys=keys, auxiliary_entry=auxiliary)
 
 
 def list_outdated_carriers(configuration: Configuration, pods: Sequence[Pod]) -> list[str]:
     """Name the proxies, DNS servers and VPNs whose entry lacks `protect: unless-cause`."""
     names = set()
     for pod in filter(is_active, pods):
-        entry = find_entry(configuration, pod)
-        guess = guess_role(pod)
-        is_listed = entry is not None and not is_auxiliary(configuration.workloads[entry])
-        is_settled = pod.restarts_as_cause or has_built_in_protection(pod)
-        if is_listed and guess is not None and guess.carries_traffic and not is_settled:
+        role = guess_role(pod)
+        is_carrier = role is not None and role.carries_traffic
+        # No setting can change a built-in protection.
+        lacks_setting = not (pod.restarts_as_cause or has_built_in_protection(pod))
+        if is_carrier and lacks_setting and _is_listed(configuration, pod):
             names.add(name_entry(pod))
     return sorted(names)
 
@@ -122,26 +181,38 @@ def list_outdated_carriers(configuration: Configuration, pods: Sequence[Pod]) ->
 def list_partly_protected(configuration: Configuration, pods: Sequence[Pod]) -> Iterator[str]:
     """Yield the services whose current replicas are protected, but whose next one would not be."""
     for service, replicas in group_by_service(filter(is_active, pods)).items():
-        entries = [find_entry(configuration, pod) for pod in replicas]
-        namespace, _, name = service.partition("/")
-        new_replica = Pod(namespace=namespace, name=f"{name}-0", uid="", service=name)
+        can_have_service_entry = name_entry(replicas[0]) == service
         if (
-            name_entry(replicas[0]) == service
-            and all(_protects(configuration, entry) for entry in entries)
-            and not any(_is_for_service(entry or "", replicas[0]) for entry in entries)
-            and not _protects(configuration, find_entry(configuration, new_replica))
+            can_have_service_entry
+            and _are_protected_individually(configuration, replicas)
+            and not _protects_future_replica(configuration, service)
         ):
             yield service
 
 
-def _protects(configuration: Configuration, entry: str | None) -> bool:
-    return entry is not None and is_protection(configuration.workloads[entry])
+def _are_protected_individually(configuration: Configuration, replicas: Sequence[Pod]) -> bool:
+    """Whether each replica is protected, by a pattern that does not cover the whole service."""
+    patterns = (find_entry(configuration, pod) for pod in replicas)
+    return all(
+        pattern is not None
+        and is_protection(configuration.workloads[pattern])
+        and not _is_for_service(pattern, replicas[0])
+        for pattern in patterns
+    )
+
+
+def _protects_future_replica(configuration: Configuration, service: str) -> bool:
+    namespace, _, name = service.partition("/")
+    replica = Pod(namespace=namespace, name=name + UNUSED_REPLICA_SUFFIX, uid="", service=name)
+    pattern = find_entry(configuration, replica)
+    return pattern is not None and is_protection(configuration.workloads[pattern])
 
 
 def _is_for_service(pattern: str, pod: Pod) -> bool:
-    """Whether the pattern matches the workload's service, or a replica of any number."""
+    """Whether the pattern matches the workload's service, a replica of any number, or an alias."""
     service = service_key(pod)
-    return any(matches_name(pattern, name) for name in (service, f"{service}-0", *pod.aliases))
+    names = (service, service + UNUSED_REPLICA_SUFFIX, *pod.aliases)
+    return any(matches_name(pattern, name) for name in names)
 
 
 def _describe_own_settings(pod: Pod) -> str | None:
@@ -201,8 +272,8 @@ def _guess_keys(
 
 def _suggest_reload(pod: Pod, keys: Keys) -> str:
     """Return a comment suffix that suggests a `reloadCommand` for a proxy that lacks one, or ""."""
-    is_settled = "reloadCommand" in keys or keys.get("resolvesNames")
-    command = None if is_settled else guess_reload_command(pod)
+    follows_addresses = "reloadCommand" in keys or keys.get("resolvesNames")
+    command = None if follows_addresses else guess_reload_command(pod)
     return f"; without a DNS resolver, add reloadCommand: {command}" if command else ""
 
 
