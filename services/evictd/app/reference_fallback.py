@@ -35,6 +35,12 @@ INTEGRATIONS = {
 BRIDGE_PROBLEM_FILE = "bridge/.problem"
 """Beside `EVICTD_CONFIG_COPY`. Under Compose, only bus-acl reads the bridge's files."""
 UNUSABLE = (InputError, HostError)
+UNKNOWN_BROKER = "mqtt://localhost"
+"""Stands for a broker whose address is in an unusable file.
+
+Without an address, evictd would start a broker of its own. This one is never dialed, because it is
+always set together with the password `NO_LOGIN`.
+"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -54,6 +60,10 @@ class UsableConfig:
 
     @property
     def has_broker(self) -> bool:
+        """Whether the broker's settings are usable.
+
+        If they are not, the password is `NO_LOGIN`, a marker that makes every connection fail.
+        """
         return self.loaded.configuration.broker_password != NO_LOGIN
 
     def describe_substitutes(self) -> str:
@@ -80,36 +90,83 @@ def load_with_substitutes(
 
     A file that has become empty counts as damaged, except that a reload turns notifications off.
     """
-    value_files = list_value_files(os.environ)
-    optional = {key: name for key, name in value_files.items() if key in INTEGRATIONS}
-
-    def attempt(broken: Collection[str]) -> UsableConfig:
-        substitutes = {name: saved[name] for name in broken if name in saved}
-        omitted = [key for key, name in optional.items() if name in broken and name not in saved]
-        omitted += ["brokerTls"] if "broker" in omitted else []
-        files = ReferencedFiles(substitutes=substitutes, omitted=omitted)
-        file, content = (None, None) if text is None else (Path(text.file), text.text)
-        loaded = load(
-            file, text=content, variables=os.environ, flags=flags, kubelet=kubelet, files=files
-        )
-        for key, name in value_files.items():
-            if files.contents.get(name) != "" or not saved.get(name):
-                continue
-            problem = f"{name} is empty, but last set {key}; restore it"
-            if key != "notifications":
-                raise InputError(f"{problem}, or unset its variable")
-            if not is_reload:
-                raise InputError(f"{problem}, or run `evictd reload` to turn them off")
-        replaced = tuple(name for name in files.contents if name in substitutes)
-        usable = UsableConfig(text=text, loaded=loaded, contents=files.contents, replaced=replaced)
-        return _turn_off(usable, *omitted)
-
+    loader = _Loader(
+        text=text,
+        flags=flags,
+        saved=saved,
+        value_files=list_value_files(os.environ),
+        kubelet=kubelet,
+        is_reload=is_reload,
+    )
     try:
-        return attempt(())
+        return loader.attempt(broken=())
     except UNUSABLE as error:
-        if (usable := _substitute_fewest(attempt, {*saved, *optional.values()})) is None:
+        dispensable = {*saved, *loader.integration_files.values()}
+        if (usable := _substitute_fewest(loader.attempt, dispensable)) is None:
             raise
         return replace(usable, errors=(error,))
+
+
+@dataclass(frozen=True, kw_only=True, repr=False)
+class _Loader:
+    """The inputs that all attempts of one `load_with_substitutes` share.
+
+    `value_files` has the path of each file that a `_FILE` variable names, by the key that it sets.
+    """
+
+    text: ConfigText | None
+    flags: Mapping[str, str | None]
+    saved: Mapping[str, str]
+    value_files: Mapping[str, str]
+    kubelet: bool
+    is_reload: bool
+
+    @property
+    def integration_files(self) -> dict[str, str]:
+        """The `value_files` that evictd can run without."""
+        return {key: name for key, name in self.value_files.items() if key in INTEGRATIONS}
+
+    def attempt(self, broken: Collection[str]) -> UsableConfig:
+        """Load the settings without reading the `broken` files. Raises one of `UNUSABLE`."""
+        substitutes = {name: self.saved[name] for name in broken if name in self.saved}
+        omitted = self._list_omitted_keys(broken)
+        files = ReferencedFiles(substitutes=substitutes, omitted=omitted)
+        loaded = load(
+            None if self.text is None else Path(self.text.file),
+            text=None if self.text is None else self.text.text,
+            variables=os.environ,
+            flags=self.flags,
+            kubelet=self.kubelet,
+            files=files,
+        )
+        self._reject_emptied_files(files.contents)
+
+        replaced = tuple(name for name in files.contents if name in substitutes)
+        usable = UsableConfig(
+            text=self.text, loaded=loaded, contents=files.contents, replaced=replaced
+        )
+        return _turn_off(usable, *omitted)
+
+    def _list_omitted_keys(self, broken: Collection[str]) -> list[str]:
+        """Return the keys of the integrations whose file is broken and has no saved content."""
+        omitted = [
+            key
+            for key, name in self.integration_files.items()
+            if name in broken and name not in self.saved
+        ]
+        return [*omitted, "brokerTls"] if "broker" in omitted else omitted
+
+    def _reject_emptied_files(self, contents: Mapping[str, str]) -> None:
+        """Raise `InputError` for a file that was read and is empty, but used to have content."""
+        for key, name in self.value_files.items():
+            is_empty = name in contents and not contents[name]
+            had_content = bool(self.saved.get(name))
+            if is_empty and had_content:
+                problem = f"{name} is empty, but last set {key}; restore it"
+                if key != "notifications":
+                    raise InputError(f"{problem}, or unset its variable")
+                if not self.is_reload:
+                    raise InputError(f"{problem}, or run `evictd reload` to turn them off")
 
 
 def check_tls_files(usable: UsableConfig, saved: Mapping[str, str]) -> UsableConfig:
@@ -136,6 +193,10 @@ def check_tls_files(usable: UsableConfig, saved: Mapping[str, str]) -> UsableCon
 def _load_tls(
     usable: UsableConfig, key: str, tls: Tls, saved: Mapping[str, str], broken: Collection[str]
 ) -> UsableConfig:
+    """Apply the TLS section under `key`, with `saved` content in place of the `broken` files.
+
+    Raises `InputError` if the result is unusable.
+    """
     paths = {
         setting: str(Path(value).absolute())
         for setting, value in structs.asdict(tls).items()
@@ -144,20 +205,29 @@ def _load_tls(
     replaced = {setting: name for setting, name in paths.items() if name in broken}
     tls = structs.replace(tls, **{setting: saved[name] for setting, name in replaced.items()})
     if key == "brokerTls":
-        create_context(tls)
+        _validate_broker_tls(tls)
         usable = _with_settings(usable, broker_tls=tls)
     else:
-        usable = _with_settings(
-            usable, bridge=structs.replace(usable.loaded.configuration.bridge, tls=tls)
-        )
-        if (bridge := bridge_settings(usable.loaded.configuration)) is not None:
-            bridge.render(Path())
+        bridge = structs.replace(usable.loaded.configuration.bridge, tls=tls)
+        usable = _with_settings(usable, bridge=bridge)
+        _validate_bridge(usable)
     read = {name: read_pem(getattr(tls, setting), key).decode() for setting, name in paths.items()}
     return replace(
         usable,
         contents={**usable.contents, **read},
         replaced=(*usable.replaced, *replaced.values()),
     )
+
+
+def _validate_broker_tls(tls: Tls) -> None:
+    """Raise `InputError` unless a TLS context can be built from these settings."""
+    create_context(tls)
+
+
+def _validate_bridge(usable: UsableConfig) -> None:
+    """Raise `InputError` unless the bridge's files can be rendered. Nothing is written."""
+    if (bridge := bridge_settings(usable.loaded.configuration)) is not None:
+        bridge.render(Path())
 
 
 def _substitute_fewest(
@@ -183,8 +253,9 @@ def _turn_off(usable: UsableConfig, *keys: str) -> UsableConfig:
     """Record omitted keys, and override the defaults that would leave a connection open."""
     broker = usable.loaded.configuration.broker
     if "broker" in keys and is_owned(broker):
-        broker = "mqtt://localhost"  # stands for the unknown address, and is never dialed
-    if not (BROKER_KEYS.isdisjoint(keys) or is_owned(broker)):
+        broker = UNKNOWN_BROKER
+    lacks_broker_setting = any(key in BROKER_KEYS for key in keys)
+    if lacks_broker_setting and not is_owned(broker):
         usable = _with_settings(usable, broker=broker, broker_password=NO_LOGIN, broker_tls=Tls())
     if "bridge" in keys:
         usable = _with_settings(usable, bridge=Bridge())
@@ -210,6 +281,7 @@ def _with_settings(usable: UsableConfig, **settings: Unpack[_Connections]) -> Us
 
 
 def _read_bridge_problem() -> str:
+    """Return the text of `BRIDGE_PROBLEM_FILE`, or "" if no problem is known."""
     with suppress(KeyError, OSError):
         file = Path(os.environ["EVICTD_CONFIG_COPY"]).parent / BRIDGE_PROBLEM_FILE
         return file.read_text(errors="replace").strip()
