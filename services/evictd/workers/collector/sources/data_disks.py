@@ -10,6 +10,7 @@ called a data disk.
 import os
 import stat
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from enum import Enum, auto
 from pathlib import Path
 
 from msgspec import Struct
@@ -81,6 +82,19 @@ class DataDisks(Struct, frozen=True, kw_only=True):
     data_root_on: str | None = None
 
 
+class _NoMount(Enum):
+    """Why a host path leads to no mount that could fill up."""
+
+    NOT_GIVEN = auto()
+    """The query does not have this path."""
+    MISSING = auto()
+    """The path does not exist below the host's root directory."""
+    SPECIAL_FILE = auto()
+    """It is a socket, a pipe or a device, which cannot grow."""
+    UNRESOLVED = auto()
+    """Its symbolic links form a loop, or the mount table does not cover it."""
+
+
 class DataDiskReader:
     """Measures the data disks, and searches again once the query or the mount table changes."""
 
@@ -112,26 +126,40 @@ class DataDiskReader:
 
     def _search(self, query: DiskQuery, mounts: Mapping[str, Mount]) -> None:
         """Decide which disks to watch, and why each of the others is not watched."""
-        # The order matters: an earlier mount point names its disk, and gets a place before the
-        # limit is reached. Those that are watched already stay, even without a container.
-        known = (*sorted(query.enforced), *self._excluded, *self._watched_points)
-        table = _MountTable(self._root, mounts, query.devices, known)
-        layers = table.find(query.layer) if query.layer else None
-        logs = table.find(query.logs) if query.logs else None
-        data_root = table.find(query.data_root) if query.data_root else None
+        # 1. Find the mounts in use. Disks that are watched already stay, even without a container.
+        known_points = (*sorted(query.enforced), *self._excluded, *self._watched_points)
+        table = _MountTable(self._root, mounts, query.devices, preferred=known_points)
+        layers = table.find(query.layer) if query.layer else _NoMount.NOT_GIVEN
+        logs = table.find(query.logs) if query.logs else _NoMount.NOT_GIVEN
+        data_root = table.find(query.data_root) if query.data_root else _NoMount.NOT_GIVEN
+        volumes = {source: table.find(source) for source in sorted(query.mounts)}
 
-        used = [table.points.get(point) for point in known]
-        used += (layers, logs, data_root)
-        for source in sorted(query.mounts):
-            used += (table.find(source), *table.list_nested(source))
-        disks = {table.name_point(mount): mount for mount in used if mount is not None}
+        # 2. Put them in order of priority, since only the first `DISKS_MAX` disks are watched.
+        used = [table.points[point] for point in known_points if point in table.points]
+        used += (found for found in (layers, logs, data_root) if isinstance(found, Mount))
+        used += _list_volume_mounts(table, volumes)
+        disks = {table.name_point(mount): mount for mount in used}
 
-        # Invisible paths usually share one cause, so the first stands for all.
-        unwatched: dict[str, str] = {}
-        if invisible := table.missing & query.mounts:
-            unwatched[min(invisible)] = INVISIBLE
+        # 3. Choose among them. While no container shows where layers and logs are stored, the
+        # previous answer stands.
+        points, unwatched = self._choose_disks(query, disks)
+        previous = self._found
+        self._mounts = mounts
+        self._watched_points = points
+        self._found = DataDisks(
+            query=query,
+            unwatched=_explain_invisible(volumes) | unwatched,
+            layers_on=table.name(layers) if isinstance(layers, Mount) else previous.layers_on,
+            logs_on=table.name(logs) if isinstance(logs, Mount) else previous.logs_on,
+            data_root_on=table.name(data_root) if isinstance(data_root, Mount) else None,
+        )
 
+    def _choose_disks(
+        self, query: DiskQuery, disks: Mapping[str, Mount]
+    ) -> tuple[list[str], dict[str, str]]:
+        """Return the mount points to watch, and by mount point why other data disks are not."""
         points: list[str] = []
+        unwatched: dict[str, str] = {}
         for point, mount in disks.items():
             is_configured = mount.device in query.devices.values()
             if is_configured or not _stores_files(mount):
@@ -142,17 +170,23 @@ class DataDiskReader:
                 unwatched[point] = reason
             else:
                 points.append(point)
+        return points, unwatched
 
-        # While no container shows where layers and logs are stored, the previous answer stands.
-        self._mounts = mounts
-        self._watched_points = points
-        self._found = DataDisks(
-            query=query,
-            unwatched=unwatched,
-            layers_on=table.name(layers) if layers else self._found.layers_on,
-            logs_on=table.name(logs) if logs else self._found.logs_on,
-            data_root_on=table.name(data_root) if data_root else None,
-        )
+
+def _list_volume_mounts(
+    table: _MountTable, volumes: Mapping[str, Mount | _NoMount]
+) -> Iterator[Mount]:
+    """Yield the mount of each host path that containers use, followed by the mounts below it."""
+    for source, found in volumes.items():
+        if isinstance(found, Mount):
+            yield found
+        yield from table.list_nested(source)
+
+
+def _explain_invisible(volumes: Mapping[str, Mount | _NoMount]) -> dict[str, str]:
+    """Give the reason for the first missing path only, since they usually share one cause."""
+    missing = [source for source, found in volumes.items() if found is _NoMount.MISSING]
+    return {min(missing): INVISIBLE} if missing else {}
 
 
 def _stores_files(mount: Mount) -> bool:
@@ -173,7 +207,7 @@ def _explain_unwatched(point: str, mount: Mount, watched: Collection[str]) -> st
 
 
 class _MountTable:
-    """The host's mounts. `points` has them by host path, and `missing` what `find` did not see.
+    """The host's mounts. `points` has them by host path.
 
     A file system with several mount points goes by the first `preferred` one, or else the shortest.
     """
@@ -185,10 +219,11 @@ class _MountTable:
         configured: Mapping[str, str],
         preferred: Sequence[str],
     ) -> None:
+        # `HostPaths` touches only the file systems that it has a name for. Every local one is safe
+        # to touch, so each gets its device number as a name.
         local = {mount.device: mount.device for mount in mounts.values() if mount.is_local}
-        self._host = HostPaths(root, mounts, {**configured, **local})
-        self._names = HostPaths(root, mounts, configured).file_systems
-        self.missing: set[str] = set()
+        self._host = HostPaths(root, mounts, devices={**configured, **local})
+        self._configured_names = HostPaths(root, mounts, devices=configured).file_systems
 
         # The mount table has this process's paths, in which the host's are below `root`.
         prefix = str(root).rstrip("/")
@@ -210,13 +245,13 @@ class _MountTable:
 
     def name(self, mount: Mount) -> str:
         """Return the name of a configured file system, such as `nodefs`, or else of the disk."""
-        return self._names.get(mount.device) or name_disk(self.name_point(mount))
+        return self._configured_names.get(mount.device) or name_disk(self.name_point(mount))
 
-    def find(self, source: str) -> Mount | None:
-        """Return the mount that stores a host path; None if it is missing, a socket or a device."""
+    def find(self, source: str) -> Mount | _NoMount:
+        """Return the mount that stores a host path, or why there is none."""
         path = self._host.resolve(source)
         if path is None:
-            return None
+            return _NoMount.UNRESOLVED
 
         # A path that cannot be examined, or that could hang, counts as a directory.
         try:
@@ -224,11 +259,11 @@ class _MountTable:
         except PermissionError:  # Only root may enter the engine's directories.
             mode = stat.S_IFDIR
         except OSError, ValueError:
-            self.missing.add(source)
-            return None
+            return _NoMount.MISSING
 
-        can_grow = stat.S_ISDIR(mode) or stat.S_ISREG(mode)
-        return find_mount(self._host.mounts, path) if can_grow else None
+        if not (stat.S_ISDIR(mode) or stat.S_ISREG(mode)):
+            return _NoMount.SPECIAL_FILE
+        return find_mount(self._host.mounts, path) or _NoMount.UNRESOLVED
 
     def list_nested(self, source: str) -> Iterator[Mount]:
         """Yield the mounts that a bind mount includes, except the many small ones in memory."""

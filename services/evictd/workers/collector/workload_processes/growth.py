@@ -3,12 +3,13 @@
 The evictor's history has only each workload's total. Reading every process in every sample would
 cost too much, so a workload is scanned when its total changes, and its lowest scans are kept.
 
-Growth is measured from the baseline, which is the lowest recent scan. A process's pool is the
-processes like it, such as the other workers of its server.
+Growth is measured from the *baseline*, which is the lowest recent scan. A process's *siblings* have
+its name and its parent. Its *pool*, such as the workers of one server, is defined without the
+parent: the processes with the same name and `is_fork`, except its ancestors.
 """
 
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from statistics import median_low
 
@@ -17,6 +18,8 @@ from msgspec import Struct
 from evictd.core.usage.baseline import WINDOW_SECONDS, YOUNG_PERIODS
 
 SCANS_MAX = 8
+WARM_UP_FRACTION = 1 / YOUNG_PERIODS
+"""The first part of the time since a workload's first scan, whose growth does not count."""
 
 
 class Member(Struct, frozen=True, kw_only=True, gc=False):
@@ -65,7 +68,12 @@ class Scan:
 
 
 class ScanHistory:
-    """A workload's latest scan, and the earlier ones that are lower than all after them."""
+    """The sliding-window minimum of a workload's scans, by usage.
+
+    A scan can only become the minimum if it is lower than all later ones, so no others are kept.
+    The list therefore rises in both time and usage, from the baseline to the latest scan. When the
+    baseline leaves the window, the next scan takes over.
+    """
 
     def __init__(self, first: Scan, seconds: float) -> None:
         self._scans = [first]
@@ -81,18 +89,13 @@ class ScanHistory:
         return self._scans[-1]
 
     def add(self, scan: Scan, seconds: float) -> None:
+        """Append the latest scan, and drop those that can no longer be the baseline."""
         self.latest.until_seconds = seconds
-        scans = [earlier for earlier in self._scans if earlier.usage < scan.usage]
+        lower = [earlier for earlier in self._scans if earlier.usage < scan.usage]
+        if len(lower) >= SCANS_MAX:
+            del lower[_find_briefest_baseline(lower)]
 
-        # When full, drop the scan that would serve as the baseline for the shortest time.
-        if len(scans) >= SCANS_MAX:
-            durations = {
-                index: scans[index].until_seconds - scans[index - 1].until_seconds
-                for index in range(1, len(scans))
-            }
-            del scans[min(durations, key=durations.__getitem__)]
-
-        self._scans = [*scans, scan]
+        self._scans = [*lower, scan]
         while self.is_baseline_expired(seconds):
             del self._scans[0]
 
@@ -101,13 +104,28 @@ class ScanHistory:
 
         For a young workload, the window is shortened so that it excludes the warm-up.
         """
-        window = min(WINDOW_SECONDS, (seconds - self._first_seconds) * (1 - 1 / YOUNG_PERIODS))
+        age_seconds = seconds - self._first_seconds
+        window = min(WINDOW_SECONDS, age_seconds * (1 - WARM_UP_FRACTION))
         return self.baseline.until_seconds < seconds - window
 
     def renew_baseline(self, seconds: float) -> None:
-        """Keep growth that has caused an eviction from becoming the baseline."""
+        """Keep growth that has caused an eviction from becoming the baseline.
+
+        The baseline counts as current again. The scans between it and the latest one recorded that
+        growth, so they are dropped before they can take over.
+        """
         self.baseline.until_seconds = max(self.baseline.until_seconds, seconds)
-        del self._scans[1:-1]
+        if len(self._scans) > 1:
+            self._scans = [self.baseline, self.latest]
+
+
+def _find_briefest_baseline(scans: Sequence[Scan]) -> int:
+    """Return the index of the scan after the first that would be the baseline most briefly."""
+
+    def seconds_as_baseline(index: int) -> float:
+        return scans[index].until_seconds - scans[index - 1].until_seconds
+
+    return min(range(1, len(scans)), key=seconds_as_baseline)
 
 
 def measure_growth(baseline: Scan, latest: Scan) -> dict[int, int]:
@@ -116,28 +134,32 @@ def measure_growth(baseline: Scan, latest: Scan) -> dict[int, int]:
     A process grows only beyond the usual size of its siblings, so that the warm-up of a new worker
     does not count. Neither do the pages that a new fork shares with its parent.
     """
-    pools: dict[tuple[int, str], list[int]] = {}
-    for member in baseline.members.values():
-        pools.setdefault((member.parent_pid, member.name), []).append(member.memory_bytes)
-    usual = {key: median_low(sizes) for key, sizes in pools.items()}
-
+    usual_sizes = _measure_sibling_sizes(baseline)
     growth = {}
     for pid, member in latest.members.items():
-        parent = latest.members.get(member.parent_pid) if member.is_fork else None
-        origin = baseline.find(member) or parent
-        sibling_bytes = usual.get((member.parent_pid, member.name), 0)
+        forked_from = latest.members.get(member.parent_pid) if member.is_fork else None
+        origin = baseline.find(member) or forked_from
+        sibling_bytes = usual_sizes.get((member.parent_pid, member.name), 0)
         before = max(origin.memory_bytes if origin else 0, sibling_bytes)
         growth[pid] = max(0, member.memory_bytes - before)
     return growth
 
 
+def _measure_sibling_sizes(scan: Scan) -> dict[tuple[int, str], int]:
+    """Return the median bytes of each group of siblings, by parent PID and name."""
+    sizes: dict[tuple[int, str], list[int]] = {}
+    for member in scan.members.values():
+        sizes.setdefault((member.parent_pid, member.name), []).append(member.memory_bytes)
+    return {siblings: median_low(values) for siblings, values in sizes.items()}
+
+
 def sum_pool_growth(latest: Scan, growth: Mapping[int, int], member: Member) -> int:
-    """Add up the growth of a process and of those like it, other than its ancestors."""
+    """Add up the growth of a process's pool, which includes the process."""
     return sum(growth[pid] for pid in list_pool(latest, latest, member))
 
 
 def list_pool(scan: Scan, latest: Scan, member: Member) -> list[int]:
-    """Return the PIDs in `scan` that are like a member of `latest`, other than its ancestors."""
+    """Return the PIDs in `scan` that belong to the pool of `member`, a process of `latest`."""
     ancestors = {item.pid for item in latest.list_ancestors(member)}
     return [
         pid
