@@ -5,7 +5,7 @@ would each choose a different default time and UID. Therefore only the evaluator
 observation; it publishes the complete form for all other readers.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from uuid import NAMESPACE_URL, uuid5
 
@@ -38,17 +38,41 @@ def complete(
     sequence = sequence_of(observation)
     if observation.sequence is None and previous is not None:
         sequence = max(sequence, sequence_of(previous) + 1)
-    known = () if previous is None else previous.pods or ()
-    uids = {(pod.namespace, pod.name): pod.uid for pod in known if pod.uid in running}
+    observation = structs.replace(observation, sequence=sequence)
 
-    def identify(pod: Pod) -> Pod:
-        if pod.uid not in decoded.default_uids:
-            return pod
-        new = uuid5(NAMESPACE_URL, f"{observation.node}|{pod.uid}|{sequence}|{now}")
-        return structs.replace(pod, uid=uids.pop((pod.namespace, pod.name), str(new)))
+    if not observation.pods:
+        return observation
+    running_uids = _index_running_uids(previous, running)
+    pods = _assign_uids(observation, decoded.default_uids, running_uids, now)
+    return structs.replace(observation, pods=tuple(pods))
 
-    pods = observation.pods and tuple(map(identify, observation.pods))
-    return structs.replace(observation, sequence=sequence, pods=pods)
+
+def _index_running_uids(
+    previous: Observation | None, running: Collection[str]
+) -> dict[tuple[str, str], str]:
+    """Return the UIDs of the previous observation's pods that still run, by namespace and name."""
+    if previous is None or previous.pods is None:
+        return {}
+    return {(pod.namespace, pod.name): pod.uid for pod in previous.pods if pod.uid in running}
+
+
+def _assign_uids(
+    observation: Observation,
+    placeholders: Collection[str],
+    running_uids: Mapping[tuple[str, str], str],
+    now: datetime,
+) -> Iterator[Pod]:
+    """Yield the pods, replacing the `placeholders` that the decoder gave to those without a UID."""
+    unclaimed = dict(running_uids)  # Two pods with the same name must not get the same UID.
+    for pod in observation.pods or ():
+        name = (pod.namespace, pod.name)
+        if pod.uid not in placeholders:
+            yield pod
+        elif name in unclaimed:
+            yield structs.replace(pod, uid=unclaimed.pop(name))
+        else:
+            seed = f"{observation.node}|{pod.uid}|{observation.sequence}|{now}"
+            yield structs.replace(pod, uid=str(uuid5(NAMESPACE_URL, seed)))
 
 
 def check_time(observation: Observation, now: datetime) -> Iterator[Problem]:
@@ -74,10 +98,16 @@ def check_size(observation: Observation, bytes_max: int) -> Iterator[Problem]:
 
 def describe_unknown_signals(observation: Observation) -> Iterator[str]:
     """Describe signals that look like mistakes. Custom signals next to known ones are expected."""
-    absent = [name for name in SIGNALS if name not in observation.signals]
+    unreported = [name for name in SIGNALS if name not in observation.signals]
+    has_known_signal = len(unreported) < len(SIGNALS)
     for name in sorted(name for name in observation.signals if find_signal(name) is None):
-        completed = next((known for known in absent if known.startswith(name.lower())), None)
-        if similar := completed or find_closest(name, absent, similarity=0.85):
-            yield f"unknown signal {name!r} is not evaluated; did you mean {similar}?"
-        elif len(absent) == len(SIGNALS):
-            yield f"unknown signal {name!r} is not evaluated; use a name such as {absent[0]}"
+        if intended := _guess_intended_signal(name, unreported):
+            yield f"unknown signal {name!r} is not evaluated; did you mean {intended}?"
+        elif not has_known_signal:
+            yield f"unknown signal {name!r} is not evaluated; use a name such as {unreported[0]}"
+
+
+def _guess_intended_signal(name: str, signals: Sequence[str]) -> str | None:
+    """Return the signal that `name` abbreviates, as `memory` does, or else misspells."""
+    abbreviated = next((signal for signal in signals if signal.startswith(name.lower())), None)
+    return abbreviated or find_closest(name, signals, similarity=0.85)

@@ -27,6 +27,7 @@ must not disable evictions forever.
 """
 
 _TARGET = re.compile(r"[^/\s]+/[^/\s]+")
+_HOLD_ALL = OperatorCommand(verb=CommandVerb.HOLD)
 
 
 def command_problems(sender: str, command: OperatorCommand) -> Iterator[Problem]:
@@ -44,45 +45,70 @@ def parse_hold_file(text: str, modified: datetime) -> tuple[OperatorCommand, ...
 
     - Empty: hold all workloads.
     - An RFC 3339 time, or a duration counted from `modified`: hold all workloads until then.
-    - JSON: one `OperatorCommand` or a list of them.
+    - JSON: one `OperatorCommand` or a list of them. Verbs other than Hold are ignored.
 
-    Invalid content counts as empty, because the operator intended some hold. Holds without an
-    expiry last for `FILE_HOLD_SECONDS_MAX`.
+    Invalid content holds all workloads, because the operator intended some hold. If the only fault
+    is a misspelled field, the file's own holds apply as well; see `_parse_json_commands`. Holds
+    without an expiry last for `FILE_HOLD_SECONDS_MAX`.
     """
-    latest = add_seconds(modified, FILE_HOLD_SECONDS_MAX)
-    commands = _parse_commands(text.strip(), modified)
+    text = text.strip()
+    if text.startswith(("{", "[")):
+        commands = _parse_json_commands(text)
+    else:
+        commands = [structs.replace(_HOLD_ALL, until=_parse_expiry(text, modified))]
+
+    default_expiry = add_seconds(modified, FILE_HOLD_SECONDS_MAX)
     return tuple(
-        structs.replace(command, until=latest) if command.until is None else command
+        structs.replace(command, until=default_expiry) if command.until is None else command
         for command in commands
         if command.verb == CommandVerb.HOLD
     )
 
 
-def _parse_commands(text: str, modified: datetime) -> tuple[OperatorCommand, ...]:
-    if text.startswith(("{", "[")):
-        hold_all = OperatorCommand(verb=CommandVerb.HOLD)
-        document = text if text.startswith("[") else f"[{text}]"
-        try:
-            decoded = msgspec.json.decode(text, type=OperatorCommand | tuple[OperatorCommand, ...])
-            entries = msgspec.json.decode(document, type=list[msgspec.Raw])
-        except msgspec.MsgspecError, RecursionError:
-            return (hold_all,)
-        commands = decoded if isinstance(decoded, tuple) else (decoded,)
-        # A misspelled field such as `includeHard` is invalid content, as on the bus. The decoded
-        # holds stay, so that a typo cannot lift a longer hold or one that includes hard evictions.
-        # Only one with a mistyped target is dropped, because its terms were not meant for every
-        # workload.
-        problems = [decode(OperatorCommand, bytes(entry), node="").problems for entry in entries]
-        kept = tuple(
-            command
-            for command, found in zip(commands, problems, strict=True)
-            if command.target is not None or not is_target_mistyped(found)
-        )
-        return (*kept, hold_all) if any(problems) else kept
-    return (OperatorCommand(verb=CommandVerb.HOLD, until=_parse_expiry(text, modified)),)
+def _parse_json_commands(text: str) -> list[OperatorCommand]:
+    """Return the commands in a JSON text, and a hold on all workloads if any of them is invalid.
+
+    A misspelled field such as `includeHard` is invalid, as on the bus. Its command stays, so that a
+    typo cannot lift a longer hold or one that includes hard evictions. Only a command with a
+    mistyped target is dropped, because its terms were not meant for every workload.
+    """
+    try:
+        entries = [_decode_entry(payload) for payload in _split_entries(text)]
+    except msgspec.MsgspecError, RecursionError:
+        return [_HOLD_ALL]
+
+    commands = [entry.command for entry in entries if not entry.has_lost_target]
+    is_invalid = any(entry.problems for entry in entries)
+    return [*commands, _HOLD_ALL] if is_invalid else commands
+
+
+class _Entry(msgspec.Struct, frozen=True, kw_only=True):
+    """One command of a hold file, and the problems for which the bus would reject it."""
+
+    command: OperatorCommand
+    problems: tuple[Problem, ...]
+
+    @property
+    def has_lost_target(self) -> bool:
+        return self.command.target is None and is_target_mistyped(self.problems)
+
+
+def _split_entries(text: str) -> list[bytes]:
+    """Return the JSON of each item of a list, or else the whole text as the only item."""
+    if text.startswith("["):
+        return [bytes(item) for item in msgspec.json.decode(text, type=list[msgspec.Raw])]
+    return [text.encode()]
+
+
+def _decode_entry(payload: bytes) -> _Entry:
+    """Decode one command. Raises msgspec's error for bad syntax or a field of the wrong type."""
+    command = msgspec.json.decode(payload, type=OperatorCommand)
+    # msgspec skips unknown fields, so the bus's decoder has to find the misspelled ones.
+    return _Entry(command=command, problems=decode(OperatorCommand, payload, node="").problems)
 
 
 def _parse_expiry(text: str, modified: datetime) -> datetime | None:
+    """Parse a duration or a time, which is in UTC by default. Return None for any other text."""
     with suppress(DurationError, OverflowError):
         return add_seconds(modified, parse_duration(text))
     try:
