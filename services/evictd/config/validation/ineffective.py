@@ -5,6 +5,7 @@ later, narrower one. An *auxiliary* entry has only `restartAbove` or a proxy's k
 later entry that would allow evictions.
 """
 
+from collections import deque
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
 
@@ -78,15 +79,31 @@ ValueCheck = Callable[[str, str], str | None]
 
 def find_shadowed_patterns(patterns: Sequence[str]) -> Iterator[tuple[int, str]]:
     """Yield the index of each unreachable glob pattern and the earlier pattern that shadows it."""
-    by_prefix: dict[str, list[int]] = {}  # A glob matches only names with its literal prefix.
+    # Comparing all pairs would be slow. A glob matches only names that start with its literal
+    # prefix, so the earlier patterns are looked up by that prefix.
+    earlier_by_prefix: dict[str, list[int]] = {}
     for index, pattern in enumerate(patterns):
-        forms = {pattern, pattern.rpartition("/")[2]}
-        prefixes = {form[:length] for form in forms for length in range(len(form) + 1)}
-        earlier = sorted(other for prefix in prefixes for other in by_prefix.get(prefix, ()))
-        wider = next((other for other in earlier if covers(patterns[other], pattern)), None)
-        if wider is not None:
-            yield index, patterns[wider]
-        by_prefix.setdefault(pattern.partition("*")[0].partition("?")[0], []).append(index)
+        candidates = sorted(
+            earlier
+            for prefix in _list_prefixes(pattern)
+            for earlier in earlier_by_prefix.get(prefix, ())
+        )
+        for earlier in candidates:
+            if covers(patterns[earlier], pattern):
+                yield index, patterns[earlier]
+                break
+        earlier_by_prefix.setdefault(_get_literal_prefix(pattern), []).append(index)
+
+
+def _get_literal_prefix(pattern: str) -> str:
+    """Return the text before the first `*` or `?`."""
+    return pattern.partition("*")[0].partition("?")[0]
+
+
+def _list_prefixes(pattern: str) -> set[str]:
+    """Return every prefix of a pattern, with and without its namespace, including the empty one."""
+    name = pattern.rpartition("/")[2]
+    return {text[:length] for text in (pattern, name) for length in range(len(text) + 1)}
 
 
 def covers(wide: str, narrow: str) -> bool:
@@ -189,7 +206,7 @@ def warn_about_global_settings(configuration: Configuration) -> Iterator[Note]:
                 "samples every 10 s"
             ),
         )
-    is_ignored = not supports_last_resort(configuration, configuration)
+    is_ignored = not _supports_host_settings(configuration, node_settings=configuration)
     if is_ignored and configuration.last_resort not in (None, LastResort.NONE):
         yield ("lastResort",), HOST_ONLY_MESSAGE
     if is_ignored and configuration.candidates == "auto":
@@ -203,9 +220,18 @@ def warn_about_global_settings(configuration: Configuration) -> Iterator[Note]:
         )
 
 
+def _supports_host_settings(configuration: Configuration, node_settings: NodeSettings) -> bool:
+    """Whether `lastResort`, `candidates: auto` and `evictProcesses` apply to a node.
+
+    All three have the same condition. `node_settings` is an entry under `nodes`, or the
+    configuration itself, whose top level has the default settings of every node.
+    """
+    return supports_last_resort(configuration, node_settings)
+
+
 def _check_process_eviction(configuration: Configuration) -> Iterator[Note]:
-    profiles = (configuration, *(entry for entry in configuration.nodes if entry.profile))
-    is_ignored = not any(supports_last_resort(configuration, settings) for settings in profiles)
+    with_profile = (configuration, *(entry for entry in configuration.nodes if entry.profile))
+    is_ignored = not any(_supports_host_settings(configuration, node) for node in with_profile)
     if is_ignored and configuration.evict_processes:
         yield ("evictProcesses",), HOST_ONLY_MESSAGE
     for pattern, workload in configuration.workloads.items():
@@ -218,14 +244,22 @@ def _check_process_eviction(configuration: Configuration) -> Iterator[Note]:
 
 def _check_hiding_entries(entries: Mapping[str, Workload]) -> Iterator[Note]:
     """Warn about an auxiliary entry that hides a later, wider one."""
-    wider: list[str] = []  # the later entries that can match more than one name, last first
-    notes: list[Note] = []
-    for pattern, workload in reversed(list(entries.items())):
-        if not is_auxiliary(workload):
-            wider += [pattern] if is_pattern(pattern) or "/" not in pattern else []
-        elif later := next((item for item in reversed(wider) if covers(item, pattern)), None):
-            notes.append((("workloads", pattern), HIDING_MESSAGE.format(later=later, name=pattern)))
-    yield from reversed(notes)
+    wide_ahead = deque(
+        pattern
+        for pattern, workload in entries.items()
+        if not is_auxiliary(workload) and _can_match_several(pattern)
+    )
+    for pattern, workload in entries.items():
+        if is_auxiliary(workload):
+            if hidden := next((later for later in wide_ahead if covers(later, pattern)), None):
+                yield ("workloads", pattern), HIDING_MESSAGE.format(later=hidden, name=pattern)
+        elif _can_match_several(pattern):
+            wide_ahead.popleft()  # This entry is no longer ahead.
+
+
+def _can_match_several(pattern: str) -> bool:
+    """Whether a pattern has a wildcard, or has no namespace and so matches in all of them."""
+    return is_pattern(pattern) or "/" not in pattern
 
 
 def _check_values(name: str, values: Mapping[str, str], check_value: ValueCheck) -> Iterator[Note]:
