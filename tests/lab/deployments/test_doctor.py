@@ -108,7 +108,7 @@ def test_direct_access_allows_all_endpoints_and_checks_containers(
     findings = run_doctor(populated_engine, tmp_path, populated_engine.host)
     assert findings["engine"][0]["text"].startswith("Docker ")
     assert set(endpoint_states(findings).values()) == {"ok"}
-    assert len(endpoint_states(findings)) == 10
+    assert len(endpoint_states(findings)) == 11
     texts = [finding["text"] for finding in findings["labels"]]
     assert "container doctor-mistaken sets EVICTD_PROTECT as an environment variable" in texts
     assert any(
@@ -146,6 +146,7 @@ def test_blocked_endpoints_are_reported_with_their_proxy_variable(
         "GET /info": "problem",
         "GET /containers/{id}/stats": "note",
         "GET /images/json": "note",
+        "GET /images/{id}/history": "problem",
         "POST /containers/{id}/start": "problem",
     }
     assert "INFO=1" in findings["engine GET /info"][0]["remedy"]

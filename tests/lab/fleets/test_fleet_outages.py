@@ -79,7 +79,9 @@ def test_hold_ended_during_a_password_change_ends_on_the_node(fleet: Fleet) -> N
         assert "with no time limit" in call(fleet, "request", "late")
         call(fleet, "withdraw", "late")
         for _ in range(2):
-            assert "a has not confirmed the removal" in call(fleet, "hold", "--end", "ended")
+            ended = fleet.evictd("hold", "--end", "ended", "--node", "a")
+            assert ended.returncode == 6
+            assert "a has not confirmed the removal" in ended.stderr
         assert fleet.evictd("status", "--node", "a").stdout.count("held: ") == 3
     wait("only that hold ends", lambda: list_held(fleet) == ["kept", "local"])
 
