@@ -56,7 +56,9 @@ class Journal(sqlite.SqliteJournal):
     async def _in_thread(self, function, _threads=None):
         if not self._process.is_killed:
             await asyncio.sleep(self._node.disk_seconds)
-        return None if self._process.is_killed else function()
+        if self._process.is_killed:
+            raise asyncio.CancelledError
+        return function()
 
     def _write_batch(self, batch):
         if self._node.is_disk_full:
