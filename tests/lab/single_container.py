@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from tests.lab.compose_checkout import OWNER, call_gateway, run_on_host
+from tests.lab.compose_checkout import OWNER, call_gateway, copy_clients, run_on_host
 
 from lab.compose_stack import ComposeStack
 from lab.paths import ROOT
@@ -87,6 +87,7 @@ def run_single_container(
         "DOCKER_CONTAINERS": f"{data_root}/containers",
         **built.variables,
     }
+    copy_clients(directory)
     project = SingleContainer(
         engine=built.engine, variables=variables, tool=built.tool, checkout=directory
     )

@@ -12,7 +12,7 @@ from tests.lab.projects import Compose, act_mode_settings, compose_project, serv
 
 from evictd.core.workload_rules.outages import ExitKind, ExitStatus
 from evictd.runtimes.docker import DockerRuntime, Engine
-from lab.node import Node, request
+from lab.node import REQUESTER, Node, request
 
 PROJECT = "home"
 TAKES_MIB = 400
@@ -79,6 +79,8 @@ def test_container_is_restored_only_when_it_fits(
 HOLD = {"verb": "Hold"}
 EXPIRED_HOLD = {"verb": "Hold", "until": "2026-01-01T00:00:00Z"}
 HOLD_TOPIC = "wishes/acme.io/ann/quiet"
+HARD_PRESSURE = {"type": "Hard", "reason": {"signal": "memory.available"}}
+"""A hold delays the restore after such a request, but not its stop."""
 
 
 class Deployment:
@@ -87,7 +89,12 @@ class Deployment:
     def __init__(self, engine: Any, directory: Path, compose: Compose) -> None:
         self.engine = engine
         self.compose = compose
-        settings = act_mode_settings(engine, 50, evictionPressureTransitionPeriod="2s")
+        settings = act_mode_settings(
+            engine,
+            50,
+            evictionPressureTransitionPeriod="2s",
+            hardRequesters=["evictd.io/node-pressure", REQUESTER],
+        )
         self.node = Node(directory=directory, settings=settings)
 
     def evict(self, *names: str) -> None:
@@ -96,7 +103,7 @@ class Deployment:
             self.node.until(f"{name} is listed", lambda name=name: self.node.pod(name))
             pod = self.node.pod(name)
             assert pod is not None
-            self.node.publish(*request(pod, reason={"signal": "memory.available"}))
+            self.node.publish(*request(pod, **HARD_PRESSURE))
         for name in names:
             self.node.until(f"{name} is stopped", lambda name=name: self.record(name))
             self.node.until(f"{name} is not listed", lambda name=name: not self.node.pod(name))
@@ -365,7 +372,7 @@ def test_restore_waits_for_a_stopped_project_and_for_another_release(deploy: Any
         for name in ("worker", "shop-job"):
             node.until(f"{name} is listed", lambda name=name: node.pod(name))
             pod = node.pod(name)
-            node.publish(*request(pod, reason={"signal": "memory.available"}))
+            node.publish(*request(pod, **HARD_PRESSURE))
             node.until(f"{name} is held", lambda name=name: deployment.restore_blocker(name))
         deployment.compose("stop", "--timeout", "1")
         release("v2", "--health-cmd=true", "--health-interval=10ms")
