@@ -1,6 +1,7 @@
 """Decoding of hand-written payloads: shorthand, encodings and safety fields."""
 
 import json
+from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -251,7 +252,8 @@ def test_decoder_agrees_with_msgspec_unless_shorthand(entry: Any, data: st.DataO
         if parent[key] == 10**400 and decoded.problems:  # msgspec accepts integers of any size
             assert all("must not exceed" in problem.reason for problem in decoded.problems)
         else:
-            assert decoded == Decoded(message=expected)
+            assert {item.path for item in decoded.unknown_fields} <= {"colour"}
+            assert replace(decoded, unknown_fields=()) == Decoded(message=expected)
 
 
 @pytest.mark.parametrize("number", [2**63, -(2**63), 10**30])
