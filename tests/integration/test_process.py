@@ -55,7 +55,7 @@ class Controller:
     def deliver(self, delivery):
         self.context.inbox.feed(topics.parse(delivery.topic).names["name"], delivery.payload)
 
-    def listed(self, listing):
+    def on_snapshot(self, listing):
         print("listed", listing.authoritative, flush=True)
 
     async def run(self):

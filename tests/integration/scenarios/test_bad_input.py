@@ -82,7 +82,7 @@ def valid_messages(deployment: Deployment) -> dict[str, tuple[str, dict[str, Any
         ),
         "pressure": (f"{ROOT}/pressure", deployment.subscriber.latest(f"{ROOT}/pressure")),
         "stopped": (f"{ROOT}/stopped/{PARENT}/ghost", example("stopped")),
-        "wishes": (f"{ROOT}/wishes/acme.io/ann/hold", example("wish")),
+        "wishes": (f"{ROOT}/wishes/acme.io/ann/hold", example("operatorcommand")),
         "order status": (f"{ROOT}/orders/reclaim-1/status", example("orderstatus")),
         "evictionrequests": (REQUEST, deployment.subscriber.latest(REQUEST)),
         "report": (

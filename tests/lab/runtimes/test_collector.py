@@ -101,7 +101,7 @@ class Watcher:
         else:
             self.observations.append(msgspec.json.decode(delivery.payload, type=Observation))
 
-    def listed(self, listing: RetainedSnapshot) -> None:
+    def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Ignore the retained snapshot, which is empty."""
 
     def has_signals(self, *signals: str) -> bool:
