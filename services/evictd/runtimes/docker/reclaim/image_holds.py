@@ -87,7 +87,7 @@ class ImageHolds:
         known = (*steps, BuildStep(started=newest, ended=newest))
         self._steps = [step for step in known if self._is_recent(step.ended, now)]
 
-        # Holds keep their start time only while builds continue. Otherwise they begin anew.
+        # A hold keeps its start time while builds continue. After a pause, it starts again now.
         earlier = self._held_since if self._steps and now - self._surveyed < HOLD_SECONDS else {}
         self._held_since = {image.id: earlier.get(image.id, now) for image in built}
         self._surveyed = now
