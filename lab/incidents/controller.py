@@ -2,12 +2,6 @@
 
 from evictd.core.compiled_config import ControllerRules, Rules
 from evictd.core.effects import Emit
-from evictd.core.protocol.constants import (
-    DEFAULT_RESPONDER,
-    ConditionStatus,
-    Intent,
-    RequestConditionType,
-)
 from evictd.core.time import Now
 from evictd.rules.eviction_requests.events import effects_of_change
 from evictd.rules.eviction_requests.state import TargetState
@@ -22,6 +16,12 @@ from evictd_schemas import (
     Pod,
     RequesterStatus,
     ResponderStatus,
+)
+from evictd_schemas.values.eviction import (
+    DEFAULT_RESPONDER,
+    ConditionStatus,
+    Intent,
+    RequestConditionType,
 )
 
 

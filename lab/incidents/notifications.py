@@ -17,9 +17,9 @@ from evictd.interfaces.gateway.notifications.selection import NoticeSelector
 from evictd.interfaces.problems import NodeState, Problem, find_problems
 from evictd.interfaces.simulation.clock import START
 from evictd.interfaces.simulation.pipeline import DecisionPipeline
-from evictd.messages.events.envelope import read_data
 from evictd.system.concurrency import cancel_and_wait
 from evictd_schemas import Event, Pod
+from evictd_schemas.events import read_data
 from evictd_schemas.integrations import Notifications
 
 NODE = "vps"

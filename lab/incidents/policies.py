@@ -23,8 +23,6 @@ from evictd.core.workloads.names import qualified_name
 from evictd.interfaces.simulation.clock import VirtualTime
 from evictd.interfaces.simulation.report import Timeline
 from evictd.interfaces.simulation.runner import SimulatedExecutor
-from evictd.messages.events.envelope import read_data
-from evictd.messages.events.warnings import LeakSuspected
 from evictd.rules.eviction_manager.inputs import is_hard_threshold
 from evictd.workers.collector.schedule import DROP_FRACTION, delay_after_pressure
 from evictd_schemas import (
@@ -36,6 +34,8 @@ from evictd_schemas import (
     Pod,
     Pressure,
 )
+from evictd_schemas.events import read_data
+from evictd_schemas.events.warnings import LeakSuspected
 from evictd_schemas.topics import Role
 from lab.incidents.collector import INTERVALS, NODE, Collector, HostPods
 from lab.incidents.controller import report_stop

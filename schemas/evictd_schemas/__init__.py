@@ -4,6 +4,7 @@ An external program needs only this package and an MQTT client to work with evic
 """
 
 from evictd_schemas import topics
+from evictd_schemas.cloud_event import Event
 from evictd_schemas.common import (
     Condition,
     Metadata,
@@ -28,7 +29,6 @@ from evictd_schemas.decision import (
     StopHistory,
 )
 from evictd_schemas.disk import DiskDecline, DiskGrowth, ReclaimOutcome
-from evictd_schemas.events import Event, GatewayStatus, WorkerStatus
 from evictd_schemas.eviction import (
     API_VERSION,
     Eviction,
@@ -83,6 +83,7 @@ from evictd_schemas.orders import (
 from evictd_schemas.pressure import NodeCondition, Pressure, ThresholdStatus, ThresholdTerm
 from evictd_schemas.relief import Cause, Relief, Shortfall, SuspectedLeak
 from evictd_schemas.reload import ConfigurationStatus, ReloadRequest
+from evictd_schemas.worker_status import GatewayStatus, WorkerStatus
 
 __all__ = [
     "API_VERSION",

@@ -10,14 +10,15 @@ from enum import StrEnum
 from functools import cached_property, lru_cache
 from typing import Any
 
+from evictd_schemas.cloud_event import Event
 from evictd_schemas.decision import Decision
-from evictd_schemas.events import Event, WorkerStatus
 from evictd_schemas.eviction import Eviction, EvictionRequest, Registration, Report, RequestStatus
 from evictd_schemas.inventory import DiskInventory
 from evictd_schemas.observation import Observation
 from evictd_schemas.orders import AcceptedHolds, OperatorCommand, Order, OrderStatus, Stopped
 from evictd_schemas.pressure import Pressure
 from evictd_schemas.reload import ReloadRequest
+from evictd_schemas.worker_status import WorkerStatus
 
 OWN = "evictd"
 """The first level of every evictd topic, in all protocol versions."""

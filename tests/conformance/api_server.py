@@ -11,16 +11,7 @@ from datetime import datetime, timedelta
 
 from msgspec import Struct, structs
 
-from evictd.core.protocol.constants import (
-    DEFAULT_PRIORITY,
-    DEFAULT_RESPONDER,
-    EXPECTED_MAX,
-    FINAL_STATES,
-    ConditionStatus,
-    Intent,
-    RequestConditionType,
-    ResponderState,
-)
+from evictd.core.protocol.constants import DEFAULT_PRIORITY, EXPECTED_MAX, FINAL_STATES
 from evictd.core.protocol.constants import MESSAGE_LENGTH_MAX as RESPONDER_MESSAGE_LENGTH_MAX
 from evictd.messages.validation import fields
 from evictd.messages.validation.declared_responders import (
@@ -53,6 +44,13 @@ from evictd.rules.eviction_requests.responders import (
     responder_status,
 )
 from evictd_schemas import Condition, EvictionStatus, ResponderStatus, TargetResponder
+from evictd_schemas.values.eviction import (
+    DEFAULT_RESPONDER,
+    ConditionStatus,
+    Intent,
+    RequestConditionType,
+    ResponderState,
+)
 
 CONDITIONS_MAX = 100
 REASON_LENGTH_MAX = 1024

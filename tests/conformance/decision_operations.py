@@ -10,7 +10,6 @@ from tests.conformance.signals_operations import parse_threshold
 
 from evictd.core.compiled_config import KUBELET
 from evictd.core.signals.filesystems import DiskPart
-from evictd.core.signals.names import Resource
 from evictd.core.signals.quantities import round_away
 from evictd.core.signals.thresholds import Threshold, ThresholdComparator, value_text
 from evictd.core.workloads import pods
@@ -26,6 +25,7 @@ from evictd_schemas import (
     ProcessStatistics,
     ThresholdStatus,
 )
+from evictd_schemas.values.pressure import Resource
 
 DISK_PARTS = {
     "root": DiskPart.ROOT,

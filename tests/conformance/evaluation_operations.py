@@ -11,10 +11,10 @@ from tests.conformance.signals_operations import (
     to_optional_time,
 )
 
-from evictd.core.signals.names import ConditionType
 from evictd.rules.eviction_manager.admission import is_admitted
 from evictd.rules.eviction_manager.evaluation import soft_grace_periods, thresholds
 from evictd_schemas import Moment
+from evictd_schemas.values.pressure import ConditionType
 
 Given = Mapping[str, Any]
 

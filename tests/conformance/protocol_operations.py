@@ -15,7 +15,7 @@ from tests.conformance.protocol_objects import (
 )
 from tests.conformance.protocol_scenarios import assert_same_steps, run_scenario
 
-from evictd.core.protocol.constants import UPSTREAM, RequestConditionType
+from evictd.core.protocol.constants import UPSTREAM
 from evictd.rules.eviction_requests import conditions, metadata, request_sync, responders, targets
 from evictd_schemas import (
     Condition,
@@ -26,6 +26,7 @@ from evictd_schemas import (
     Target,
     TargetResponder,
 )
+from evictd_schemas.values.eviction import RequestConditionType
 
 Given = Mapping[str, Any]
 

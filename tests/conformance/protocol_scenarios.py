@@ -18,7 +18,7 @@ from tests.conformance.protocol_objects import (
     to_time,
 )
 
-from evictd.core.compiled_config import ControllerRules, Mode
+from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import Publish, Tick, WakeAt
 from evictd.core.protocol.constants import UPSTREAM
 from evictd.core.time import Now
@@ -53,6 +53,7 @@ from evictd_schemas import (
     Report,
     ResponderStatus,
 )
+from evictd_schemas.values.decision import Mode
 
 Action = Mapping[str, Any]
 

@@ -20,11 +20,10 @@ from tests.conformance.signals_operations import (
     parse_thresholds,
 )
 
-from evictd.core.compiled_config import KUBELET, Candidates, Mode, Rules
+from evictd.core.compiled_config import KUBELET, Rules
 from evictd.core.effects import BusEffect, Emit, Publish, Tick
 from evictd.core.protocol.constants import NODE_PRESSURE
 from evictd.core.signals.kubelet_summary import readings
-from evictd.core.signals.names import ConditionType
 from evictd.core.time import Now
 from evictd.rules.eviction_manager.admission import is_admitted
 from evictd.rules.eviction_manager.inputs import OrderStatusUpdate, RequestStatusUpdate
@@ -42,6 +41,8 @@ from evictd_schemas import (
     StepOutcome,
 )
 from evictd_schemas.topics import Role
+from evictd_schemas.values.decision import Candidates, Mode
+from evictd_schemas.values.pressure import ConditionType
 
 BOOT_SECONDS = 1000.0
 """The node's uptime at the start of a scenario."""

@@ -10,13 +10,12 @@ import pytest
 from tests.integration.deployment import LOCAL_NODE, until
 from tests.integration.monitored_node import run_monitored_node, run_webhook
 
-from evictd.core.text.restore_outlook import Outlook
 from evictd.interfaces.cli.connection import run_async
 from evictd.interfaces.gateway.notifications.apprise_process import deliver
 from evictd.interfaces.gateway.notifications.saved_notices import NOTICES_FILE
-from evictd.messages.events.envelope import encode_data
-from evictd.messages.events.evictions import Evicted
+from evictd.messages.events import encode_data
 from evictd_schemas import Event
+from evictd_schemas.events.evictions import Evicted, Outlook
 
 
 def test_eviction_is_delivered_although_another_url_fails(tmp_path):

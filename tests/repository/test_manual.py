@@ -186,7 +186,7 @@ def test_secrets_stay_out_of_git_and_the_image() -> None:
 def test_troubleshooting_quotes_messages_from_the_source() -> None:
     strings = "\n".join(
         node.value
-        for file in ROOT.glob("services/**/*.py")
+        for file in (*ROOT.glob("services/**/*.py"), *ROOT.glob("schemas/**/*.py"))
         for node in ast.walk(ast.parse(file.read_text()))
         if isinstance(node, ast.Constant) and isinstance(node.value, str)
     )

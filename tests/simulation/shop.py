@@ -2,10 +2,11 @@
 
 from tests.simulation.harness import NODE
 
-from evictd.core.compiled_config import KUBELET, Candidates, Mode, Rules
+from evictd.core.compiled_config import KUBELET, Rules
 from evictd.core.signals.quantities import MIB
 from evictd.core.signals.thresholds import Amount, Threshold
 from evictd.interfaces.simulation.node import SimulatedMachine, SimulatedWorkload, steady
+from evictd_schemas.values.decision import Candidates, Mode
 
 
 def shop(hog_mib: int = 3000) -> SimulatedMachine:

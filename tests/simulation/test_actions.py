@@ -10,14 +10,15 @@ import pytest
 from tests.simulation.harness import NODE, EventLog, Harness
 
 from evictd.bus import Router
-from evictd.core.compiled_config import HOST, Candidates, Rules
-from evictd.core.compiled_config import Mode as NodeMode
+from evictd.core.compiled_config import HOST, Rules
 from evictd.core.signals.quantities import MIB
 from evictd.core.signals.thresholds import Amount, Threshold
 from evictd.interfaces.simulation.demo import DrainResponder
 from evictd.interfaces.simulation.node import SimulatedMachine, SimulatedWorkload, stepping
 from evictd_schemas import Decision, DeclaredResponder, topics
 from evictd_schemas.topics import Role
+from evictd_schemas.values.decision import Candidates
+from evictd_schemas.values.decision import Mode as NodeMode
 
 HOOK = "acme.io/hook"
 GROWS_AT_SECONDS = 20.0

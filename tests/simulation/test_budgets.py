@@ -9,7 +9,7 @@ import pytest
 from tests.simulation.harness import NODE, Harness
 
 from evictd.bus import Router
-from evictd.core.compiled_config import HOST, Budget, Candidates, Mode, Portion, Rules
+from evictd.core.compiled_config import HOST, Budget, Portion, Rules
 from evictd.core.signals.quantities import MIB
 from evictd.core.signals.thresholds import Amount, Threshold
 from evictd.interfaces.simulation.node import (
@@ -20,6 +20,7 @@ from evictd.interfaces.simulation.node import (
     stepping,
 )
 from evictd_schemas import Decision, Eviction, PodReference, topics
+from evictd_schemas.values.decision import Candidates, Mode
 
 pytestmark = pytest.mark.looptime
 

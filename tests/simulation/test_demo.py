@@ -3,8 +3,8 @@
 import pytest
 
 from evictd.interfaces.simulation import demo
-from evictd.messages.events.definition import event_title
 from evictd.system.clock import LoopClock
+from evictd_schemas.events.definition import event_title
 
 EXPECTED_EVENTS = (
     ("NodeHasInsufficientMemory", ""),

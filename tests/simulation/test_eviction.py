@@ -5,10 +5,10 @@ import pytest
 from tests.simulation.harness import NODE, Harness
 from tests.simulation.shop import rules_of, shop
 
-from evictd.core.compiled_config import Mode
 from evictd.interfaces.simulation.node import BUILDERS
 from evictd_schemas import Decision, Pressure, topics
 from evictd_schemas.topics import Role
+from evictd_schemas.values.decision import Mode
 
 pytestmark = pytest.mark.looptime
 

@@ -40,22 +40,14 @@ from evictd.core import structs
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.text.advice import suggest_setting
 from evictd.core.text.host_features import NO_MEMORY_ACCOUNTING
-from evictd.core.text.restore_outlook import Outlook
 from evictd.interfaces.gateway.notifications.drains import DrainSummaries
 from evictd.interfaces.gateway.notifications.messages import compose, group_notices
 from evictd.interfaces.problems import find_problems
 from evictd.interfaces.simulation.clock import START
-from evictd.messages.events import (
-    cleanups,
-    evictions,
-    kernel,
-    pressure,
-    restores,
-    warnings,
-    workers,
-)
-from evictd.messages.events.definition import DEFINITIONS
 from evictd_schemas import AddressChange, StepOutcome
+from evictd_schemas.events import cleanups, evictions, kernel, pressure, restores, warnings, workers
+from evictd_schemas.events.definition import DEFINITIONS
+from evictd_schemas.events.evictions import Outlook
 from lab.incidents.generator import CAUSES, generate
 from lab.incidents.host import Host
 from lab.incidents.notifications import FixedSituation, ProblemList

@@ -10,9 +10,9 @@ from tests.simulation.shop import rules_of, shop
 from evictd import config
 from evictd.app import event_log
 from evictd.app.pressure_log import PressureLog, Record
-from evictd.core.compiled_config import Mode
 from evictd.interfaces.simulation.node import SimulatedMachine, SimulatedWorkload, growing, steady
 from evictd.interfaces.views.reports.pressure_report import build_report
+from evictd_schemas.values.decision import Mode
 
 pytestmark = pytest.mark.looptime
 

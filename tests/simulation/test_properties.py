@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from evictd.interfaces.simulation.loader import parse_scenario
 from evictd.interfaces.simulation.report import TimelineEntry
 from evictd.interfaces.simulation.runner import run_scenario
-from evictd.rules.eviction_manager.decision import Action
+from evictd_schemas.values.decision import Action
 
 THRESHOLDS: list[dict[str, Any]] = [
     {},

@@ -10,7 +10,6 @@ import pytest
 
 from evictd.bus import Delivery, Router
 from evictd.config import load_text, rules_of
-from evictd.core.compiled_config import Mode
 from evictd.core.errors import InputError
 from evictd.interfaces.simulation.node import (
     BUILDERS,
@@ -34,6 +33,7 @@ from evictd.system.clock import LoopClock
 from evictd_schemas import Decision, DiskDecline, topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import Role
+from evictd_schemas.values.decision import Mode
 
 NODE = "edge-7"
 CONFIG_TEMPLATE = """\

@@ -14,7 +14,7 @@ from tests.simulation.scenario_victims import MUST_ACT_BY_SECONDS, VICTIMS
 from evictd.interfaces.simulation import report
 from evictd.interfaces.simulation.loader import load_scenario
 from evictd.interfaces.simulation.runner import run_scenario
-from evictd.rules.eviction_manager.decision import Action
+from evictd_schemas.values.decision import Action
 
 DIRECTORY = Path(__file__).parent / "scenarios"
 SCENARIOS = sorted(DIRECTORY.glob("*.yaml"))

@@ -19,13 +19,13 @@ from evictd.bus import Bus, Delivery
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.constants import COLLECTION_SECONDS
-from evictd.core.protocol.orders import OrderKind
 from evictd.framework.node_ownership import NODES_MAX
 from evictd.messages.demo_samples import repeat_sample, sample_after_period, sample_after_reclaim
 from evictd.messages.validation.authorship import is_hand_published
 from evictd.system.concurrency import DECODE_ERRORS
 from evictd_schemas import Eviction, Observation, Order, Pressure, topics
 from evictd_schemas.topics import ParsedTopic
+from evictd_schemas.values.orders import OrderKind
 
 IDLE_SECONDS = 1_800.0
 """A node without a new observation is removed. This exceeds the default heartbeat deadline."""

@@ -24,9 +24,9 @@ from evictd.app.demo_collector import DemoCollector, try_decode
 from evictd.bus import Delivery, RetainedSnapshot, Router
 from evictd.core.compiled_config import Rules
 from evictd.framework.node_ownership import NODES_MAX
-from evictd.messages.events.workers import MessageRejected
 from evictd.system.concurrency import DECODE_ERRORS
 from evictd_schemas import Decision, Observation, Timestamp, topics
+from evictd_schemas.events.workers import MessageRejected
 from evictd_schemas.topics import ParsedTopic
 
 RESULT_TIMEOUT_SECONDS = 5.0

@@ -16,8 +16,8 @@ from evictd.config.keep_lists import get_keep_sections, validate_keep_lists
 from evictd.config.validation.settings import locate_problem
 from evictd.core.disk.keep_entries import can_match, keeps_container
 from evictd.core.errors import EvictdError
-from evictd.core.protocol.orders import DEAD_CONTAINERS, UNUSED_IMAGES
 from evictd.core.text.spelling import did_you_mean
+from evictd_schemas.values.orders import DEAD_CONTAINERS, UNUSED_IMAGES
 
 # These are large, and most configurations have no entry to check.
 lazy from evictd.runtimes.docker import Engine, container_to_pod

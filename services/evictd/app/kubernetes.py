@@ -6,7 +6,7 @@ from contextlib import AbstractAsyncContextManager
 from evictd.app.credentials import operator_address
 from evictd.app.host_discovery import local_node_name
 from evictd.app.live_configuration import LiveConfiguration
-from evictd.core.compiled_config import ControllerRules, Mode
+from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import BusEffect
 from evictd.framework.context import WorkerContext
 from evictd.runtimes import Runtime
@@ -21,6 +21,7 @@ from evictd.workers.kubernetes_adapter.service import run_adapter
 from evictd.workers.kubernetes_adapter.taint import NodeTaint
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.sources import Sources
+from evictd_schemas.values.decision import Mode
 
 
 def create_runtime(

@@ -24,22 +24,23 @@ from evictd.app.event_log import RotatingLog, read_records, rotated_path
 from evictd.bus import Delivery, RetainedSnapshot
 from evictd.core import structs
 from evictd.core.bounded import store_recent
-from evictd.core.compiled_config import Mode
-from evictd.core.protocol.constants import ConditionStatus
-from evictd.core.protocol.offender import Offender
-from evictd.core.signals.names import ConditionType, condition_of
+from evictd.core.signals.names import condition_of
 from evictd.core.time import in_utc
 from evictd.core.workloads.names import qualified_name
-from evictd.messages.events.cleanups import CleanupEvent, ReclaimFinished
-from evictd.messages.events.definition import EventData, ReportRole, SignalEvent, find_definition
-from evictd.messages.events.envelope import read_data
-from evictd.messages.events.evictions import EvictionRequested, EvictionResult
-from evictd.messages.events.kernel import SystemOOM
-from evictd.messages.events.pressure import ThresholdEvent, WouldEvict
-from evictd.messages.events.warnings import DiskFilling
 from evictd.system.concurrency import DECODE_ERRORS
 from evictd_schemas import Decision, Event, Pressure, topics
 from evictd_schemas.common import Timestamp
+from evictd_schemas.events import read_data
+from evictd_schemas.events.cleanups import CleanupEvent, ReclaimFinished
+from evictd_schemas.events.definition import EventData, ReportRole, SignalEvent, find_definition
+from evictd_schemas.events.evictions import EvictionRequested, EvictionResult
+from evictd_schemas.events.kernel import SystemOOM
+from evictd_schemas.events.offender import Offender
+from evictd_schemas.events.pressure import ThresholdEvent, WouldEvict
+from evictd_schemas.events.warnings import DiskFilling
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import ConditionStatus
+from evictd_schemas.values.pressure import ConditionType
 
 CONDITIONS, ACTIONS, OOM_KILLS, OTHER_NODES = FILES = tuple(
     f"report-{name}.jsonl" for name in ("conditions", "actions", "oom-kills", "other-nodes")

@@ -54,11 +54,11 @@ from evictd.bus.router import Delivery, Router
 from evictd.bus.sender import Sender
 from evictd.core.backoff import BackOff
 from evictd.core.errors import EvictdError, PeerError
-from evictd.core.protocol.constants import PresenceStatus
 from evictd.system.concurrency import cancel_and_wait, leaf_exceptions, seconds_until_tick
 from evictd.system.logs import is_startup_quiet
 from evictd_schemas import WorkerStatus
 from evictd_schemas.topics import ALL, OBSERVATION, REQUEST, ROOT, WORKERS, Role, matches
+from evictd_schemas.values.worker_status import PresenceStatus
 
 MARKER_QUIET_SECONDS = 0.15
 """The pause to await after the marker, which can overtake retained messages on EMQX and HiveMQ."""

@@ -19,12 +19,13 @@ import msgspec
 
 from evictd.bus.revision_counter import EPOCH_MAX, Epoch
 from evictd.core.errors import EvictdError, InputError
-from evictd.core.protocol.constants import ONLINE_STATUSES, PresenceStatus
+from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.system.concurrency import DECODE_ERRORS
 from evictd_schemas import ConfigurationStatus, GatewayStatus, OperatorCommand, WorkerStatus, topics
-from evictd_schemas.events import UnreadyRestart, WorkerFault
 from evictd_schemas.outages import Outage, StaleProxy
 from evictd_schemas.topics import ALL, WORKER, Role
+from evictd_schemas.values.worker_status import PresenceStatus
+from evictd_schemas.worker_status import UnreadyRestart, WorkerFault
 
 ECHOES_MAX = 100
 """Number of published statuses remembered in order to recognize the broker's echo of them."""

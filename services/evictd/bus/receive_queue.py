@@ -13,8 +13,9 @@ from collections.abc import Callable, Iterable
 
 from evictd.bus.limits import ENTRY_BYTES
 from evictd.bus.router import Delivery
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, PRESSURE_REQUESTERS
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd_schemas import topics
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 CONGESTED_LENGTH = 100
 """A queue of up to this many messages is served in order of arrival."""

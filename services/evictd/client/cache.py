@@ -20,12 +20,12 @@ from evictd.bus.address import Address, parse_address
 from evictd.bus.mqtt import MqttLink
 from evictd.bus.retained_loss_detection import Revision, read_revision
 from evictd.core.network import bridge_topics
-from evictd.core.protocol.constants import PresenceStatus
 from evictd.messages.observations import merge_observation
 from evictd.messages.validation.decoding import Decoded, decode
 from evictd.messages.validation.topic_advice import explain_output_topic
 from evictd_schemas import Eviction, Observation, Registration, WorkerStatus, topics
 from evictd_schemas.topics import ParsedTopic, Topic
+from evictd_schemas.values.worker_status import PresenceStatus
 
 ALL_NODES = "+"
 """The MQTT wildcard that stands for every node name."""

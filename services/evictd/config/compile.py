@@ -25,12 +25,14 @@ from evictd.config.profiles import (
 from evictd.config.validation.budgets import compile_budgets
 from evictd.config.workload_entries import is_protection
 from evictd.core import structs
-from evictd.core.compiled_config import Candidates, LastResort, LogTruncation, Mode, Profile, Rules
+from evictd.core.compiled_config import LastResort, LogTruncation, Profile, Rules
 from evictd.core.disk.keep_entries import explain_suspension
 from evictd.core.network.hosts import ALL_INTERFACES, is_loopback_host
-from evictd.core.protocol.orders import OPT_IN_RECLAIM_STEPS, TRUNCATE_LOGS
+from evictd.core.protocol.orders import OPT_IN_RECLAIM_STEPS
 from evictd.messages.demo_detection import DEMO_PATTERN, NodeKind, node_kind
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings
+from evictd_schemas.values.decision import Candidates, Mode
+from evictd_schemas.values.orders import TRUNCATE_LOGS
 
 DEFAULT_TRANSITION_SECONDS = 300.0
 """Replaces a pressure transition period of zero, as in the kubelet."""

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 
 from evictd.config.errors import Note
 from evictd.core.disk.keep_entries import can_match, explain_suspension
-from evictd.core.protocol.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
 from evictd_schemas.reclaim import DeadContainers, Reclaim, TruncateLogs, UnusedImages
+from evictd_schemas.values.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
 
 FIELDS = {
     UNUSED_IMAGES: "unused_images",

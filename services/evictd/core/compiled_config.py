@@ -17,23 +17,7 @@ from evictd.core.signals.thresholds import Threshold
 from evictd.core.workloads.identity import refers_to
 from evictd.core.workloads.label_hashes import has_labels
 from evictd_schemas import Layout, OperatorCommand, Pod, PodReference, Registration
-
-
-class Mode(StrEnum):
-    """Whether evictions are only reported, dry-run or executed. Decisions are the same in each."""
-
-    OBSERVE = "observe"
-    DRY_RUN = "dry-run"
-    ACT = "act"
-
-
-class Candidates(StrEnum):
-    """Which workloads may be evicted under node pressure."""
-
-    ALL = "all"
-    LABELLED = "labelled"
-    AUTO = "auto"
-    """The same candidates as `LABELLED`. `classify` decides about the other containers."""
+from evictd_schemas.values.decision import Candidates, Mode
 
 
 class LastResort(StrEnum):

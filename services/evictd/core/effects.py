@@ -10,7 +10,6 @@ from enum import StrEnum
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.protocol.constants import RetryCause
 from evictd_schemas import (
     Decision,
     DiskInventory,
@@ -29,6 +28,7 @@ from evictd_schemas import (
     WorkerStatus,
 )
 from evictd_schemas.orders import RestoreWait
+from evictd_schemas.values.eviction import RetryCause
 
 
 class StopResult(StrEnum):

@@ -23,8 +23,7 @@ from evictd.core.time import Now
 from evictd.framework.decode_cache import SHARED_DECODER, prepare_message_types
 from evictd.framework.ignored_message_events import Notices
 from evictd.framework.publisher import Publisher
-from evictd.messages.events.envelope import emit
-from evictd.messages.events.workers import FieldProblem, MessageRejected
+from evictd.messages.events import emit
 from evictd.messages.validation.authorship import (
     INPUT_TOPICS,
     OUTPUT_TOPICS,
@@ -39,6 +38,7 @@ from evictd.messages.validation.topic_advice import explain_output_topic
 from evictd.messages.validation.unknown_fields import tolerates_unknown_fields
 from evictd.system.clock import Clock
 from evictd_schemas import topics
+from evictd_schemas.events.workers import FieldProblem, MessageRejected
 from evictd_schemas.topics import PAYLOAD_BYTES_MAX, ParsedTopic, Role, segment_problem
 
 TOPICS_MAX = 20_000

@@ -23,7 +23,6 @@ from typing import Any, BinaryIO, Protocol, runtime_checkable
 from evictd.bus.mqtt import MqttLink
 from evictd.bus.presence import WorkloadReports
 from evictd.core.errors import HostError
-from evictd.core.protocol.constants import FaultCode
 from evictd.framework.inbox import Inbox
 from evictd.framework.journal.sqlite import SqliteJournal
 from evictd.framework.reload_requests import Reloader, describe_file_error
@@ -31,9 +30,10 @@ from evictd.system import storage
 from evictd.system.clock import Clock
 from evictd.system.concurrency import in_thread, seconds_until_tick
 from evictd_schemas import OperatorCommand
-from evictd_schemas.events import UnreadyRestart, WorkerFault
 from evictd_schemas.outages import Outage, StaleProxy
 from evictd_schemas.topics import Role
+from evictd_schemas.values.worker_status import FaultCode
+from evictd_schemas.worker_status import UnreadyRestart, WorkerFault
 
 HEARTBEAT_SECONDS = 1.0
 HEARTBEATS_PER_WRITE = 10

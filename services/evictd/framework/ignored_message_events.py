@@ -8,9 +8,9 @@ from itertools import islice
 
 from evictd.core import structs
 from evictd.framework.publisher import Publisher
-from evictd.messages.events.envelope import emit
-from evictd.messages.events.workers import MessageIgnored
+from evictd.messages.events import emit
 from evictd.system.clock import Clock
+from evictd_schemas.events.workers import MessageIgnored
 from evictd_schemas.topics import ROOT, Role, segment_problem
 
 WINDOW_SECONDS = 60.0

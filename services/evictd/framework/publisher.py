@@ -28,9 +28,10 @@ from evictd.core.effects import (
 from evictd.core.text.formatting import sanitize_text
 from evictd.framework.decode_cache import SHARED_DECODER
 from evictd.framework.journal.interface import is_recorded
-from evictd.messages.events.envelope import prepare_definitions, read_data
+from evictd.messages.events import prepare_definitions
 from evictd.messages.validation.decoding import Decoded
 from evictd_schemas import Decision, Event, Observation, topics
+from evictd_schemas.events import read_data
 
 LOGGER = logging.getLogger("evictd.events")
 # Stay silent in processes that do not configure logging, such as simulations.

@@ -46,8 +46,8 @@ from evictd.system.concurrency import in_thread, leaf_exceptions, wait_for_stop_
 from evictd.system.logs import write_in_background
 from evictd.system.tuning.gc_tuning import raise_gc_threshold
 from evictd_schemas import GatewayStatus, OperatorCommand, topics
-from evictd_schemas.events import WorkerFault
 from evictd_schemas.topics import ALL, ParsedTopic, Role
+from evictd_schemas.worker_status import WorkerFault
 
 WORKER_SHUTDOWN_SECONDS = 2.0
 """Time a worker gets to finish its current batch at shutdown.

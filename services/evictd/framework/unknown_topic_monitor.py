@@ -28,8 +28,6 @@ from evictd.core.network import bridge_topics
 from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.framework.ignored_message_events import Notices
 from evictd.framework.reload_requests import decode_request
-from evictd.messages.events.envelope import read_data
-from evictd.messages.events.workers import MessageIgnored
 from evictd.messages.validation.authorship import (
     INPUT_TOPICS,
     is_hand_written_output,
@@ -38,6 +36,8 @@ from evictd.messages.validation.authorship import (
 from evictd.messages.validation.topic_advice import explain_output_topic, explain_unknown_topic
 from evictd.system.concurrency import DECODE_ERRORS
 from evictd_schemas import Event, topics
+from evictd_schemas.events import read_data
+from evictd_schemas.events.workers import MessageIgnored
 from evictd_schemas.topics import ALL, ROOT, ParsedTopic, Role
 
 SHARED_FILTER = f"$share/evictd-notices/{ROOT}/#"

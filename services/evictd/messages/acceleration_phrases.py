@@ -7,7 +7,7 @@ import shlex
 
 from evictd.core.text.causes import format_amount
 from evictd.core.workloads.names import qualified_name
-from evictd.messages.events.pressure import GrowthAccelerated
+from evictd_schemas.events.pressure import GrowthAccelerated
 
 CAVEAT = "rising traffic looks the same, so evictd leaves that decision to you"
 

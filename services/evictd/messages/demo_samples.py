@@ -17,12 +17,12 @@ from datetime import datetime
 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
-from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.signals.names import condition_of
 from evictd.core.time import add_seconds
 from evictd.messages.observations import merge_observation
 from evictd_schemas import Layout, Observation, Pressure
+from evictd_schemas.values.eviction import ConditionStatus
 
 STEP_SECONDS = 0.001
 """The least time between two samples."""

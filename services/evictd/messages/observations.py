@@ -16,7 +16,6 @@ from typing import Any
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.data_disks import DISKS_MAX, mount_point_of
 from evictd.core.signals.quantities import AMOUNT_MAX
 from evictd.core.time import elapsed_seconds, observation_moment
@@ -29,6 +28,7 @@ from evictd.messages.validation.fields import too_many
 from evictd.messages.validation.problem import Problem
 from evictd_schemas import Layout, Observation, Pod, Pressure, SignalReading
 from evictd_schemas.topics import segment_problem
+from evictd_schemas.values.eviction import ConditionStatus
 
 TRACKED_PROCESSES_MAX = 10
 SIGNALS_MAX = 100

@@ -30,12 +30,13 @@ from evictd.core.effects import (
     WakeAt,
     without_revision,
 )
-from evictd.core.protocol.constants import MESSAGE_LENGTH_MAX, ConditionReason, ResponderState
+from evictd.core.protocol.constants import MESSAGE_LENGTH_MAX
 from evictd.core.time import Now, truncate_to_second
 from evictd.rules.eviction_requests.conditions import failure_reason, is_eviction_finished
 from evictd.rules.eviction_requests.metadata import report_topic
 from evictd.rules.eviction_requests.responders import responder_status
 from evictd_schemas import Eviction, Report, ResponderStatus
+from evictd_schemas.values.eviction import ConditionReason, ResponderState
 
 FORGET_SECONDS = 60.0
 """How long state is kept after an Eviction is deleted. If another client cleared the topic, the

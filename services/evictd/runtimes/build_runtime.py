@@ -15,7 +15,7 @@ import anyio
 
 from evictd.core.effects import StopOutcome, StopResult
 from evictd.core.errors import HostError
-from evictd.core.workloads.kinds import BUILD_NAMESPACE, BUILD_RUNTIME, Kind, apply_kind
+from evictd.core.workloads.kinds import BUILD_NAMESPACE, BUILD_RUNTIME, apply_kind
 from evictd.runtimes.build_steps import (
     Step,
     find_steps,
@@ -31,6 +31,7 @@ from evictd.runtimes.processes import OWN_PROC
 from evictd.runtimes.settings import SettingsFor, apply_settings, find_settings, no_settings
 from evictd.system.concurrency import RunBlocking, in_thread
 from evictd_schemas import Pod, PodReference
+from evictd_schemas.values.observation import Kind
 
 SUFFIX_LENGTH = 8
 

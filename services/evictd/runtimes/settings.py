@@ -26,7 +26,6 @@ from evictd.config.workload_entries import (
 )
 from evictd.core import structs
 from evictd.core.disk.keep_entries import keeps_container
-from evictd.core.protocol.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
 from evictd.core.workloads.identity import (
     find_shortened_name,
     is_deployment_name,
@@ -34,18 +33,14 @@ from evictd.core.workloads.identity import (
     list_names,
     matches_name,
 )
-from evictd.core.workloads.policy import (
-    UNLESS_CAUSE,
-    EvictionAction,
-    Protect,
-    parse_priority,
-    qualify_names,
-)
+from evictd.core.workloads.policy import UNLESS_CAUSE, Protect, parse_priority, qualify_names
 from evictd.messages.validation.declared_responders import declared_responder_problems
 from evictd.rules.eviction_requests.responders import REGISTERED_PRIORITY
 from evictd_schemas import DeclaredResponder, Pod, Resources
 from evictd_schemas.configuration import Configuration, Requests, Workload
 from evictd_schemas.reclaim import UnusedImages as UnusedImagesSection
+from evictd_schemas.values.observation import EvictionAction
+from evictd_schemas.values.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
 
 BUILD_CACHE_SECONDS = 86_400.0
 """How long profile `kubelet` keeps unused build cache by default."""

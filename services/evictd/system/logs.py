@@ -19,8 +19,8 @@ from structlog.typing import EventDict, Processor
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.redaction import redact
 from evictd.core.time import format_time
-from evictd.messages.events.definition import event_title
-from evictd.messages.events.envelope import read_data
+from evictd_schemas.events import read_data
+from evictd_schemas.events.definition import event_title
 
 QUEUE_BYTES_MAX = 1 << 20
 """Log output that may wait for a blocked reader. Further lines are dropped and counted."""

@@ -22,7 +22,7 @@ from evictd.bus import Delivery, RetainedSnapshot, Router
 from evictd.bus.revision_counter import Epoch
 from evictd.core import structs
 from evictd.core.backoff import BackOff
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.framework.context import WorkerContext
 from evictd.framework.inbox import Inbox
 from evictd.framework.journal.interface import MemoryJournal
@@ -46,6 +46,7 @@ from evictd_schemas import (
     topics,
 )
 from evictd_schemas.topics import Role
+from evictd_schemas.values.decision import Mode
 
 NODE = "stage-1"
 NAMESPACE = "shop"

@@ -28,7 +28,7 @@ from tests.lab.browser import (
 from tests.lab.dashboard import EXAMPLES, evictd, observe, run_evictd, visit
 from tests.unit.interfaces.views.bus import EVICTED
 
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 from lab.worker_processes import TIMEOUT_SECONDS, WorkerProcesses, until
 
 __all__ = ["browser", "evictd", "expected_errors", "forbid_blocking_calls", "page"]

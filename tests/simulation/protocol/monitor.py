@@ -7,7 +7,7 @@ from math import inf
 from msgspec import json
 from tests.simulation.protocol.sequential_model import SequentialModel
 
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, PRESSURE_REQUESTERS
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.rules.eviction_requests.conditions import (
     failure_reason,
     has_eviction_intent,
@@ -16,6 +16,7 @@ from evictd.rules.eviction_requests.conditions import (
 )
 from evictd.workers.controller.rejected_requests import is_rejection
 from evictd_schemas import Eviction, EvictionRequest, Report, RequestStatus, topics
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 DELAY_SECONDS = 1.0
 """The time within which a connected worker has applied and stored a message."""

@@ -17,13 +17,13 @@ from tests.simulation.protocol.node import CURRENT_PROCESS, Node
 from tests.simulation.shop import rules_of
 
 from evictd.core import structs
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.interfaces.simulation.node import SimulatedMachine, SimulatedWorkload, steady
 from evictd.rules.eviction_requests.conditions import is_eviction_finished
 from evictd.rules.eviction_requests.responders import active_responder
 from evictd.system.clock import LoopClock
 from evictd_schemas import DeclaredResponder, Eviction, EvictionRequest, topics
 from evictd_schemas.topics import Role
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 RESPONDERS = ("acme.io/drain", "acme.io/backup")
 REQUESTERS = ("acme.io/a", "acme.io/b")

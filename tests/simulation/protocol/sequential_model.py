@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 
 @dataclass

@@ -9,10 +9,10 @@ import pytest
 from evictd.config import load_text, rules_for, rules_of
 from evictd.config.compile import offline_rules_of, settings_of
 from evictd.config.demo_defaults import SHIPPED_DEMO_ENTRY
-from evictd.core.compiled_config import Mode
 from evictd.interfaces.views.configuration.effective import list_settings
 from evictd.messages.demo_detection import SIMULATED_MACHINE, TRY_IT_NODE, NodeKind, node_kind
 from evictd_schemas.configuration import Configuration
+from evictd_schemas.values.decision import Mode
 
 SHIPPED = (Path(__file__).parents[3] / "deploy/evictd.yaml").read_text()
 RELEASED = """

@@ -10,9 +10,10 @@ import pytest
 
 from evictd.config import ConfigurationError, load, load_text, rules_for, rules_of, served_patterns
 from evictd.config.profiles import HOST_DEFAULTS, KUBELET_DEFAULTS, default_state_directory
-from evictd.core.compiled_config import HOST, KUBELET, Candidates, Mode, Rules
+from evictd.core.compiled_config import HOST, KUBELET, Rules
 from evictd_schemas import configuration as structs
 from evictd_schemas.configuration import Configuration
+from evictd_schemas.values.decision import Candidates, Mode
 
 ROOT = Path(__file__).parents[3]
 

@@ -21,9 +21,9 @@ from evictd.core.errors import HostError
 from evictd.framework.journal import sqlite, store
 from evictd.framework.journal.interface import Row
 from evictd.framework.journal.sqlite import SqliteJournal
-from evictd.messages.events.envelope import emit
-from evictd.messages.events.evictions import Evicted
+from evictd.messages.events import emit
 from evictd_schemas import Eviction, PodReference, topics
+from evictd_schemas.events.evictions import Evicted
 
 NODE = "edge-7"
 NOW = datetime(2026, 1, 1, tzinfo=UTC)

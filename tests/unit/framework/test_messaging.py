@@ -13,11 +13,11 @@ from tests.unit.framework.messaging_harness import NODE, WISH, MessagingHarness
 from evictd.bus.revision_counter import EPOCH_MAX, Epoch
 from evictd.core.effects import Publish, Retract, WakeAt
 from evictd.framework.decoder import REPEAT_SECONDS
-from evictd.messages.events.envelope import emit
-from evictd.messages.events.pressure import EvictionThresholdMet
-from evictd.messages.events.restores import Restored
+from evictd.messages.events import emit
 from evictd.messages.validation.problem import Problem
 from evictd_schemas import Decision, Event, OperatorCommand, OrderStatus, topics
+from evictd_schemas.events.pressure import EvictionThresholdMet
+from evictd_schemas.events.restores import Restored
 from evictd_schemas.topics import PAYLOAD_BYTES_MAX, Role
 
 pytestmark = pytest.mark.looptime

@@ -20,11 +20,11 @@ from evictd.bus.retained_loss_detection import RevisionLedger
 from evictd.bus.retained_message_sync import Intake, Outbox
 from evictd.bus.router import CACHE_BYTES_MAX
 from evictd.core.effects import WakeAt
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.framework.journal.interface import Row
 from evictd.framework.journal.sqlite import SqliteJournal
 from evictd.framework.journal.store import HistoryEntry, Store
 from evictd.system import logs
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 ROOT = "evictd/v1/edge"
 PRESSURE_REQUEST = f"{ROOT}/evictionrequests/evictd.io/node-pressure/shop/web"

@@ -9,9 +9,9 @@ from typing import Protocol
 import anyio
 
 from evictd.core.effects import StartResult, StopOutcome, StopResult
-from evictd.core.workloads.policy import EvictionAction, RestorePolicy
 from evictd.runtimes import Change, ChangeKind, Runtime, Workload
 from evictd_schemas import PodReference
+from evictd_schemas.values.observation import EvictionAction, RestorePolicy
 from lab.timeouts import TIMEOUT_FACTOR
 
 POLL_SECONDS = 0.05

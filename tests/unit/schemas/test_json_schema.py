@@ -6,9 +6,6 @@ from typing import Any
 import jsonschema
 import pytest
 
-from evictd.core.protocol.constants import Intent, PresenceStatus, RequestType
-from evictd.core.protocol.holds import CommandVerb
-from evictd.core.protocol.orders import OrderKind, OrderState
 from evictd_schemas import (
     EvictionRequest,
     Observation,
@@ -20,6 +17,9 @@ from evictd_schemas import (
     export,
     topics,
 )
+from evictd_schemas.values.eviction import Intent, RequestType
+from evictd_schemas.values.orders import CommandVerb, OrderKind, OrderState
+from evictd_schemas.values.worker_status import PresenceStatus
 
 UID = "0d9f6a52-3a52-4f0e-9a43-1c8f6f2f2a11"
 REQUEST: dict[str, Any] = {

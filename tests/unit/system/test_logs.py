@@ -10,11 +10,11 @@ from datetime import UTC, datetime
 import pytest
 import structlog
 
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
-from evictd.messages.events.definition import DEFINITIONS
-from evictd.messages.events.envelope import emit
+from evictd.messages.events import emit
 from evictd.system import logs
+from evictd_schemas.events.definition import DEFINITIONS
 from evictd_schemas.topics import Role
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 
 @pytest.fixture(autouse=True)

@@ -15,11 +15,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from evictd.core.network import bridge_topics
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, PRESSURE_REQUESTERS
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.protocol.topic_templates import TopicPair, template_filter
 from evictd.messages.demo_detection import TRY_IT_NODE
 from evictd_schemas import topics
 from evictd_schemas.topics import ALL, EVENT, ROOT, TOPICS, WORKER, WORKERS, Role
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 GATEWAY = "evictd.io/gateway"
 OPERATOR = "operator"

@@ -23,8 +23,9 @@ from evictd.bus.address import Address
 from evictd.bus.tls import create_context, read_pem
 from evictd.core.errors import InputError
 from evictd.core.network import bridge_topics
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, PRESSURE_REQUESTERS
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd_schemas import topics
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 CONFIGURATION_FILE = "bridge.conf"
 HEADER = """\

@@ -24,7 +24,6 @@ from evictd.config.workload_entries import (
     protects_container,
 )
 from evictd.core.disk.keep_entries import can_match, keeps_container
-from evictd.core.protocol.orders import TRUNCATE_LOGS
 from evictd.core.text.spelling import did_you_mean
 from evictd.core.workloads.identity import (
     group_by_service,
@@ -39,6 +38,7 @@ from evictd.core.workloads.names import format_pod_names, qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Configuration
+from evictd_schemas.values.orders import TRUNCATE_LOGS
 
 NAMES_MAX = 5
 LISTING_HINT = "; `evictd get workloads` lists the names"

@@ -5,12 +5,12 @@ from urllib.parse import urlsplit
 
 from evictd.config.errors import Note, validate_entry_names
 from evictd.config.validation.commands import command_problems
-from evictd.core.protocol.constants import PresenceStatus
 from evictd.core.protocol.topic_templates import TopicPair, can_overlap, template_problem
 from evictd.core.text.redaction import ambiguous_login_problem
 from evictd.rules.eviction_requests.validation import registration_problems
 from evictd_schemas import LabelSelector, Registration
 from evictd_schemas.configuration import Configuration, ConfiguredResponder
+from evictd_schemas.values.worker_status import PresenceStatus
 
 RESPONDERS_MAX = 100
 """Bounded because each configured responder opens its own broker connection."""

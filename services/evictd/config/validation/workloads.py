@@ -11,16 +11,11 @@ from evictd.config.validation.commands import command_problems
 from evictd.config.validation.reclaim import size_problem
 from evictd.core.signals.quantities import MIB
 from evictd.core.workload_rules.restart_level import RestartLevelError, parse_restart_level
-from evictd.core.workloads.policy import (
-    PRIORITIES,
-    UNLESS_CAUSE,
-    EvictionAction,
-    RestorePolicy,
-    parse_priority,
-)
+from evictd.core.workloads.policy import PRIORITIES, UNLESS_CAUSE, parse_priority
 from evictd.messages.validation.declared_responders import declared_responder_problems
 from evictd_schemas.configuration import Configuration, Workload
 from evictd_schemas.topics import segment_problem
+from evictd_schemas.values.observation import EvictionAction, RestorePolicy
 
 RELOAD_EXAMPLE = "[nginx, -s, reload]"
 DEPENDENCY_NAME = re.compile(r"[^/\s]+(/[^/\s]+)?")

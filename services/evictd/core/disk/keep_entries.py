@@ -9,10 +9,10 @@ import re
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
 
-from evictd.core.protocol.orders import UNUSED_IMAGES
 from evictd.core.workloads.identity import is_container_name, matches_workload
 from evictd.core.workloads.names import qualified_name
 from evictd_schemas import Pod
+from evictd_schemas.values.orders import UNUSED_IMAGES
 
 ID_PREFIX = re.compile(r"(?:sha256:)?([0-9a-f]{4,64})")
 """The start of an ID. Shorter ones would be confused with names such as `db`."""

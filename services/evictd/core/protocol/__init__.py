@@ -7,6 +7,6 @@ evictd's additions:
 
 - `orders`, `holds` and `drains`: what the evictor and the operator ask for besides one eviction.
 - `annotations`: the facts that a request carries besides its terms.
-- `offender`, `cause_growth` and `victim_rules`: what messages say about the choice of victim.
+- `cause_growth`: what messages say about the growth behind an eviction.
 - `topic_templates`: the topics on which a workload is asked to prepare.
 """

@@ -18,9 +18,9 @@ import msgspec
 from msgspec import Struct, field
 
 from evictd.core import structs
-from evictd.core.protocol.cause_growth import CauseGrowth
-from evictd.core.protocol.offender import Offender
 from evictd_schemas import PodReference, Reason
+from evictd_schemas.events.cause_growth import CauseGrowth
+from evictd_schemas.events.offender import Offender
 
 
 class RequestAnnotations(Struct, frozen=True, kw_only=True):

@@ -1,4 +1,4 @@
-"""Enum values, well-known names and limits of the eviction protocol.
+"""Well-known names and limits of the eviction protocol.
 
 `Policy` has one field for each way in which evictd differs from the upstream Kubernetes controller.
 Code tests those fields, never which policy is in use. Extensions that upstream has no field for
@@ -9,6 +9,9 @@ from datetime import timedelta
 from enum import StrEnum
 
 from msgspec import Struct
+
+from evictd_schemas.values.eviction import ResponderState
+from evictd_schemas.values.worker_status import PresenceStatus
 
 ROUND_PAUSE_SECONDS = 30.0
 """The backoff after all responders finish without evicting the target. It doubles each round."""
@@ -25,8 +28,6 @@ REPORT_PAUSE_SECONDS = 20.0
 
 CENTRAL_NODE = "fleet-center"
 """The node name of a fleet's central clients, so that their gateway replaces no node's."""
-DEFAULT_RESPONDER = "imperative-eviction.k8s.io/evictor"
-"""The name of the built-in responder, which is last in every chain and stops the workload."""
 DEFAULT_PRIORITY = 100
 NODE_PRESSURE = "evictd.io/node-pressure"
 """The requester name that the evictor uses when the node is under resource pressure."""
@@ -112,60 +113,8 @@ EVICTD = Policy(
 """The behavior of evictd's controller."""
 
 
-class PresenceStatus(StrEnum):
-    """The connection status of a worker or responder. `LOST` is published by its MQTT last will."""
-
-    INIT = "init"
-    READY = "ready"
-    DISCONNECTED = "disconnected"
-    LOST = "lost"
-
-
 ONLINE_STATUSES = frozenset({PresenceStatus.INIT, PresenceStatus.READY})
 """The statuses in which a worker or responder is connected and can take work."""
-
-
-class Intent(StrEnum):
-    """Whether a requester wants its target evicted or has withdrawn the request."""
-
-    EVICTION = "Eviction"
-    WITHDRAWN = "Withdrawn"
-
-
-class RequestType(StrEnum):
-    """How long a request waits for custom responders, ordered from least to most strict."""
-
-    SOFT = "Soft"
-    SOFT_WITH_DEADLINE = "SoftWithDeadline"
-    HARD = "Hard"
-
-    @property
-    def strictness(self) -> int:
-        """The rank of this request type. An update to a request may not lower it."""
-        return tuple(RequestType).index(self)
-
-
-class RetryCause(StrEnum):
-    """Why the built-in responder has not stopped its target yet and will retry."""
-
-    BUDGET = "Budget"
-    REFUSED = "Refused"
-    """The runtime refused the stop, or this kind of workload cannot be stopped."""
-    FAILED = "Failed"
-    DISRUPTION_BUDGET = "DisruptionBudget"
-    """A PodDisruptionBudget. Unlike a configured budget, it also blocks node-pressure evictions."""
-    ADMISSION = "Admission"
-    """A Kubernetes admission webhook or policy denied the eviction."""
-
-
-class ResponderState(StrEnum):
-    """The state of one responder in an Eviction's chain."""
-
-    INACTIVE = "Inactive"
-    ACTIVE = "Active"
-    INTERRUPTED = "Interrupted"
-    CANCELED = "Canceled"
-    COMPLETED = "Completed"
 
 
 FINAL_STATES = frozenset(
@@ -179,62 +128,3 @@ class ParticipantRole(StrEnum):
     REQUESTER = "requester"
     RESPONDER = "responder"
     BOTH = "requester-responder"
-
-
-class RequestConditionType(StrEnum):
-    """The condition types that the controller sets on requests and Evictions, in write order."""
-
-    FAILED = "Failed"
-    TARGET_EVICTED = "TargetEvicted"
-
-
-class ConditionStatus(StrEnum):
-    TRUE = "True"
-    FALSE = "False"
-    UNKNOWN = "Unknown"
-
-
-class ConditionReason(StrEnum):
-    """Reasons for the Failed and TargetEvicted conditions.
-
-    `DRY_RUN`, `EXPIRED` and `UNCONFIRMED` are evictd extensions.
-    """
-
-    AWAITING = "AwaitingEviction"
-    INVALID = "EvictionInvalid"
-    CANCELED = "CanceledDueToNoRequesters"
-    NO_FURTHER_RESPONDER = "NoFurtherResponder"
-    SUCCEEDED = "Succeeded"
-    POD_DELETED = "PodDeleted"
-    POD_TERMINAL = "PodTerminal"
-    EVICTION_FAILED = "EvictionFailed"
-    DRY_RUN = "DryRun"
-    EXPIRED = "Expired"
-    UNCONFIRMED = "Unconfirmed"
-
-
-class InterruptionReason(StrEnum):
-    """Why the controller interrupted a responder; published as `interruptedReason`."""
-
-    HARD = "Hard"
-    START_DEADLINE = "StartDeadline"
-    HEARTBEAT_DEADLINE = "HeartbeatDeadline"
-    RESPONDER_LOST = "ResponderLost"
-
-
-class MessageKind(StrEnum):
-    """The values of `Reason.message_kind`."""
-
-    PRESSURE = "Pressure"
-    """The kubelet's message for the victim of a threshold."""
-    FOLLOWER = "Follower"
-    """The message for a workload that is evicted together with that victim."""
-
-
-class FaultCode(StrEnum):
-    """The values of `WorkerFault.code`."""
-
-    CONFIGURATION = "Configuration"
-    """The worker does not use all of its file, as its `ConfigurationStatus` also says."""
-    ENGINE_MOUNT = "EngineMount"
-    """The engine's socket is not mounted, which lasts until the container is recreated."""

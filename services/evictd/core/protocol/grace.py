@@ -1,7 +1,8 @@
 """Interpret the grace period of an eviction request."""
 
-from evictd.core.protocol.constants import NODE_PRESSURE, RequestType
+from evictd.core.protocol.constants import NODE_PRESSURE
 from evictd_schemas import EvictionRequestSpec
+from evictd_schemas.values.eviction import RequestType
 
 
 def effective_grace_seconds(spec: EvictionRequestSpec) -> int | None:

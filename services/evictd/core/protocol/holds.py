@@ -6,20 +6,12 @@ hold, from the bus and from the hold file, and `find_hold` alone decides whether
 
 from collections.abc import Iterable
 from datetime import datetime
-from enum import StrEnum
 
 from evictd.core.time import format_time
 from evictd.core.workloads.identity import matches_name, matches_workload
 from evictd.core.workloads.names import qualified_name
 from evictd_schemas import OperatorCommand, Pod
-
-
-class CommandVerb(StrEnum):
-    """The operation that an operator command requests."""
-
-    HOLD = "Hold"
-    RESTORE = "Restore"
-    FORGET = "Forget"
+from evictd_schemas.values.orders import CommandVerb
 
 
 def is_hold_active(command: OperatorCommand, utc: datetime) -> bool:

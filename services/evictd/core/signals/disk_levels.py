@@ -4,8 +4,9 @@ They are the default thresholds of nodefs. On a data disk without a threshold, t
 warnings.
 """
 
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import resource_of
 from evictd_schemas import Number, SignalReading
+from evictd_schemas.values.pressure import Resource
 
 SPACE_PERCENT = 10
 SPACE_GIBIBYTES_MAX = 20

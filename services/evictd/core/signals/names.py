@@ -11,23 +11,7 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.signals.data_disks import describe_mount_point
-
-
-class Resource(StrEnum):
-    """A resource that can run low. It selects the victim ranking and is named in messages."""
-
-    MEMORY = "memory"
-    EPHEMERAL_STORAGE = "ephemeral-storage"
-    INODES = "inodes"
-    PIDS = "pids"
-
-
-class ConditionType(StrEnum):
-    """The conditions of a node, in the order in which they are published."""
-
-    MEMORY = "MemoryPressure"
-    DISK = "DiskPressure"
-    PID = "PIDPressure"
+from evictd_schemas.values.pressure import ConditionType, Resource
 
 
 class Unit(StrEnum):

@@ -16,14 +16,9 @@ from math import ceil, floor, isinf
 from msgspec import Struct
 
 from evictd.core.errors import InputError
-from evictd.core.signals.names import (
-    BYTE_RESOURCES,
-    STALL_SIGNALS,
-    Resource,
-    is_byte_signal,
-    resource_of,
-)
+from evictd.core.signals.names import BYTE_RESOURCES, STALL_SIGNALS, is_byte_signal, resource_of
 from evictd_schemas import Number
+from evictd_schemas.values.pressure import Resource
 
 TEXT_CHARACTERS_MAX = 512
 """Maximum input length. It bounds the time spent parsing arbitrarily long numbers."""

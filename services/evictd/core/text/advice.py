@@ -11,7 +11,6 @@ import math
 from collections.abc import Iterable, Mapping
 
 from evictd.core import structs
-from evictd.core.protocol.offender import Excess, Offender
 from evictd.core.signals.data_disks import mount_point_of
 from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.signals.quantities import MIB
@@ -20,10 +19,11 @@ from evictd.core.text.log_advice import ROTATION_LINE
 from evictd.core.workload_rules.restart_level import has_restart_level
 from evictd.core.workloads.host_processes import PROCESS_RUNTIME
 from evictd.core.workloads.identity import NO_PROJECT, is_unnamed_job, service_key
-from evictd.core.workloads.kinds import BUILD_RUNTIME, Kind, is_build
+from evictd.core.workloads.kinds import BUILD_RUNTIME, is_build
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME, MEMORY
-from evictd.core.workloads.policy import RestorePolicy
 from evictd_schemas import Pod, ThresholdStatus
+from evictd_schemas.events.offender import Excess, Offender
+from evictd_schemas.values.observation import Kind, RestorePolicy
 
 GROWTH_FACTOR_MIN = 2
 """A limit is suggested only if the peak is at least this many times the normal usage."""

@@ -7,20 +7,19 @@ that only programs need, such as `evictd.io/node-pressure`, get plain ones.
 from collections.abc import Iterable
 
 from evictd.core.protocol.annotations import RequestAnnotations, read_annotations
-from evictd.core.protocol.constants import (
+from evictd.core.protocol.constants import LOCAL_STORAGE, NODE_PRESSURE, RESTART_ABOVE
+from evictd.core.signals.data_disks import describe_mount_point
+from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS, find_signal, resource_of
+from evictd.core.signals.quantities import format_rounded
+from evictd.core.text.formatting import describe_comparison, describe_conditions, threshold_kind
+from evictd_schemas import Number, Reason, ThresholdStatus
+from evictd_schemas.values.eviction import (
     DEFAULT_RESPONDER,
-    LOCAL_STORAGE,
-    NODE_PRESSURE,
-    RESTART_ABOVE,
     ConditionReason,
     InterruptionReason,
     MessageKind,
 )
-from evictd.core.signals.data_disks import describe_mount_point
-from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS, Resource, find_signal, resource_of
-from evictd.core.signals.quantities import format_rounded
-from evictd.core.text.formatting import describe_comparison, describe_conditions, threshold_kind
-from evictd_schemas import Number, Reason, ThresholdStatus
+from evictd_schemas.values.pressure import Resource
 
 PARTICIPANTS = {
     NODE_PRESSURE: "resource pressure",

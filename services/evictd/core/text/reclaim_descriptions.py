@@ -8,18 +8,19 @@ setting would let the step remove it.
 from collections.abc import Callable, Iterable, Sequence
 
 from evictd.core import structs
-from evictd.core.protocol.orders import (
+from evictd.core.signals.names import NODEFS_AVAILABLE, resource_of
+from evictd.core.signals.quantities import format_rounded
+from evictd.core.text.formatting import abbreviate
+from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
+from evictd_schemas import Kept, StepOutcome
+from evictd_schemas.values.orders import (
     BUILD_CACHE,
     DANGLING_IMAGES,
     DEAD_CONTAINERS,
     TRUNCATE_LOGS,
     UNUSED_IMAGES,
 )
-from evictd.core.signals.names import NODEFS_AVAILABLE, Resource, resource_of
-from evictd.core.signals.quantities import format_rounded
-from evictd.core.text.formatting import abbreviate
-from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
-from evictd_schemas import Kept, StepOutcome
+from evictd_schemas.values.pressure import Resource
 
 INSPECT_ADVICE = "`evictd get disk` shows what uses the disk and how to free it"
 ACTIONS = {

@@ -9,38 +9,22 @@ stop with.
 """
 
 import shlex
-from enum import StrEnum
 
 from evictd.core.protocol.annotations import RequestAnnotations, read_annotations
 from evictd.core.text.formatting import format_period
 from evictd.core.workload_rules.restore_waits import FOREGROUND_RUN
 from evictd.core.workloads.host_processes import PROCESS_RUNTIME
-from evictd.core.workloads.kinds import Kind
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME
-from evictd.core.workloads.policy import (
-    EvictionAction,
-    RestorePolicy,
-    allows_restore,
-    has_restart_policy,
-)
+from evictd.core.workloads.policy import allows_restore, has_restart_policy
 from evictd_schemas import Pod, Reason
 from evictd_schemas.decision import RestorePlan
+from evictd_schemas.events.evictions import Outlook
+from evictd_schemas.values.observation import EvictionAction, Kind, RestorePolicy
 
 NOTABLE_WAIT_SECONDS = 10.0
 """A shorter wait is over before an operator could act, and is not reported as a back-off."""
 UNSTARTABLE_RUNTIMES = ("cgroup", PROCESS_RUNTIME)
-
-
-class Outlook(StrEnum):
-    """The values of `restore` in an `Evicted` event."""
-
-    AUTOMATIC = "auto"
-    BACK_OFF = "backOff"
-    MANUAL = "manual"
-    """The workload stays stopped until an operator acts."""
-    EXTERNAL = "external"
-    """Its next instance is up to an orchestrator or to whatever stopped it."""
 
 
 def annotate_plan(plan: RestorePlan) -> RequestAnnotations:

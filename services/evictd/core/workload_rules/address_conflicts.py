@@ -11,12 +11,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from evictd.core.workload_rules.addresses import address_sort_key, list_resolving_networks
-from evictd.core.workload_rules.restore_waits import WaitCode
 from evictd.core.workload_rules.roles import is_known_to_keep_addresses
 from evictd.core.workloads.identity import identify_stopped, service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_one_off
 from evictd_schemas import Pod, Stopped
+from evictd_schemas.values.orders import WaitCode
 
 
 class AddressConflict(NamedTuple):

@@ -10,12 +10,12 @@ that the kernel would kill it first. An *entry* is a key under `workloads`.
 """
 
 from collections.abc import Collection
-from enum import Enum, StrEnum, auto
+from enum import Enum, auto
 from fnmatch import fnmatchcase
 
 from msgspec import Struct
 
-from evictd.core.compiled_config import Candidates, LastResort, Rules
+from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.protocol.constants import NODE_PRESSURE, RESTART_ABOVE
 from evictd.core.workload_rules.restart_level import has_restart_setting
 from evictd.core.workload_rules.roles import guess_role, is_data_store
@@ -26,10 +26,17 @@ from evictd.core.workloads.identity import (
     list_names,
     matches_workload,
 )
-from evictd.core.workloads.kinds import Kind, is_build
+from evictd.core.workloads.kinds import is_build
 from evictd.core.workloads.pods import has_built_in_protection, is_critical
-from evictd.core.workloads.policy import EvictionAction, RestorePolicy, is_restarted
+from evictd.core.workloads.policy import is_restarted
 from evictd_schemas import Pod, Reason
+from evictd_schemas.values.decision import Candidates
+from evictd_schemas.values.observation import (
+    EvictionAction,
+    ImplicitProtection,
+    Kind,
+    RestorePolicy,
+)
 
 CONTAINER_RUNTIMES = ("docker", "podman")
 COVERED_AUTOMATICALLY = "covered automatically"
@@ -68,13 +75,6 @@ class Basis(Enum):
     """`candidates: auto`, which guesses as `evictd init` does."""
     LAST_RESORT = auto()
     """`lastResort`, which applies to whatever is left."""
-
-
-class ImplicitProtection(StrEnum):
-    """The values of `Pod.implicit_protection`. No operator has asked for it, so nothing yields."""
-
-    IMAGE = "Image"
-    AUTO_REMOVE = "AutoRemove"
 
 
 class Classification(Struct, frozen=True):

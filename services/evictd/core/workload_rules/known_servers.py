@@ -1,19 +1,9 @@
 """Recognize a server by its image, its program or its port. `roles` weighs this evidence."""
 
 import re
-from enum import StrEnum
 from typing import NamedTuple
 
-
-class Role(StrEnum):
-    """The values of `Pod.role`."""
-
-    APPLICATION = "Application"
-    DATA_STORE = "DataStore"
-    BROKER = "Broker"
-    PROXY = "Proxy"
-    NETWORK = "Network"
-    JOB = "Job"
+from evictd_schemas.values.observation import Role
 
 
 class Server(NamedTuple):

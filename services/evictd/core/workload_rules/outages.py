@@ -12,23 +12,6 @@ from msgspec import Struct
 from evictd_schemas import PodReference, WorkerStatus
 
 
-class OutageFailure(StrEnum):
-    """How a workload is down. All but `REMOVED` are as in `RestartFailure`."""
-
-    CRASHING = "Crashing"
-    EXITED = "Exited"
-    UNHEALTHY = "Unhealthy"
-    REMOVED = "Removed"
-
-
-class OutageCause(StrEnum):
-    """Why evictd expects a workload to run."""
-
-    START = "Start"
-    OOM_KILL = "OomKill"
-    STOP = "Stop"
-
-
 class ExitKind(StrEnum):
     """What has become of a workload's latest instance."""
 

@@ -23,9 +23,9 @@ from evictd.core.workloads.pods import (
     is_active,
     is_critical,
 )
-from evictd.core.workloads.policy import RestorePolicy
 from evictd_schemas import Eviction, Observation, Pod, topics
 from evictd_schemas.processes import WorkloadProcess
+from evictd_schemas.values.observation import ProcessRole, RestorePolicy
 
 WORKLOAD_PROCESS_RUNTIME = "workload-process"
 """The `Pod.runtime` of a process inside a workload."""
@@ -54,23 +54,6 @@ class Scope(StrEnum):
     """The top-level setting applies: workers that serve a listening socket, and their helpers."""
     WORKERS = "Workers"
     """The workload's own setting applies: any workers, and their helpers."""
-
-
-class ProcessRole(StrEnum):
-    WORKER = "Worker"
-    HELPER = "Helper"
-    BACKEND = "Backend"
-
-
-class ProcessOutcome(StrEnum):
-    """The state of a `ProcessEviction`. One that has succeeded is no longer listed."""
-
-    PENDING = "Pending"
-    REFUSED = "Refused"
-    STILL_RUNNING = "StillRunning"
-    STILL_GROWING = "StillGrowing"
-    NOT_REPLACED = "NotReplaced"
-    WORKLOAD_EXITED = "WorkloadExited"
 
 
 def unwrap_program(name: str) -> str:

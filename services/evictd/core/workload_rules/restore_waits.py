@@ -10,24 +10,16 @@ victim. Its `cause` is the workload whose growth led to the eviction.
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from enum import StrEnum
 
 from msgspec import Struct
 
-from evictd.core.workloads.policy import RestorePolicy
 from evictd_schemas import Stopped
 from evictd_schemas.orders import RestoreWait
+from evictd_schemas.values.observation import RestorePolicy
+from evictd_schemas.values.orders import WaitCode
 
 DEPLOYMENT_TIME = timedelta(minutes=10)
 """A release that is ready after running for this long in a victim's place has replaced it."""
-
-
-class WaitCode(StrEnum):
-    """The values of `RestoreWait.code`."""
-
-    OTHER_RELEASE = "OtherRelease"
-    PROJECT_STOPPED = "ProjectStopped"
-    FOREGROUND_RUN = "ForegroundRun"
 
 
 FOREGROUND_RUN = RestoreWait(

@@ -9,7 +9,6 @@ A *hint* is the last word of a name that suggests a role, such as `db` in `shop-
 
 import re
 from collections.abc import Iterable, Sequence
-from enum import StrEnum
 from functools import lru_cache
 
 from msgspec import Struct
@@ -18,7 +17,6 @@ from evictd.core import structs
 from evictd.core.workload_rules.known_servers import (
     POSTGRESQL,
     STORE_PORTS,
-    Role,
     identify_image,
     identify_program,
     is_named_after,
@@ -27,16 +25,7 @@ from evictd.core.workload_rules.programs import find_program
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.identity import name_entry
 from evictd_schemas import Pod
-
-
-class Evidence(StrEnum):
-    """The values of `Pod.role_evidence`."""
-
-    IMAGE = "Image"
-    PROGRAM = "Program"
-    PORT = "Port"
-    NAME = "Name"
-
+from evictd_schemas.values.observation import Evidence, Role
 
 ROLE_DESCRIPTIONS = {
     Role.DATA_STORE: "a data store",

@@ -1,10 +1,9 @@
 """Describe the workloads whose next instance evictd does not start: builds and Swarm tasks."""
 
-from enum import StrEnum
-
 from evictd.core import structs
-from evictd.core.workloads.policy import PRIORITIES, EvictionAction, RestorePolicy
+from evictd.core.workloads.policy import PRIORITIES
 from evictd_schemas import Pod
+from evictd_schemas.values.observation import EvictionAction, Kind, RestorePolicy
 
 BUILD_NAMESPACE = "build"
 BUILD_RUNTIME = "build"
@@ -14,13 +13,6 @@ BUILD_ENTRY = 'the entry `"build/*": {}` under `workloads:`'
 SWARM_SERVICE_LABEL = "com.docker.swarm.service.name"
 SWARM_TASK_LABEL = "com.docker.swarm.task.name"
 """`SERVICE.SLOT.ID`, or `SERVICE.NODE.ID` for a global service."""
-
-
-class Kind(StrEnum):
-    """The values of `Pod.kind`. Other workloads have none."""
-
-    BUILD = "Build"
-    SWARM_TASK = "SwarmTask"
 
 
 def is_build(pod: Pod) -> bool:

@@ -4,12 +4,13 @@ Labels and the configuration file share these parsers.
 """
 
 from collections.abc import Iterable
-from enum import StrEnum
 from typing import Final, Literal
 
 from evictd.core.protocol.annotations import read_annotations
-from evictd.core.signals.names import RESTART_SIGNAL, Resource, resource_of
+from evictd.core.signals.names import RESTART_SIGNAL, resource_of
 from evictd_schemas import Pod, Reason, Stopped
+from evictd_schemas.values.observation import EvictionAction, RestorePolicy
+from evictd_schemas.values.pressure import Resource
 
 RESOURCES_FREED_BY_STOP = frozenset({Resource.MEMORY, Resource.PIDS})
 """Resources that stopping a workload frees. A stop under disk pressure only halts growth, which
@@ -49,29 +50,6 @@ def allows_restore(reason: Reason | None) -> bool:
     if reason is None or not is_auto_restorable(reason.signal):
         return False
     return is_freed_by_stop(reason.signal) or read_annotations(reason).restore is not None
-
-
-class RestorePolicy(StrEnum):
-    """Whether evictd restores a stopped workload automatically."""
-
-    AUTO = "auto"
-    NEVER = "never"
-    """The workload's settings disable automatic restore."""
-    MANUAL = "manual"
-    """Automatic restore is enabled, but no runtime can start the workload or a start would not
-    help.
-    """
-
-
-class EvictionAction(StrEnum):
-    """How the built-in responder evicts a workload."""
-
-    STOP = "stop"
-    """Stop the workload, and restore it once the node has enough headroom."""
-    RESTART = "restart"
-    """Stop the workload and start it again immediately, which frees leaked resources."""
-    WEBHOOK = "webhook"
-    """Leave the eviction to the configured webhooks. evictd stops it only in a hard eviction."""
 
 
 def allows_restart(reason: Reason | None) -> bool:

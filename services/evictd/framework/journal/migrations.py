@@ -11,8 +11,8 @@ from collections.abc import Container, Iterable, Iterator
 
 from evictd.bus.retained_loss_detection import is_outside_request
 from evictd.core import structs
-from evictd.core.protocol.constants import Intent, MessageKind
 from evictd_schemas import Eviction, EvictionRequest, Reason, ResponderStatus
+from evictd_schemas.values.eviction import Intent, MessageKind
 
 PRESSURE_PREFIX = "The node was low on resource: "
 FOLLOWER_PREFIX = "Evicted together with "

@@ -24,15 +24,14 @@ from evictd.app.host_discovery import node_name_for_checks
 from evictd.client import Cache
 from evictd.config import rules_of
 from evictd.core import structs
-from evictd.core.compiled_config import Candidates, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.errors import EvictdError, HostError, NotFoundError
 from evictd.core.protocol.annotations import RequestAnnotations
-from evictd.core.protocol.constants import CENTRAL_NODE, RequestType
+from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.protocol.drains import format_restore_command
 from evictd.core.text.formatting import format_names, sanitize_text
 from evictd.core.text.redaction import redact
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME, pod_reference
-from evictd.core.workloads.policy import RestorePolicy
 from evictd.interfaces.cli.config_loading import load_active_config
 from evictd.interfaces.cli.connection import BusOptions, bus_options, run_async, utc_now
 from evictd.interfaces.cli.output import output_option, print_notice, print_result
@@ -58,6 +57,9 @@ from evictd.interfaces.views.predictions.node_snapshot import with_published_can
 from evictd.interfaces.views.resources.holds import list_holds
 from evictd.interfaces.views.text.formatting import EMPTY_CELL, STRUCTURED, Output, format_table
 from evictd_schemas import topics
+from evictd_schemas.values.decision import Candidates
+from evictd_schemas.values.eviction import RequestType
+from evictd_schemas.values.observation import RestorePolicy
 
 
 class _DrainCommand(click.Command):

@@ -22,7 +22,6 @@ from evictd.app.host_discovery import local_node_name
 from evictd.client import Cache
 from evictd.core.errors import HostError, InputError, NotFoundError, PeerError
 from evictd.core.protocol.constants import CENTRAL_NODE, CLI_PARTICIPANT
-from evictd.core.protocol.holds import CommandVerb
 from evictd.core.signals.quantities import DurationError, DurationRangeError, parse_duration
 from evictd.core.text.formatting import sanitize_text
 from evictd.interfaces.cli.connection import BusOptions, bus_options, run_async, utc_now
@@ -58,6 +57,7 @@ from evictd.system.concurrency import in_thread
 from evictd.system.storage.stored_holds import read_stored_holds
 from evictd_schemas import OperatorCommand
 from evictd_schemas.topics import Role
+from evictd_schemas.values.orders import CommandVerb
 
 
 @click.command("hold")

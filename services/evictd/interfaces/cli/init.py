@@ -31,7 +31,6 @@ from evictd.config.loader import Loaded, load_text
 from evictd.config.parser import read_file
 from evictd.config.validation.patterns import coverage_warnings
 from evictd.core import structs
-from evictd.core.compiled_config import Mode
 from evictd.core.errors import HostError
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.log_advice import ROTATION_ADVICE
@@ -64,6 +63,7 @@ from evictd.interfaces.views.configuration.suggested_entries import (
 from evictd.interfaces.views.configuration.ties import tie_warnings
 from evictd_schemas import Observation
 from evictd_schemas.configuration import Configuration
+from evictd_schemas.values.decision import Mode
 
 STDOUT = Path("-")
 LOCAL_SUFFIX = ".local.yaml"

@@ -7,7 +7,6 @@ import click
 import msgspec
 
 from evictd.app.host_discovery import local_node_name
-from evictd.core.protocol.constants import RequestType
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.time import add_seconds
 from evictd.interfaces.cli.connection import BusOptions, bus_options, run_async, utc_now
@@ -37,6 +36,7 @@ from evictd.interfaces.views.health.node_health import rule_out_clock_skew
 from evictd.interfaces.views.text.formatting import STRUCTURED, Output, is_terminal
 from evictd.rules.host.restore.dependencies import READY_SECONDS
 from evictd.system.concurrency import in_thread
+from evictd_schemas.values.eviction import RequestType
 
 strict_option = click.option(
     "--strict",

@@ -12,9 +12,7 @@ from datetime import timedelta
 import click
 
 from evictd.client import Cache
-from evictd.core.compiled_config import Mode
 from evictd.core.errors import NotFoundError
-from evictd.core.protocol.holds import CommandVerb
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.workloads.names import qualified_name
 from evictd.interfaces.cli.connection import BusOptions, bus_options, run_async, utc_now
@@ -39,6 +37,8 @@ from evictd.interfaces.operations.reply_watcher import TimedOutError
 from evictd.interfaces.views.operator_actions.restore_holds import explain_restore_holds
 from evictd.interfaces.views.text.formatting import STRUCTURED, Output
 from evictd_schemas import OperatorCommand, topics
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.orders import CommandVerb
 
 FORGET_EXPIRY_SECONDS = 86_400.0
 """How long a forget command stays pending while the workload's node does not respond."""

@@ -20,7 +20,6 @@ from evictd.app.next_steps import NextSteps, list_steps
 from evictd.bus.broker import OwnedBroker
 from evictd.config import Loaded, is_owned, owned_port
 from evictd.config.compile import listens_on_all_interfaces
-from evictd.core.compiled_config import Mode
 from evictd.core.errors import InputError
 from evictd.core.network.hosts import ALL_INTERFACES, LOOPBACK
 from evictd.interfaces.cli.config_loading import load_startup_config
@@ -32,6 +31,7 @@ from evictd.system.logs import is_startup_quiet
 from evictd.system.tuning.lazy_imports import call_in_child_process
 from evictd.system.tuning.process_protection import lower_oom_score
 from evictd_schemas.topics import WORKERS, Role
+from evictd_schemas.values.decision import Mode
 
 # Only the child process that checks the host loads the samplers.
 lazy from evictd.interfaces.cli.startup_checks import print_host_warnings

@@ -18,9 +18,8 @@ from evictd.app.host_discovery import local_node_name, node_name_for_checks
 from evictd.app.node_settings_lookup import rules_on_bus
 from evictd.client import Cache
 from evictd.core import structs
-from evictd.core.compiled_config import Mode
 from evictd.core.errors import HostError, NotFoundError, PeerError
-from evictd.core.protocol.constants import CENTRAL_NODE, DEFAULT_RESPONDER, ConditionStatus
+from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.signals.data_disks import describe_file_system
 from evictd.core.signals.names import IMAGEFS_AVAILABLE, MEMORY_AVAILABLE, NODEFS_AVAILABLE
 from evictd.core.text.causes import describe_cause, describe_leak
@@ -86,6 +85,8 @@ from evictd.system.runtime_directory import runtime_directory
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ALL
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, ConditionStatus
 
 LABEL_WIDTH = 13
 DISK_NAMES = {NODEFS_AVAILABLE: "disk", IMAGEFS_AVAILABLE: "image disk"}

@@ -16,7 +16,7 @@ from evictd.client import Cache
 from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core import structs
 from evictd.core.errors import EvictdError, InputError, PeerError
-from evictd.core.protocol.constants import ONLINE_STATUSES, FaultCode
+from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.redaction import redact
 from evictd.interfaces.cli.client_config import find_published_address
@@ -38,6 +38,7 @@ from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.integrations import Gateway
 from evictd_schemas.topics import ALL, Role
+from evictd_schemas.values.worker_status import FaultCode
 
 WAIT_SECONDS = 180.0
 """The Compose stack's six Python processes start slowly on a single-board computer."""

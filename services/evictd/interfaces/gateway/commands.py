@@ -8,7 +8,6 @@ from datetime import UTC, datetime, timedelta
 
 from evictd.bus.broker.acl import GATEWAY
 from evictd.client import Cache, Change
-from evictd.core.protocol.holds import CommandVerb
 from evictd.interfaces.operations.holds import (
     clear_holds,
     find_retained_holds,
@@ -18,6 +17,7 @@ from evictd.interfaces.operations.operator_commands import AddressedCommand, bui
 from evictd.rules.eviction_requests.conditions import is_request_finished
 from evictd.rules.host.operator_commands import FINAL_COMMAND_STATES
 from evictd_schemas import OperatorCommand, topics
+from evictd_schemas.values.orders import CommandVerb
 
 
 def build_command(

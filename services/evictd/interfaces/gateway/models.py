@@ -4,7 +4,7 @@ from typing import Annotated, Literal
 
 from msgspec import UNSET, Meta, Struct, UnsetType, field
 
-from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, Unit
+from evictd.core.signals.names import MEMORY_AVAILABLE, Unit
 from evictd.interfaces.operations.operator_commands import HOLD_SECONDS_MAX
 from evictd.interfaces.problems import Health, Problem
 from evictd.interfaces.views.disk.incident import DiskIncident
@@ -24,6 +24,7 @@ from evictd_schemas import (
     ThresholdStatus,
 )
 from evictd_schemas.common import Timestamp
+from evictd_schemas.values.pressure import Resource
 
 DAY_SECONDS = 86_400
 USAGE_SECONDS_MAX = 14 * DAY_SECONDS

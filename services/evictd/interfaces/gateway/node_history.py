@@ -17,7 +17,6 @@ from evictd.core import structs
 from evictd.core.bounded import drop_oldest
 from evictd.core.errors import EvictdError
 from evictd.core.protocol.annotations import read_annotations
-from evictd.core.protocol.constants import RequestConditionType
 from evictd.core.text.plain_words import describe_interruption, growth_seconds, name_participants
 from evictd.core.workload_rules.processes import find_process_workload
 from evictd.framework.journal.store import read_history
@@ -43,14 +42,15 @@ from evictd.interfaces.views.reports.restart_outcomes import (
     read_start,
 )
 from evictd.interfaces.views.resources.evictions import RESTARTED, describe_outcome, end_time
-from evictd.messages.events.definition import event_title, find_definition
-from evictd.messages.events.envelope import read_data
 from evictd.rules.eviction_requests.conditions import is_condition_true
 from evictd.rules.eviction_requests.events import last_started_responder, was_oom_killed
 from evictd.rules.eviction_requests.outcomes import WarningKind, is_restarting, list_warnings
 from evictd.system.concurrency import in_thread
 from evictd.system.storage.snapshot_file import SnapshotFile
 from evictd_schemas import Event, Eviction, Relief, topics
+from evictd_schemas.events import read_data
+from evictd_schemas.events.definition import event_title, find_definition
+from evictd_schemas.values.eviction import RequestConditionType
 
 LOCAL_ITEMS_MAX, REMOTE_ITEMS_MAX = 500, 50
 """How many evictions, and how many events, are kept for the local node and for each other one."""

@@ -12,7 +12,7 @@ from evictd.bus.broker.acl import GATEWAY
 from evictd.client import Cache
 from evictd.core import structs
 from evictd.core.protocol.holds import is_covered
-from evictd.core.signals.names import PID_AVAILABLE, SIGNALS, ConditionType, resource_of
+from evictd.core.signals.names import PID_AVAILABLE, SIGNALS, resource_of
 from evictd.core.text.plain_words import INTERRUPTIONS, describe_reason, name_participants
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS
@@ -68,6 +68,7 @@ from evictd.rules.eviction_manager.inputs import PressureUpdate
 from evictd.rules.host.selection.explanation import explain_ranking
 from evictd.system.clock import SystemClock
 from evictd_schemas import DiskInventory, Pod, RankedPod, topics
+from evictd_schemas.values.pressure import ConditionType
 
 
 async def check_liveness(_call: Call) -> Probe:

@@ -11,9 +11,6 @@ from http import HTTPStatus
 
 from evictd.app.gateway_token import allows_writes
 from evictd.bus.broker.acl import GATEWAY
-from evictd.core.compiled_config import Mode
-from evictd.core.protocol.constants import RequestType
-from evictd.core.protocol.holds import CommandVerb
 from evictd.core.workloads.names import qualified_name
 from evictd.interfaces.gateway.commands import build_command, end_holds
 from evictd.interfaces.gateway.models import (
@@ -52,6 +49,9 @@ from evictd.interfaces.operations.operator_commands import (
 from evictd.interfaces.operations.withdrawals import find_own_request
 from evictd.interfaces.views.operator_actions.actions import explain_restart_obstacle
 from evictd_schemas import topics
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import RequestType
+from evictd_schemas.values.orders import CommandVerb
 
 
 async def create_request(call: Call) -> AcceptedRequest:

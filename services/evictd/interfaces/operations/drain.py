@@ -12,8 +12,6 @@ from datetime import UTC, datetime
 import anyio
 
 from evictd.client import Cache
-from evictd.core.compiled_config import Mode
-from evictd.core.protocol.constants import RetryCause
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active, pod_reference
 from evictd.interfaces.operations.drain_plan import DrainState, DrainStep
@@ -29,6 +27,8 @@ from evictd.interfaces.views.health.node_health import explain_unreachable, find
 from evictd.interfaces.views.predictions.eviction_plan import list_node_workloads
 from evictd.rules.eviction_requests.responders import active_responder_status
 from evictd_schemas import Pod, topics
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import RetryCause
 
 CONCURRENCY = 10
 """Number of evictions that run at once, not counting those that wait for a retry."""

@@ -15,15 +15,7 @@ from datetime import UTC, datetime
 from evictd.client import Cache
 from evictd.core import structs
 from evictd.core.protocol.annotations import RequestAnnotations
-from evictd.core.protocol.constants import (
-    CLI_PARTICIPANT,
-    DEFAULT_RESPONDER,
-    ConditionReason,
-    Intent,
-    RequestConditionType,
-    RequestType,
-    ResponderState,
-)
+from evictd.core.protocol.constants import CLI_PARTICIPANT
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.plain_words import name_participant
 from evictd.core.time import format_time
@@ -40,9 +32,6 @@ from evictd.interfaces.operations.reply_watcher import (
 )
 from evictd.interfaces.views.health.node_health import explain_unresponsive
 from evictd.interfaces.views.text.formatting import format_age, format_deadline, format_duration
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.envelope import read_data
-from evictd.messages.events.workers import MessageRejected
 from evictd.rules.eviction_manager.requests.builder import request_name
 from evictd.rules.eviction_requests.conditions import (
     REFUSALS,
@@ -66,7 +55,18 @@ from evictd_schemas import (
     Target,
     topics,
 )
+from evictd_schemas.events import read_data
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.workers import MessageRejected
 from evictd_schemas.topics import Role
+from evictd_schemas.values.eviction import (
+    DEFAULT_RESPONDER,
+    ConditionReason,
+    Intent,
+    RequestConditionType,
+    RequestType,
+    ResponderState,
+)
 
 WATCHED_TOPICS = (topics.REQUEST_STATUS, topics.EVICTION, topics.EVENT)
 

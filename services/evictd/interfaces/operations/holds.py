@@ -12,7 +12,7 @@ import anyio
 
 from evictd.app.hold_file import matches_target
 from evictd.client import Cache
-from evictd.core.protocol.holds import CommandVerb, is_covered
+from evictd.core.protocol.holds import is_covered
 from evictd.core.workloads.identity import matches_workload
 from evictd.interfaces.operations.operator_commands import AddressedCommand, list_own_commands
 from evictd.interfaces.views.health.node_health import explain_unresponsive
@@ -23,6 +23,7 @@ from evictd.interfaces.views.resources.holds import (
 )
 from evictd_schemas import OperatorCommand, topics
 from evictd_schemas.topics import Role
+from evictd_schemas.values.orders import CommandVerb
 
 POLL_SECONDS = 0.05
 SAMPLING_SECONDS_MAX = 60.0

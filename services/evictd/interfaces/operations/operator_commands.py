@@ -15,7 +15,6 @@ from uuid import NAMESPACE_URL, uuid5
 from evictd.client import Cache, CacheEntry, Change
 from evictd.core.errors import NotFoundError
 from evictd.core.protocol.constants import CLI_PARTICIPANT
-from evictd.core.protocol.holds import CommandVerb
 from evictd.core.workloads.identity import is_pattern
 from evictd.core.workloads.names import qualified_name
 from evictd.interfaces.operations.name_lookup import (
@@ -27,11 +26,12 @@ from evictd.interfaces.operations.name_lookup import (
     resolve_name,
 )
 from evictd.interfaces.operations.reply_watcher import ChangeWatcher, explain_early_expiry
-from evictd.messages.events.envelope import read_data
-from evictd.messages.events.restores import Restored
-from evictd.messages.events.workers import MessageRejected, WishAnswered
-from evictd.rules.host.operator_commands import FINAL_COMMAND_STATES, CommandState
+from evictd.rules.host.operator_commands import FINAL_COMMAND_STATES
 from evictd_schemas import OperatorCommand, OperatorCommandStatus, topics
+from evictd_schemas.events import read_data
+from evictd_schemas.events.restores import Restored
+from evictd_schemas.events.workers import MessageRejected, WishAnswered
+from evictd_schemas.values.orders import CommandState, CommandVerb
 
 REPLY_TIMEOUT_SECONDS = 5.0
 """An evictor replies immediately, so after this long assume that none serves the node."""

@@ -13,12 +13,7 @@ from msgspec import Struct
 
 from evictd.client import Cache, CacheEntry
 from evictd.core.errors import InputError
-from evictd.core.protocol.constants import (
-    CLI_PARTICIPANT,
-    DEFAULT_RESPONDER,
-    Intent,
-    RequestConditionType,
-)
+from evictd.core.protocol.constants import CLI_PARTICIPANT
 from evictd.core.text.plain_words import name_participants
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
@@ -46,6 +41,7 @@ from evictd_schemas import (
     RequestStatus,
     topics,
 )
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, Intent, RequestConditionType
 
 POLL_SECONDS = 0.1
 

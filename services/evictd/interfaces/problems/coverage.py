@@ -11,7 +11,7 @@ from evictd.core.text.formatting import format_names
 from evictd.core.time import add_seconds
 from evictd.interfaces.problems.model import Code, Problem
 from evictd.interfaces.problems.node_state import NodeState
-from evictd.rules.host.state.concerns import ConcernKind
+from evictd_schemas.values.decision import ConcernKind
 
 DEPLOYMENT_SECONDS = 60.0
 """A shorter gap may be a deployment or a boot, in which some services have yet to start."""

@@ -11,12 +11,12 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
-from evictd.rules.host.state.concerns import ConcernKind
 from evictd.rules.host.warnings.forecast.descriptions import DescribedForecast
 from evictd_schemas import Decision, OperatorCommand, Pressure, Stopped, WorkerStatus
 from evictd_schemas.concerns import Concern
-from evictd_schemas.events import DeliveryFailure, UnreadyRestart
 from evictd_schemas.outages import Outage, StaleProxy
+from evictd_schemas.values.decision import ConcernKind
+from evictd_schemas.worker_status import DeliveryFailure, UnreadyRestart
 
 
 class ActiveHold(NamedTuple):

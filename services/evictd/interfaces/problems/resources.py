@@ -6,13 +6,11 @@ signal as their subject. Pressure is *unrelieved* if no eviction can free enough
 
 from collections.abc import Iterator
 
-from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.data_disks import describe_mount_point
 from evictd.core.signals.names import (
     DISK_RESOURCES,
     PSI_STARVED,
     STALL_SIGNALS,
-    Resource,
     condition_of,
     resource_of,
 )
@@ -22,9 +20,11 @@ from evictd.core.text.reclaim_descriptions import INSPECT_ADVICE
 from evictd.core.workloads.names import qualified_name
 from evictd.interfaces.problems.model import Code, Problem, Severity
 from evictd.interfaces.problems.node_state import NodeState
-from evictd.rules.host.state.concerns import ConcernKind
 from evictd.rules.host.warnings.forecast.descriptions import describe_grower
 from evictd_schemas import NodeCondition, ThresholdStatus
+from evictd_schemas.values.decision import ConcernKind
+from evictd_schemas.values.eviction import ConditionStatus
+from evictd_schemas.values.pressure import Resource
 
 RESOURCE_NAMES: dict[Resource | None, str] = {
     Resource.MEMORY: "memory",

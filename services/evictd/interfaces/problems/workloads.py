@@ -18,19 +18,18 @@ from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.text.formatting import format_names, format_period, quote_for_shell
 from evictd.core.text.reclaim_descriptions import INSPECT_ADVICE
 from evictd.core.text.restore_outlook import UNSTARTABLE_RUNTIMES, suggest_restore
-from evictd.core.workload_rules.outages import OutageCause, OutageFailure
 from evictd.core.workload_rules.restore_waits import is_left_by_operator
 from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import is_restored_automatically
 from evictd.interfaces.problems.model import Code, Problem, Severity
 from evictd.interfaces.problems.node_state import NodeState
-from evictd.messages.events.restarts import FAILURE_PHRASES
 from evictd.rules.host.restore.orders import STILL_STOPPED_SECONDS
-from evictd.rules.host.state.concerns import ConcernKind
-from evictd.rules.host.state.restores import BlockerKind
 from evictd_schemas import Stopped
+from evictd_schemas.events.restarts import FAILURE_PHRASES
 from evictd_schemas.outages import Outage
+from evictd_schemas.values.decision import BlockerKind, ConcernKind
+from evictd_schemas.values.worker_status import OutageCause, OutageFailure
 
 RECOVERING = "it is ready again, and evictd checks that it stays so"
 

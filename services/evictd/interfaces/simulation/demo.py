@@ -12,8 +12,7 @@ import msgspec
 from anyio.abc import TaskGroup
 
 from evictd.bus import Bus, Delivery, RetainedSnapshot, Router, attached
-from evictd.core.compiled_config import KUBELET, Candidates, Mode, Rules
-from evictd.core.protocol.constants import ResponderState
+from evictd.core.compiled_config import KUBELET, Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import MIB
 from evictd.core.signals.thresholds import Amount, Threshold
@@ -27,10 +26,12 @@ from evictd.interfaces.simulation.node import (
     steady,
     stepping,
 )
-from evictd.messages.events.definition import event_title
-from evictd.messages.events.envelope import read_data
 from evictd.system.clock import Clock, SystemClock
 from evictd_schemas import DeclaredResponder, Event, Eviction, Observation, Report, topics
+from evictd_schemas.events import read_data
+from evictd_schemas.events.definition import event_title
+from evictd_schemas.values.decision import Candidates, Mode
+from evictd_schemas.values.eviction import ResponderState
 
 NODE = "demo-1"
 DRAIN_RESPONDER = "demo.evictd.io/save"

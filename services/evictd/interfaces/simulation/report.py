@@ -8,20 +8,19 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
-from evictd.core.protocol.constants import ConditionStatus, Intent, RequestType
 from evictd.core.protocol.grace import effective_grace_seconds
-from evictd.core.protocol.orders import OrderKind
 from evictd.core.signals.names import SIGNALS
 from evictd.core.signals.quantities import Format, format_canonical, format_reading
 from evictd.interfaces.simulation.pipeline import DecisionPipeline
 from evictd.interfaces.simulation.pods import display_name
 from evictd.interfaces.simulation.scenario import Scenario
 from evictd.interfaces.views.text.formatting import DAY, EMPTY_CELL, HOUR, format_duration
-from evictd.messages.events.envelope import read_data
 from evictd.messages.observations import conditions_with_status
-from evictd.rules.eviction_manager.decision import Action
-from evictd.rules.eviction_manager.eligibility import Verdict
 from evictd_schemas import Decision, Event, EvictionRequest, Number, Order, PodReference, Pressure
+from evictd_schemas.events import read_data
+from evictd_schemas.values.decision import Action, Verdict
+from evictd_schemas.values.eviction import ConditionStatus, Intent, RequestType
+from evictd_schemas.values.orders import OrderKind
 
 COLUMNS_MAX = 5
 """Maximum number of signal columns in the table. JSON output includes all signals."""

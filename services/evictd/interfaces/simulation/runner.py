@@ -15,15 +15,8 @@ from msgspec import Struct
 
 from evictd.config import ConfigProblem, ConfigurationError
 from evictd.core.effects import BusEffect, Emit, Publish, Tick, WakeAt
-from evictd.core.protocol.constants import (
-    ConditionReason,
-    ConditionStatus,
-    Intent,
-    RequestConditionType,
-)
 from evictd.core.protocol.grace import effective_grace_seconds
-from evictd.core.protocol.orders import OrderKind, OrderState
-from evictd.core.signals.names import PSI_STARVED, ConditionType, Resource, resource_of
+from evictd.core.signals.names import PSI_STARVED, resource_of
 from evictd.core.time import Now
 from evictd.core.usage import starvation
 from evictd.core.workloads.pods import (
@@ -68,6 +61,14 @@ from evictd_schemas import (
     topics,
 )
 from evictd_schemas.topics import Role
+from evictd_schemas.values.eviction import (
+    ConditionReason,
+    ConditionStatus,
+    Intent,
+    RequestConditionType,
+)
+from evictd_schemas.values.orders import OrderKind, OrderState
+from evictd_schemas.values.pressure import ConditionType, Resource
 
 REPLIES_MAX = 100
 """Limit on simulated replies per step. A reclaim and its follow-up sample count as one."""

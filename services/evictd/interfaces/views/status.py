@@ -13,7 +13,6 @@ from msgspec import Struct, field
 
 from evictd.client import Cache
 from evictd.core.compiled_config import Rules
-from evictd.core.protocol.constants import ConditionStatus, PresenceStatus
 from evictd.core.protocol.holds import is_covered
 from evictd.core.signals.data_disks import signals_of
 from evictd.core.signals.names import (
@@ -64,7 +63,6 @@ from evictd.interfaces.views.resources.holds import list_all_holds, summarize_ho
 from evictd.interfaces.views.resources.nodes import list_clearing_conditions, list_node_names
 from evictd.messages.demo_detection import NodeKind
 from evictd.messages.observations import all_conditions_unknown
-from evictd.rules.eviction_manager.eligibility import Verdict
 from evictd.rules.eviction_manager.evaluation.reading_plausibility import effective_readings
 from evictd.rules.eviction_manager.inputs import PressureUpdate
 from evictd.rules.eviction_requests.responders import active_responder
@@ -86,6 +84,9 @@ from evictd_schemas import (
     topics,
 )
 from evictd_schemas.topics import Role
+from evictd_schemas.values.decision import Verdict
+from evictd_schemas.values.eviction import ConditionStatus
+from evictd_schemas.values.worker_status import PresenceStatus
 
 LAG_WARNING_SECONDS = 1.0
 """Delays of the event loop, broker or a data source are reported above this duration."""

@@ -20,7 +20,6 @@ from uuid import NAMESPACE_URL, uuid5
 import msgspec
 from msgspec import inspect
 
-from evictd.core.protocol.constants import PresenceStatus
 from evictd.core.signals import quantities
 from evictd.core.signals.quantities import fractional_bytes_problem
 from evictd.core.type_info import type_info
@@ -45,6 +44,7 @@ from evictd_schemas import (
     Report,
 )
 from evictd_schemas.common import Timestamp
+from evictd_schemas.values.worker_status import PresenceStatus
 
 PODS_MAX = 10_000
 """Maximum pods per observation. The payload size limit would not allow many more."""

@@ -12,7 +12,6 @@ from datetime import UTC, datetime
 import msgspec
 
 from evictd.core import structs
-from evictd.core.protocol.holds import CommandVerb
 from evictd.core.signals.quantities import DurationError, parse_duration
 from evictd.core.time import add_seconds
 from evictd.messages.validation import fields
@@ -20,6 +19,7 @@ from evictd.messages.validation.decoding import decode
 from evictd.messages.validation.misspelled_safety_fields import is_target_mistyped
 from evictd.messages.validation.problem import Problem
 from evictd_schemas import OperatorCommand
+from evictd_schemas.values.orders import CommandVerb
 
 FILE_HOLD_SECONDS_MAX = 86_400.0
 """Lifetime of a hold file without an expiry, measured from its last modification. A forgotten file

@@ -2,9 +2,9 @@
 
 from collections.abc import Collection
 
-from evictd.core.signals.names import ConditionType
 from evictd.core.workloads.pods import is_critical, qos_class
 from evictd_schemas import Pod, Toleration
+from evictd_schemas.values.pressure import ConditionType
 
 BEST_EFFORT = "BestEffort"
 MEMORY_TAINT = "node.kubernetes.io/memory-pressure"

@@ -10,21 +10,18 @@ from collections.abc import Collection, Sequence
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.holds import format_hold_expiry
-from evictd.core.signals.names import DISK_RESOURCES, Resource, resource_of
+from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.time import Now
 from evictd.core.workload_rules.classification import classify
 from evictd.core.workloads.pods import pod_reference
-from evictd.rules.eviction_manager.eligibility import (
-    ELIGIBLE_VERDICTS,
-    Verdict,
-    VerdictCode,
-    find_exemption,
-)
+from evictd.rules.eviction_manager.eligibility import ELIGIBLE_VERDICTS, find_exemption
 from evictd.rules.eviction_manager.ranking import RankingEntry
 from evictd.rules.eviction_manager.state import ManagerState
 from evictd.rules.eviction_manager.state.failures import Failure, describe_failure, find_failure
 from evictd_schemas import Pod, RankedPod
+from evictd_schemas.values.decision import Verdict, VerdictCode
+from evictd_schemas.values.pressure import Resource
 
 
 def assign_verdicts(

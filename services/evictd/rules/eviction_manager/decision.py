@@ -6,12 +6,11 @@ are conditions on other signals.
 """
 
 from collections.abc import Sequence
-from enum import StrEnum
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import Publish
-from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, Resource, resource_of
+from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.text.formatting import describe_breach, format_limit
 from evictd.core.time import Now, elapsed_seconds
@@ -28,18 +27,11 @@ from evictd_schemas import (
     ThresholdTerm,
     topics,
 )
+from evictd_schemas.values.decision import Action, Mode
+from evictd_schemas.values.pressure import Resource
 
 ROWS_MAX = 100
 """Maximum length of each list in a Decision. `rankingTotal` gives the full ranking's length."""
-
-
-class Action(StrEnum):
-    """What the evictor decided to do about a node's latest resource readings."""
-
-    NONE = "None"
-    WAIT = "Wait"
-    RECLAIM = "Reclaim"
-    EVICT = "Evict"
 
 
 def publish_decision[State: ManagerState](

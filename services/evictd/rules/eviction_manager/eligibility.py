@@ -5,7 +5,6 @@ A *candidate* may be evicted by any rule, and an *exempt* pod is one that is no 
 """
 
 from collections.abc import Sequence
-from enum import StrEnum
 
 from evictd.core.compiled_config import Rules
 from evictd.core.workload_rules.classification import (
@@ -15,30 +14,7 @@ from evictd.core.workload_rules.classification import (
 )
 from evictd.core.workloads.pods import is_critical
 from evictd_schemas import Pod, RankedPod
-
-
-class Verdict(StrEnum):
-    """A pod's eligibility for eviction, as published in the Decision's ranking."""
-
-    VICTIM = "Victim"
-    CANDIDATE = "Candidate"
-    LEAVING = "Leaving"
-    FAILED = "Failed"
-    HELD = "Held"
-    CRITICAL = "Critical"
-    PROTECTED = "Protected"
-
-
-class VerdictCode(StrEnum):
-    """Distinguishes the reasons for a verdict that are not the pod's own protection."""
-
-    NOT_OPTED_IN = "NotOptedIn"
-    AUTOMATIC = "CoveredAutomatically"
-    ONLY_AS_CAUSE = "OnlyAsCause"
-    """It stops only if it causes the pressure, due to `protect: unless-cause` or a dependent."""
-    BLOCKED = "Blocked"
-    """It would be stopped as the cause, but the row's obstacle prevents that at present."""
-
+from evictd_schemas.values.decision import Verdict
 
 ELIGIBLE_VERDICTS = frozenset({Verdict.CANDIDATE, Verdict.LEAVING})
 

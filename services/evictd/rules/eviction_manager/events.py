@@ -9,11 +9,9 @@ not repeated in every pass.
 from collections.abc import Sequence
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit
 from evictd.core.protocol.annotations import RequestAnnotations
-from evictd.core.protocol.offender import Offender
-from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import DISK_RESOURCES, PSI_STARVED, resource_of
 from evictd.core.text.causes import describe_cause
 from evictd.core.text.formatting import describe_breach, threshold_kind
@@ -28,16 +26,7 @@ from evictd.core.text.reclaim_descriptions import (
 from evictd.core.time import Now
 from evictd.core.workloads.names import format_pod_names, qualified_name
 from evictd.core.workloads.pods import pod_reference
-from evictd.messages.events.cleanups import ReclaimFinished
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.envelope import emit
-from evictd.messages.events.pressure import (
-    EvictionThresholdMet,
-    NothingLeftToEvict,
-    RankedConsumer,
-    WouldEvict,
-)
-from evictd.rules.eviction_manager.eligibility import Verdict
+from evictd.messages.events import emit
 from evictd.rules.eviction_manager.inputs import PressureUpdate, is_hard_threshold
 from evictd.rules.eviction_manager.mode import describe_mode
 from evictd.rules.eviction_manager.state import ManagerState
@@ -50,6 +39,16 @@ from evictd_schemas import (
     ThresholdStatus,
     topics,
 )
+from evictd_schemas.events.cleanups import ReclaimFinished
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.offender import Offender
+from evictd_schemas.events.pressure import (
+    EvictionThresholdMet,
+    NothingLeftToEvict,
+    RankedConsumer,
+    WouldEvict,
+)
+from evictd_schemas.values.decision import Mode, Rule, Verdict
 
 CONSUMERS_MAX = 5
 """Number of workloads listed in a `NothingLeftToEvict` or `WouldEvict` event."""

@@ -15,7 +15,6 @@ from functools import cache, partial
 
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
-from evictd.core.compiled_config import Mode
 from evictd.core.effects import BusEffect, WakeAt
 from evictd.core.protocol.annotations import add_annotations
 from evictd.core.signals.names import RESTART_SIGNAL, resource_of
@@ -27,8 +26,7 @@ from evictd.messages.observations import active_conditions
 from evictd.rules.eviction_manager import decision as decision_message
 from evictd.rules.eviction_manager import events, reclaim
 from evictd.rules.eviction_manager.candidates import next_victim
-from evictd.rules.eviction_manager.decision import Action
-from evictd.rules.eviction_manager.eligibility import Verdict, is_evictable
+from evictd.rules.eviction_manager.eligibility import is_evictable
 from evictd.rules.eviction_manager.inputs import (
     PassContext,
     acting_threshold,
@@ -55,6 +53,7 @@ from evictd.rules.eviction_manager.state.failures import clear_failures, find_fa
 from evictd.rules.eviction_manager.state.reclaims import PendingReclaim
 from evictd.rules.eviction_manager.storage_limits import LimitViolation, find_violations
 from evictd_schemas import Pod, RankedPod, ThresholdStatus
+from evictd_schemas.values.decision import Action, Mode, Verdict
 
 
 def synchronize[State: ManagerState](

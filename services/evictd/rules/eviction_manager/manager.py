@@ -10,7 +10,7 @@ The handling of one sample is a *pass*. A threshold is *due* once it has been me
 period. The *layout* says which file systems hold the images, the containers and the rest.
 """
 
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.time import Now, observation_moment
 from evictd.rules.eviction_manager import reclaim_recheck
 from evictd.rules.eviction_manager.eviction_pass import synchronize
@@ -23,6 +23,7 @@ from evictd.rules.eviction_manager.inputs import (
 from evictd.rules.eviction_manager.policy import PassPolicy
 from evictd.rules.eviction_manager.state import ManagerState, Step, pressure_sort_key
 from evictd_schemas import Layout
+from evictd_schemas.values.decision import Mode
 
 
 def resolve_layout(state: ManagerState, update: PressureUpdate) -> Layout | None:

@@ -1,7 +1,8 @@
 """Put the mode in effect into words. The kubelet has no modes, and always acts."""
 
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.rules.eviction_manager.state import ManagerState
+from evictd_schemas.values.decision import Mode
 
 ACT_WITHOUT_CANDIDATES = "act, but no workload is an eviction candidate"
 NO_CANDIDATES_HINT = (

@@ -13,7 +13,6 @@ from msgspec import Struct
 
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.annotations import RequestAnnotations
-from evictd.core.protocol.offender import Offender
 from evictd.core.signals.names import resource_of
 from evictd.core.time import Now
 from evictd.rules.eviction_manager import reclaim, selection
@@ -24,6 +23,7 @@ from evictd.rules.eviction_manager.selection import NoVictim, Subject, VictimCho
 from evictd.rules.eviction_manager.state import ManagerState, Step
 from evictd.rules.eviction_manager.state.evictions import TrackedRequest
 from evictd_schemas import Order, Pod, StepOutcome, ThresholdStatus
+from evictd_schemas.events.offender import Offender
 
 type Select = Callable[[ThresholdStatus], VictimChoice]
 """`PassPolicy.select_victim` for one pass, which remembers its results."""

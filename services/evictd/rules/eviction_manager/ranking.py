@@ -12,10 +12,11 @@ from msgspec import Struct
 
 from evictd.core.compiled_config import Profile
 from evictd.core.signals.filesystems import DiskPart, parts_measured
-from evictd.core.signals.names import DISK_RESOURCES, Resource, resource_of
+from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.workloads import pods
 from evictd.core.workloads.pods import MEMORY, STORAGE, effective_request, priority
 from evictd_schemas import Layout, Number, Pod
+from evictd_schemas.values.pressure import Resource
 
 Key = tuple[Number, ...]
 

@@ -10,9 +10,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from uuid import NAMESPACE_URL, uuid5
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import Publish, Retract
-from evictd.core.protocol.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, OrderKind, OrderState
 from evictd.core.signals import quantities
 from evictd.core.signals.filesystems import (
     CONTAINERFS,
@@ -21,7 +20,7 @@ from evictd.core.signals.filesystems import (
     names_of_disk,
     reclaim_steps,
 )
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import resource_of
 from evictd.core.time import Now, is_same_boot
 from evictd.rules.eviction_manager.inputs import PressureUpdate
 from evictd.rules.eviction_manager.state.reclaims import PendingReclaim, ReclaimAttempt
@@ -36,6 +35,9 @@ from evictd_schemas import (
     ThresholdStatus,
     topics,
 )
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, OrderKind, OrderState
+from evictd_schemas.values.pressure import Resource
 
 RECLAIM_ORDER_NAME = "reclaim"
 """All reclaim orders share this topic name, so a new order replaces the previous one."""

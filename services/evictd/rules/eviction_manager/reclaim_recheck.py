@@ -9,13 +9,11 @@ record. A threshold is *fresh* if its grace period is over and no pass has acted
 """
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit, WakeAt
-from evictd.core.protocol.orders import OrderState
 from evictd.core.time import Now
 from evictd.rules.eviction_manager import decision as decision_message
 from evictd.rules.eviction_manager import events, reclaim
-from evictd.rules.eviction_manager.decision import Action
 from evictd.rules.eviction_manager.eviction_pass import evict, synchronize
 from evictd.rules.eviction_manager.inputs import (
     PassContext,
@@ -29,6 +27,8 @@ from evictd.rules.eviction_manager.policy import PassPolicy, SpaceReclaimed
 from evictd.rules.eviction_manager.state import ManagerState, Step
 from evictd.rules.eviction_manager.state.reclaims import PendingReclaim
 from evictd_schemas import Layout, OrderStatus, ReclaimOutcome, StepOutcome
+from evictd_schemas.values.decision import Action, Mode
+from evictd_schemas.values.orders import OrderState
 
 
 def handle_pressure[State: ManagerState](

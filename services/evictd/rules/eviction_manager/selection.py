@@ -17,14 +17,15 @@ from evictd.core.text.formatting import abbreviate
 from evictd.core.text.reclaim_descriptions import describe_kept, list_releasable
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_critical
-from evictd.messages.events.pressure import NothingLeftToEvict
 from evictd.rules.eviction_manager.candidates import assign_verdicts, mark_victim
-from evictd.rules.eviction_manager.eligibility import Verdict, eligible_uids
+from evictd.rules.eviction_manager.eligibility import eligible_uids
 from evictd.rules.eviction_manager.inputs import PassContext, is_hard_threshold
 from evictd.rules.eviction_manager.ranking import rank
 from evictd.rules.eviction_manager.state import ManagerState
 from evictd_schemas import Pod, RankedPod, Shortfall, ThresholdStatus
+from evictd_schemas.events.pressure import NothingLeftToEvict
 from evictd_schemas.processes import WorkloadProcess
+from evictd_schemas.values.decision import Verdict
 
 PROTECTED_NAMES_MAX = 3
 """Maximum number of skipped protected pods named in a Decision's reason."""

@@ -10,14 +10,14 @@ from datetime import UTC, datetime
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.protocol.constants import (
-    PRESSURE_REQUESTERS,
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS
+from evictd_schemas import Condition, EvictionRequest, EvictionRequestSpec, RequesterStatus
+from evictd_schemas.values.eviction import (
     ConditionReason,
     ConditionStatus,
     Intent,
     RequestConditionType,
 )
-from evictd_schemas import Condition, EvictionRequest, EvictionRequestSpec, RequesterStatus
 
 NEVER = datetime.min.replace(tzinfo=UTC)
 """A placeholder for an unset timestamp; it sorts before every real one."""

@@ -16,17 +16,9 @@ from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import ControllerEffect, Emit, Publish, Retract, SaveToHistory
 from evictd.core.protocol.annotations import read_annotations, truncate_annotations
-from evictd.core.protocol.constants import (
-    DEFAULT_RESPONDER,
-    PRESSURE_REQUESTERS,
-    ConditionReason,
-    Intent,
-    RequestConditionType,
-    RequestType,
-    ResponderState,
-)
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.protocol.drains import REASON_LENGTH_MAX, record_drain
-from evictd.core.signals.names import PSI_STARVED, RESTART_SIGNAL, Resource, resource_of
+from evictd.core.signals.names import PSI_STARVED, RESTART_SIGNAL, resource_of
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.plain_words import (
     describe_evicted,
@@ -36,31 +28,13 @@ from evictd.core.text.plain_words import (
     name_participant,
     name_participants,
 )
-from evictd.core.text.restore_outlook import Outlook, describe_outlook, describe_own_exit
+from evictd.core.text.restore_outlook import describe_outlook, describe_own_exit
 from evictd.core.time import Now, format_time
 from evictd.core.workload_rules.processes import find_process_workload
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
-from evictd.core.workloads.policy import EvictionAction
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.envelope import emit
-from evictd.messages.events.evictions import (
-    Evicted,
-    EvictionFailed,
-    EvictionRequested,
-    EvictionResult,
-    ProcessEvicted,
-    RequesterWithdrew,
-    ResponderActive,
-    ResponderCompleted,
-    ResponderEvent,
-    ResponderInterrupted,
-    RespondersOmitted,
-    ResponderStale,
-    ResponderTransition,
-    find_failure_event,
-)
+from evictd.messages.events import emit
 from evictd.rules.eviction_requests import responders
 from evictd.rules.eviction_requests.conditions import (
     REFUSALS,
@@ -88,6 +62,34 @@ from evictd_schemas import (
     ResponderStatus,
     topics,
 )
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.evictions import (
+    Evicted,
+    EvictionFailed,
+    EvictionRequested,
+    EvictionResult,
+    Outlook,
+    ProcessEvicted,
+    RequesterWithdrew,
+    ResponderActive,
+    ResponderCompleted,
+    ResponderEvent,
+    ResponderInterrupted,
+    RespondersOmitted,
+    ResponderStale,
+    ResponderTransition,
+    find_failure_event,
+)
+from evictd_schemas.values.eviction import (
+    DEFAULT_RESPONDER,
+    ConditionReason,
+    Intent,
+    RequestConditionType,
+    RequestType,
+    ResponderState,
+)
+from evictd_schemas.values.observation import EvictionAction
+from evictd_schemas.values.pressure import Resource
 
 _EVICTED = RequestConditionType.TARGET_EVICTED
 RESPONDER_EVENTS: dict[str, tuple[type[ResponderTransition], str]] = {

@@ -20,18 +20,8 @@ from functools import partial
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.compiled_config import ControllerRules, Mode
-from evictd.core.protocol.constants import (
-    DEFAULT_RESPONDER,
-    FINAL_STATES,
-    HEARTBEAT_SECONDS,
-    ConditionReason,
-    Intent,
-    InterruptionReason,
-    PresenceStatus,
-    RequestType,
-    ResponderState,
-)
+from evictd.core.compiled_config import ControllerRules
+from evictd.core.protocol.constants import FINAL_STATES, HEARTBEAT_SECONDS
 from evictd.core.protocol.grace import effective_grace_seconds
 from evictd.core.time import Now, add_seconds
 from evictd.rules.eviction_requests import conditions, request_sync, responders, targets
@@ -99,6 +89,16 @@ from evictd_schemas import (
     ResponderStatus,
     TargetResponder,
 )
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import (
+    DEFAULT_RESPONDER,
+    ConditionReason,
+    Intent,
+    InterruptionReason,
+    RequestType,
+    ResponderState,
+)
+from evictd_schemas.values.worker_status import PresenceStatus
 
 SUPERSEDED = "the dry run was superseded by a real eviction request"
 TARGET_TERMINATED = "the target terminated during the dry run"

@@ -16,12 +16,7 @@ from datetime import datetime, timedelta
 
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.protocol.constants import (
-    SUCCESS_KEPT_SECONDS,
-    ConditionReason,
-    Policy,
-    RequestConditionType,
-)
+from evictd.core.protocol.constants import SUCCESS_KEPT_SECONDS, Policy
 from evictd.core.time import Now
 from evictd.rules.eviction_requests.conditions import (
     failure_reason,
@@ -32,6 +27,7 @@ from evictd.rules.eviction_requests.conditions import (
 from evictd.rules.eviction_requests.request_sync import is_settled, natural_sort_key
 from evictd.rules.eviction_requests.state import TargetState, evictions_of_kind, protocol_time
 from evictd_schemas import Eviction
+from evictd_schemas.values.eviction import ConditionReason, RequestConditionType
 
 _EVICTED = RequestConditionType.TARGET_EVICTED
 

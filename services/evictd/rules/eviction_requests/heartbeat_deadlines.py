@@ -14,7 +14,7 @@ from datetime import datetime, timedelta
 
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, HEARTBEAT_SECONDS, InterruptionReason
+from evictd.core.protocol.constants import HEARTBEAT_SECONDS
 from evictd.core.time import Now, add_seconds
 from evictd.core.workloads.pods import DEFAULT_GRACE_SECONDS
 from evictd.rules.eviction_requests import targets
@@ -37,6 +37,7 @@ from evictd.rules.eviction_requests.state import (
     with_eviction_intent,
 )
 from evictd_schemas import Eviction, ResponderStatus
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, InterruptionReason
 
 RECONNECT_TIMEOUT_SECONDS = 10.0
 """How long a responder has to reconnect after its MQTT last will before it is interrupted."""

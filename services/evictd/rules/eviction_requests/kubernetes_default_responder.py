@@ -15,15 +15,10 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.backoff import doubled_seconds
-from evictd.core.protocol.constants import (
-    DEFAULT_RESPONDER,
-    HEARTBEAT_SECONDS,
-    MESSAGE_LENGTH_MAX,
-    ParticipantRole,
-    ResponderState,
-)
+from evictd.core.protocol.constants import HEARTBEAT_SECONDS, MESSAGE_LENGTH_MAX, ParticipantRole
 from evictd.core.workloads.pods import is_active
 from evictd_schemas import Eviction, Pod, ResponderStatus, topics
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, ResponderState
 
 PAUSE_BASE_SECONDS = 5.0
 PAUSE_MAX_SECONDS = 600.0

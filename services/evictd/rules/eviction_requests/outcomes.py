@@ -5,12 +5,12 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, RequestConditionType, ResponderState
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.plain_words import describe_interruption
 from evictd.rules.eviction_requests.conditions import is_condition_true
 from evictd.rules.eviction_requests.responders import responder_error, responder_status
 from evictd_schemas import EvictionStatus, ResponderStatus
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, RequestConditionType, ResponderState
 
 DETAIL_LENGTH_MAX = 300
 

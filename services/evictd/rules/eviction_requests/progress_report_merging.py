@@ -14,7 +14,7 @@ from enum import StrEnum
 
 from evictd.core import structs
 from evictd.core.effects import without_revision
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, Policy, RequestConditionType
+from evictd.core.protocol.constants import Policy
 from evictd.core.time import Now, in_utc, truncate_to_second
 from evictd.rules.eviction_requests.conditions import is_eviction_finished, transition_time
 from evictd.rules.eviction_requests.responders import (
@@ -33,6 +33,7 @@ from evictd.rules.eviction_requests.state import (
 )
 from evictd.rules.eviction_requests.validation import future_time_fields
 from evictd_schemas import Eviction, Report, ResponderStatus, RetryableFailure
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, RequestConditionType
 
 LATE_REPORT_SECONDS = 60.0
 """For this long after a responder stops being Active, its reports are ignored, not rejected."""

@@ -15,7 +15,6 @@ from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import ControllerEffect, WakeAt
 from evictd.core.errors import Bug
 from evictd.core.time import Now
-from evictd.messages.events.evictions import Evicted
 from evictd.rules.eviction_requests.clock_jumps import compensate_clock_jumps
 from evictd.rules.eviction_requests.events import announce_recovered, effects_of_change
 from evictd.rules.eviction_requests.eviction_sync import (
@@ -43,6 +42,7 @@ from evictd.rules.eviction_requests.state import (
 from evictd.rules.eviction_requests.state_updates import adopt_recovered, apply_input
 from evictd.rules.eviction_requests.unlisted_targets import confirm_absence, next_absence_time
 from evictd_schemas import Eviction
+from evictd_schemas.events.evictions import Evicted
 
 SYNCS_MAX = 64
 """The most sync passes per input: enough to run through two full responder chains, with margin."""

@@ -10,7 +10,6 @@ from datetime import datetime
 
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionReason
 from evictd.core.time import Now, add_seconds, in_utc
 from evictd.rules.eviction_requests.conditions import failure_reason, has_eviction_intent
 from evictd.rules.eviction_requests.heartbeat_deadlines import enforcement_start
@@ -24,6 +23,7 @@ from evictd.rules.eviction_requests.state import (
     with_request,
 )
 from evictd_schemas import Eviction
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, ConditionReason
 
 REPORT_DELAY_SECONDS = 2.0
 """Time for the built-in responder to report a stop that it began just before the expiration."""

@@ -28,10 +28,8 @@ from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.constants import (
     NODE_PRESSURE,
     PRESSURE_REQUESTERS,
-    ConditionReason,
     ParticipantRole,
     Policy,
-    RequestConditionType,
 )
 from evictd.core.text.restore_outlook import explain_unrestartable
 from evictd.core.time import Now, format_time
@@ -86,6 +84,7 @@ from evictd_schemas import (
     Target,
     topics,
 )
+from evictd_schemas.values.eviction import ConditionReason, RequestConditionType
 
 type NaturalSortKey = tuple[tuple[str, int], ...]
 

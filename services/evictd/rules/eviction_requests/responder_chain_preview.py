@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 
 from msgspec import Struct
 
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, Policy, PresenceStatus
+from evictd.core.protocol.constants import Policy
 from evictd.rules.eviction_requests.eviction_sync import resolve_deadlines
 from evictd.rules.eviction_requests.heartbeat_deadlines import RECONNECT_TIMEOUT_SECONDS
 from evictd.rules.eviction_requests.responders import (
@@ -20,6 +20,8 @@ from evictd.rules.eviction_requests.responders import (
     sort_chain,
 )
 from evictd_schemas import DeclaredResponder, Pod, PodTarget, Registration, Target, TargetResponder
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
+from evictd_schemas.values.worker_status import PresenceStatus
 
 
 class PlannedResponder(Struct, frozen=True, kw_only=True):

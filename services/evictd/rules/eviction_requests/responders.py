@@ -19,15 +19,7 @@ from itertools import takewhile
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.protocol.constants import (
-    DEFAULT_RESPONDER,
-    FINAL_STATES,
-    ONLINE_STATUSES,
-    InterruptionReason,
-    Policy,
-    PresenceStatus,
-    ResponderState,
-)
+from evictd.core.protocol.constants import FINAL_STATES, ONLINE_STATUSES, Policy
 from evictd.core.text.formatting import abbreviate, sanitize_text
 from evictd.core.time import add_seconds
 from evictd.core.workload_rules.processes import is_workload_process
@@ -44,6 +36,8 @@ from evictd_schemas import (
     TargetResponder,
 )
 from evictd_schemas import Target as EvictionTarget
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, InterruptionReason, ResponderState
+from evictd_schemas.values.worker_status import PresenceStatus
 
 RESPONDERS_MAX = 11
 """The longest chain: ten custom responders and the built-in one."""

@@ -14,7 +14,7 @@ from datetime import datetime
 from msgspec import Struct, field
 
 from evictd.core import structs
-from evictd.core.compiled_config import ControllerRules, Mode
+from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import Tick
 from evictd.core.time import Now, truncate_to_second
 from evictd.rules.eviction_requests import targets
@@ -36,6 +36,7 @@ from evictd_schemas import (
     RequestStatus,
     Timestamp,
 )
+from evictd_schemas.values.decision import Mode
 
 
 class PodObserved(Struct, frozen=True, kw_only=True):

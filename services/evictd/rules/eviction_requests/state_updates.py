@@ -13,7 +13,6 @@ from typing import assert_never
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import Tick
-from evictd.core.protocol.constants import ConditionReason, PresenceStatus, RequestType
 from evictd.core.time import Now, add_seconds, is_later_in_boot
 from evictd.rules.eviction_requests import progress_report_merging, targets
 from evictd.rules.eviction_requests.conditions import failure_reason, has_eviction_intent
@@ -40,6 +39,8 @@ from evictd.rules.eviction_requests.state import (
     with_request,
 )
 from evictd_schemas import EvictionRequest, Metadata, Moment, RequestStatus, Target, topics
+from evictd_schemas.values.eviction import ConditionReason, RequestType
+from evictd_schemas.values.worker_status import PresenceStatus
 
 
 def apply_input(

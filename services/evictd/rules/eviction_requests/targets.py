@@ -8,9 +8,10 @@ from datetime import datetime
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.protocol.constants import DEFAULT_PRIORITY, DEFAULT_RESPONDER, Policy
+from evictd.core.protocol.constants import DEFAULT_PRIORITY, Policy
 from evictd.core.workloads.pods import is_active
 from evictd_schemas import DeclaredResponder, Pod, Target
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 
 def is_gone(target: Target, pod: Pod | None) -> bool:

@@ -19,10 +19,7 @@ from evictd.core.protocol.constants import (
     CAUSE_DETAIL_LENGTH_MAX,
     EXPECTED_MAX,
     MESSAGE_LENGTH_MAX,
-    Intent,
     Policy,
-    PresenceStatus,
-    RequestType,
 )
 from evictd.core.time import Now
 from evictd.messages.validation import fields
@@ -56,6 +53,8 @@ from evictd_schemas import (
     Target,
     topics,
 )
+from evictd_schemas.values.eviction import Intent, RequestType
+from evictd_schemas.values.worker_status import PresenceStatus
 
 REASON_BYTES_MAX = 1 << 19
 """The size limit of `spec.reason` as JSON: half a message, since the Eviction also embeds it."""

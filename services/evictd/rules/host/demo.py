@@ -1,13 +1,14 @@
 """What the evictor does differently on a demo node, which has no responder and no real disk."""
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode
-from evictd.core.protocol.orders import OrderState
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import resource_of
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.eviction_manager.reclaim import steps_for
 from evictd.rules.host.state import EvictorState
 from evictd_schemas import Order, OrderStatus, StepOutcome
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.orders import OrderState
+from evictd_schemas.values.pressure import Resource
 
 
 def list_reclaim_steps(context: PassContext, signal: str) -> tuple[str, ...]:

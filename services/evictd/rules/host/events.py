@@ -14,18 +14,19 @@ from evictd.core.text.formatting import format_period
 from evictd.core.text.restore_outlook import suggest_restore
 from evictd.core.time import Now
 from evictd.core.workload_rules.addresses import AddressChanges, summarize_changes
-from evictd.core.workload_rules.restore_waits import WaitCode
 from evictd.core.workloads.names import qualified_name
-from evictd.messages.events.evictions import EvictionLoop, ProcessEvictionFailed
-from evictd.messages.events.pressure import EvictionDidNotHelp
-from evictd.messages.events.restores import Forgotten, Restored, StillStopped, StoppedEvent
-from evictd.messages.events.warnings import LeakSuspected
-from evictd.messages.events.workers import WishAnswered
 from evictd.rules.eviction_manager.events import build_event, build_workload_event
-from evictd.rules.host.state.records import EXPIRY_SECONDS, Fate
+from evictd.rules.host.state.records import EXPIRY_SECONDS
 from evictd.rules.host.state.restores import StoppedWorkload
 from evictd_schemas import OperatorCommandStatus, PodReference, Stopped, SuspectedLeak
+from evictd_schemas.events.evictions import EvictionLoop, ProcessEvictionFailed
+from evictd_schemas.events.pressure import EvictionDidNotHelp
+from evictd_schemas.events.restores import Forgotten, Restored, StillStopped, StoppedEvent
+from evictd_schemas.events.warnings import LeakSuspected
+from evictd_schemas.events.workers import WishAnswered
 from evictd_schemas.relief import Beneficiary, ProcessEviction
+from evictd_schemas.values.decision import Fate
+from evictd_schemas.values.orders import WaitCode
 
 
 def eviction_loop(

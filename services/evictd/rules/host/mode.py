@@ -5,7 +5,7 @@ must be restored.
 """
 
 from evictd.core import structs
-from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
+from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.protocol.orders import OPT_IN_RECLAIM_STEPS
 from evictd.core.workload_rules.classification import classify
 from evictd.core.workload_rules.processes import Scope, find_scope
@@ -13,6 +13,7 @@ from evictd.core.workload_rules.restart_level import has_restart_level
 from evictd.rules.eviction_manager.inputs import PressureUpdate
 from evictd.rules.host.state import EvictorState
 from evictd_schemas import Pod
+from evictd_schemas.values.decision import Candidates, Mode
 
 
 def effective_rules(rules: Rules, state: EvictorState, update: PressureUpdate) -> Rules:

@@ -10,7 +10,6 @@ Other rules read the commands through `restore_overrides`, `names_to_forget` and
 
 from collections.abc import Iterable, Iterator
 from datetime import datetime
-from enum import StrEnum
 from functools import partial
 from itertools import chain
 
@@ -18,7 +17,7 @@ from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Publish
-from evictd.core.protocol.holds import CommandVerb, format_hold_expiry, is_covered
+from evictd.core.protocol.holds import format_hold_expiry, is_covered
 from evictd.core.text.formatting import abbreviate
 from evictd.core.time import Now, in_utc
 from evictd.core.workloads.identity import identify_stopped
@@ -31,19 +30,10 @@ from evictd.rules.host.restore.dependencies import depends_on
 from evictd.rules.host.state import EvictorState, Step
 from evictd.rules.host.state.restores import StoppedWorkload
 from evictd_schemas import OperatorCommand, OperatorCommandStatus, topics
+from evictd_schemas.values.orders import CommandState, CommandVerb
 
 NAME_PARTS = 3
 """Number of parts in an operator command's identifier, `domain/key/name`."""
-
-
-class CommandState(StrEnum):
-    """The progress of an operator command."""
-
-    IN_FORCE = "InForce"
-    WAITING = "Waiting"
-    DONE = "Done"
-    REFUSED = "Refused"
-    EXPIRED = "Expired"
 
 
 FINAL_COMMAND_STATES = frozenset({CommandState.DONE, CommandState.REFUSED, CommandState.EXPIRED})

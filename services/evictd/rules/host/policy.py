@@ -15,8 +15,7 @@ from typing import assert_never
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.annotations import RequestAnnotations
-from evictd.core.protocol.offender import Offender
-from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
+from evictd.core.signals.names import PSI_STARVED, resource_of
 from evictd.core.text.plain_words import threshold_annotations
 from evictd.core.time import Now
 from evictd.rules.eviction_manager.eviction_pass import is_unreported, list_due_reclaim_steps
@@ -56,6 +55,8 @@ from evictd.rules.host.selection.victim import explain_no_victim, select_victim
 from evictd.rules.host.state import EvictorState, Step
 from evictd.rules.host.usage import verification
 from evictd_schemas import Layout, Pod, ThresholdStatus
+from evictd_schemas.events.offender import Offender
+from evictd_schemas.values.pressure import Resource
 
 
 class HostPolicy(PassPolicy[EvictorState]):

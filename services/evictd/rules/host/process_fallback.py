@@ -8,11 +8,10 @@ determines its outcome.
 """
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.time import Now
-from evictd.core.workload_rules.processes import ProcessOutcome, describe_process
+from evictd.core.workload_rules.processes import describe_process
 from evictd.core.workloads.names import qualified_name
 from evictd.rules.eviction_manager import eviction_pass
 from evictd.rules.eviction_manager.inputs import (
@@ -32,6 +31,8 @@ from evictd.rules.host.state import EvictorState, Step
 from evictd_schemas import Pod
 from evictd_schemas.decision import RestorePlan
 from evictd_schemas.relief import ProcessEviction
+from evictd_schemas.values.decision import Mode, ProcessOutcome
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 FAILURES: dict[str, str] = {
     ProcessOutcome.REFUSED: "was not ended",

@@ -16,10 +16,9 @@ from operator import attrgetter
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Retract
 from evictd.core.protocol.annotations import RequestAnnotations
-from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.protocol.constants import RESTART_ABOVE
 from evictd.core.signals.names import MEMORY_AVAILABLE, RESTART_SIGNAL
 from evictd.core.text.causes import format_amount
@@ -31,12 +30,8 @@ from evictd.core.workload_rules.restart_level import (
     measure_memory_use,
 )
 from evictd.core.workloads.identity import group_by_service, service_key
-from evictd.core.workloads.kinds import Kind
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, is_active, pod_reference, usage_of
-from evictd.core.workloads.policy import RestorePolicy
-from evictd.messages.events.pressure import WouldEvict
-from evictd.messages.events.warnings import RestartAboveIgnored
 from evictd.rules.eviction_manager.events import build_workload_event
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.eviction_manager.requests.builder import (
@@ -55,6 +50,11 @@ from evictd.rules.host.state import EvictorState, Step
 from evictd.rules.host.state.excess import SUSTAINED_SECONDS, Excess
 from evictd.rules.host.state.records import record_key
 from evictd_schemas import Pod, Reason
+from evictd_schemas.events.cause_growth import CauseGrowth
+from evictd_schemas.events.pressure import WouldEvict
+from evictd_schemas.events.warnings import RestartAboveIgnored
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.observation import Kind, RestorePolicy
 
 PREVIEW_SECONDS_MAX = 30 * 86_400.0
 

@@ -5,9 +5,9 @@ every ten seconds.
 """
 
 from evictd.core.time import Now
-from evictd.core.workload_rules.processes import ProcessOutcome
 from evictd.core.workloads.policy import is_restored_automatically
 from evictd.rules.host.state import EvictorState
+from evictd_schemas.values.decision import ProcessOutcome
 
 INTERVAL_SECONDS = 0.25
 URGENT_SECONDS = 15.0

@@ -21,7 +21,6 @@ from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
 from evictd.core.errors import HostError
 from evictd.core.workload_rules.restart_level import is_stop_forbidden
-from evictd.core.workloads.policy import RestorePolicy
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.cgroup.cache import CgroupCache
 from evictd.runtimes.cgroup.oom_kills import OomKillTracker
@@ -58,6 +57,7 @@ from evictd.system.procfs import parse_cgroups
 from evictd.system.scheduling import URGENCY, Urgency, limit_threads
 from evictd_schemas import Pod, PodReference, Resources
 from evictd_schemas.topics import segment_problem
+from evictd_schemas.values.observation import RestorePolicy
 
 EXIT_POLL_SECONDS = 0.02
 """Interval between checks of whether a stopping cgroup is empty."""

@@ -7,13 +7,13 @@ from functools import partial
 from pathlib import Path
 
 from evictd.core.errors import HostError, PeerError
-from evictd.core.protocol.constants import FaultCode
 from evictd.runtimes import engine_mount
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.socket_client import SCHEME
 from evictd.runtimes.engine_socket import find_successor, get_current_path
 from evictd.system.concurrency import cancel_and_wait, in_thread, seconds_until_tick
-from evictd_schemas.events import WorkerFault
+from evictd_schemas.values.worker_status import FaultCode
+from evictd_schemas.worker_status import WorkerFault
 
 CHECK_SECONDS = 10.0
 

@@ -10,12 +10,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 
 from evictd.core import structs
-from evictd.core.workload_rules.classification import ImplicitProtection
 from evictd.core.workload_rules.roles import assign_role
 from evictd.core.workloads.kinds import apply_kind
 from evictd.core.workloads.label_hashes import hash_labels
 from evictd.core.workloads.pods import is_one_off
-from evictd.core.workloads.policy import UNLESS_CAUSE, EvictionAction, RestorePolicy
+from evictd.core.workloads.policy import UNLESS_CAUSE
 from evictd.runtimes.cgroup.mounts import normalize_limit
 from evictd.runtimes.docker import naming, protection
 from evictd.runtimes.docker.labels import COMMAND_ROLE, PROTECT, ROLE, LabelSettings, parse_labels
@@ -35,6 +34,7 @@ from evictd.runtimes.interface import instance_uid
 from evictd.runtimes.label_problems import limit_problems
 from evictd.runtimes.settings import SettingsFor, WorkloadSettings, apply_settings, find_settings
 from evictd_schemas import Pod, PodReference, Resources
+from evictd_schemas.values.observation import EvictionAction, ImplicitProtection, RestorePolicy
 
 DOCKER = "docker"
 PODMAN = "podman"

@@ -27,15 +27,14 @@ from evictd.core.workloads.pods import PRIORITY_MAX, PRIORITY_MIN, PRIORITY_SYST
 from evictd.core.workloads.policy import (
     PRIORITIES,
     UNLESS_CAUSE,
-    EvictionAction,
     Protect,
-    RestorePolicy,
     parse_priority,
     qualify_names,
 )
 from evictd.runtimes.label_problems import find_misspelt_protection, suggest_name
 from evictd.runtimes.settings import parse_responders
 from evictd_schemas import DeclaredResponder
+from evictd_schemas.values.observation import EvictionAction, RestorePolicy
 
 PREFIX = "evictd."
 ENABLE = "evictd.enable"

@@ -23,7 +23,6 @@ from evictd.core.workload_rules.restart_level import is_stop_forbidden
 from evictd.core.workload_rules.roles import correct_frontend
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
-from evictd.core.workloads.policy import EvictionAction
 from evictd.runtimes.cgroup import mounts
 from evictd.runtimes.docker import container_to_pod, naming, protection
 from evictd.runtimes.docker.cgroup_search import CgroupSearch
@@ -50,6 +49,7 @@ from evictd.runtimes.settings import SettingsFor
 from evictd.system.concurrency import RunBlocking
 from evictd_schemas import Pod, PodReference
 from evictd_schemas.topics import segment_problem
+from evictd_schemas.values.observation import EvictionAction
 
 IMAGES_MAX = 1_000
 """Size of the image label cache. The cache is cleared when it is full."""

@@ -13,10 +13,11 @@ from collections.abc import Collection, Iterable, Mapping
 from msgspec import Struct
 
 from evictd.core.workloads.identity import NO_PROJECT
-from evictd.core.workloads.kinds import BUILD_NAMESPACE, SWARM_SERVICE_LABEL, Kind
+from evictd.core.workloads.kinds import BUILD_NAMESPACE, SWARM_SERVICE_LABEL
 from evictd.core.workloads.pods import COMPOSE_ONE_OFF_LABEL, COMPOSE_SERVICE_LABEL, is_one_off
 from evictd.core.workloads.releases import Platform, find_application, is_release_name
 from evictd.runtimes.docker.models.containers import ContainerDetails, ContainerSummary
+from evictd_schemas.values.observation import Kind
 
 PROJECT = "com.docker.compose.project"
 SERVICE = COMPOSE_SERVICE_LABEL

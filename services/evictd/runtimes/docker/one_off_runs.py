@@ -6,12 +6,13 @@ Restoring or restarting it after an eviction would run its command, such as a mi
 
 from evictd.core import structs
 from evictd.core.workloads.pods import is_one_off
-from evictd.core.workloads.policy import UNLESS_CAUSE, EvictionAction, RestorePolicy
+from evictd.core.workloads.policy import UNLESS_CAUSE
 from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.labels import LabelSettings
 from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.settings import WorkloadSettings
 from evictd_schemas import Pod
+from evictd_schemas.values.observation import EvictionAction, RestorePolicy
 
 
 def limit_restore(

@@ -21,7 +21,6 @@ from evictd.core.workload_rules.classification import is_restarted_as_cause
 from evictd.core.workload_rules.outages import ExitStatus
 from evictd.core.workload_rules.restart_level import is_stop_forbidden
 from evictd.core.workload_rules.restore_waits import Surroundings, SurroundingsQuery
-from evictd.core.workloads.kinds import Kind
 from evictd.core.workloads.pods import known_grace_seconds
 from evictd.runtimes.docker import container_to_pod, exits, naming
 from evictd.runtimes.docker.client import Engine
@@ -66,6 +65,7 @@ from evictd.runtimes.systemd import Manager
 from evictd.system.concurrency import RunBlocking, in_thread
 from evictd.system.scheduling import Throttle, limit_threads
 from evictd_schemas import MemoryStatistics, Pod, PodReference, StepOutcome, Stopped
+from evictd_schemas.values.observation import Kind
 
 CONFIRM_SECONDS = 5.0
 """Timeout for confirming a state change. The engine normally lags by only milliseconds."""

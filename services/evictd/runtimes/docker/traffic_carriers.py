@@ -18,13 +18,13 @@ from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.kinds import is_replaced
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_one_off
-from evictd.core.workloads.policy import EvictionAction
 from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.models.containers import ContainerDetails, ContainerSummary
 from evictd.runtimes.docker.models.engine import parse_timestamp
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.interface import Workload
 from evictd_schemas import Pod
+from evictd_schemas.values.observation import EvictionAction
 
 INSPECTED_MAX = 20
 """How many stopped containers are inspected for one proxy. The engine lists the newest first."""

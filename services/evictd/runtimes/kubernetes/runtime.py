@@ -15,7 +15,6 @@ from evictd.core.effects import (
     StopResult,
 )
 from evictd.core.errors import PeerError
-from evictd.core.protocol.constants import RetryCause
 from evictd.core.workload_rules.restart_level import is_stop_forbidden
 from evictd.core.workloads.kubernetes_pods import PodObject
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME, is_active, is_never_evicted
@@ -26,6 +25,7 @@ from evictd.runtimes.kubernetes.pods import ConfiguredPod, configure_pod, was_ki
 from evictd.runtimes.settings import SettingsFor, no_settings
 from evictd_schemas import PodReference
 from evictd_schemas.sources import KubernetesSource
+from evictd_schemas.values.eviction import RetryCause
 
 GRACE_SECONDS_MIN = 1
 """A grace period of 0 would remove the Pod object while its containers are still running."""

@@ -28,7 +28,6 @@ from evictd.core.text.formatting import abbreviate
 from evictd.core.workload_rules.outages import ExitStatus
 from evictd.core.workload_rules.restart_level import is_stop_forbidden
 from evictd.core.workloads.pods import PROTECTED_ANNOTATION
-from evictd.core.workloads.policy import RestorePolicy
 from evictd.runtimes.cgroup import mounts, owners, processes
 from evictd.runtimes.change_monitor import ChangeMonitor, wait_for_change
 from evictd.runtimes.interface import (
@@ -52,6 +51,7 @@ from evictd.system.scheduling import limit_threads
 from evictd_schemas import Pod, PodReference, Resources
 from evictd_schemas.sources import SystemdSource
 from evictd_schemas.topics import segment_problem
+from evictd_schemas.values.observation import RestorePolicy
 
 INVOCATION_PREFIX = "invocation:"
 INVOCATION_LINKS_MAX = 20_000

@@ -10,10 +10,10 @@ from datetime import datetime
 from evictd.core.effects import Emit
 from evictd.core.text.host_features import NO_MEMORY_ACCOUNTING
 from evictd.core.workloads.names import qualified_name
-from evictd.messages.events.envelope import emit
-from evictd.messages.events.workers import ProtectionDegraded, SourceFailed
+from evictd.messages.events import emit
 from evictd.workers.collector.sources.workloads import MeasuredWorkload
 from evictd_schemas import Pod
+from evictd_schemas.events.workers import ProtectionDegraded, SourceFailed
 from evictd_schemas.topics import Role
 
 PROBLEMS_MAX = 100

@@ -12,7 +12,7 @@ from pathlib import Path
 from anyio.abc import TaskGroup
 from msgspec import Struct
 
-from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, Resource, resource_of
+from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, resource_of
 from evictd.core.workloads.pods import reclaimable_bytes
 from evictd.runtimes import Workload, WorkloadPaths
 from evictd.runtimes.cgroup.mounts import locate
@@ -24,6 +24,7 @@ from evictd.workers.collector.schedule import DROP_CAPACITY_FRACTION
 from evictd.workers.collector.sources import host_processes, kernel_files
 from evictd_schemas import HostProcess, Pressure, ThresholdStatus, TrackedProcess
 from evictd_schemas.sources import Sources
+from evictd_schemas.values.pressure import Resource
 
 NEAR_RATIO = 1.5
 """Below this multiple of a threshold, scans are frequent and the largest programs are reported."""

@@ -25,7 +25,6 @@ from evictd.bus import Delivery, RetainedSnapshot, attached
 from evictd.core import structs
 from evictd.core.effects import BusEffect
 from evictd.core.errors import EvictdError, HostError
-from evictd.core.protocol.orders import OrderState
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.workloads.identity import is_unnamed_job
 from evictd.framework.context import WorkerContext
@@ -46,6 +45,7 @@ from evictd.workers.collector.sources import kernel_files, memory
 from evictd_schemas import Decision, DiskInventory, Observation, OrderStatus, Pressure, topics
 from evictd_schemas.sources import Sources
 from evictd_schemas.topics import ParsedTopic, Role
+from evictd_schemas.values.orders import OrderState
 
 PSI_RETRY_SECONDS = 30.0
 """Delay before retrying a refused or lost PSI trigger, whose cgroup may appear later."""

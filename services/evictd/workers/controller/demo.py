@@ -10,10 +10,8 @@ from itertools import filterfalse
 
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules, Rules
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, RequestConditionType, RequestType
 from evictd.core.protocol.holds import find_hold, format_hold_expiry
 from evictd.core.time import Now, add_seconds
-from evictd.messages.events.evictions import Evicted
 from evictd.rules.eviction_requests import progress_report_merging, targets
 from evictd.rules.eviction_requests.conditions import Conditions, is_condition_true
 from evictd.rules.eviction_requests.responders import active_responder_status
@@ -31,6 +29,8 @@ from evictd.rules.eviction_requests.state import (
 )
 from evictd.rules.eviction_requests.state_updates import target_of
 from evictd_schemas import Eviction, OperatorCommand, Report
+from evictd_schemas.events.evictions import Evicted
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, RequestConditionType, RequestType
 
 STOPPED = "simulated stop on a demo node; no process was signalled"
 DRY_RUN = "dry run on a demo node; the workload would be stopped"

@@ -6,8 +6,8 @@ libraries. The controller publishes these explanations as events.
 
 from collections.abc import Iterator
 
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, RequestType
 from evictd_schemas import EvictionRequestSpec, Report, topics
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, RequestType
 
 LISTED_REQUESTS_MAX = 3
 

@@ -10,7 +10,6 @@ from uuid import NAMESPACE_URL, uuid5
 
 from evictd.bus import Delivery
 from evictd.core.effects import without_revision
-from evictd.core.protocol.constants import ConditionReason
 from evictd.framework.publisher import Publisher
 from evictd.messages.validation.problem import Problem
 from evictd.rules.eviction_requests.conditions import apply_conditions, failure
@@ -18,6 +17,7 @@ from evictd.rules.eviction_requests.events import EXPLANATION_LENGTH_MAX
 from evictd.rules.eviction_requests.state import protocol_time
 from evictd.system.clock import Clock
 from evictd_schemas import RequestStatus
+from evictd_schemas.values.eviction import ConditionReason
 
 STATUSES_MAX = 1_000
 KEPT_SECONDS = 60.0

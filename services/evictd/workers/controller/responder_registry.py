@@ -8,8 +8,9 @@ from msgspec import json
 
 from evictd.bus.limits import REGISTRATION_BYTES_MAX, ByteBudget
 from evictd.core import structs
-from evictd.core.protocol.constants import ONLINE_STATUSES, PresenceStatus
+from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd_schemas import Registration
+from evictd_schemas.values.worker_status import PresenceStatus
 
 
 class ResponderRegistry:

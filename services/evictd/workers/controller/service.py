@@ -35,7 +35,7 @@ from evictd.core.effects import (
     Tick,
     without_revision,
 )
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, PRESSURE_REQUESTERS
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.time import Now
 from evictd.framework.context import WorkerContext
 from evictd.framework.decoder import DecodedMessage, MessageDecoder, RevisionTracker
@@ -78,6 +78,7 @@ from evictd.workers.controller.target_queue import (
 )
 from evictd_schemas import AcceptedHolds, Eviction, OperatorCommand, RequestStatus, topics
 from evictd_schemas.topics import ParsedTopic, Role
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 BACKLOG_BYTES_MAX = 16 << 20
 """While more messages than this are waiting, new requests and custom reports are rejected.

@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 
 from evictd.bus import Delivery
 from evictd.bus.limits import ENTRY_BYTES
-from evictd.core.protocol.constants import RequestType
 from evictd.framework.decoder import DecodedMessage
 from evictd.framework.inbox import Inbox
 from evictd.rules.eviction_requests.conditions import is_pressure_request
@@ -28,6 +27,7 @@ from evictd.rules.eviction_requests.state import (
     TargetState,
 )
 from evictd.workers.controller.message_routing import InboxEntry
+from evictd_schemas.values.eviction import RequestType
 
 CHANGES_MAX = 25
 """The most request changes in one step, which an urgent input may have to wait for."""

@@ -10,9 +10,9 @@ from datetime import datetime
 from enum import StrEnum
 
 from evictd.core import structs
-from evictd.core.protocol.constants import Intent
 from evictd.rules.eviction_requests.conditions import NEVER
 from evictd_schemas import EvictionRequest, EvictionRequestSpec, Metadata, Target
+from evictd_schemas.values.eviction import Intent
 
 WITHDRAWALS_MAX = 1_000
 """Number of withdrawals remembered. The oldest is dropped first."""

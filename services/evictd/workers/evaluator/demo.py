@@ -9,12 +9,12 @@ from dataclasses import replace
 from datetime import datetime
 
 from evictd.messages.demo_samples import drop_stopped_pods
-from evictd.messages.events.envelope import read_data
-from evictd.messages.events.evictions import Evicted
 from evictd.messages.observations import check_collector_conflict, merge_observation
 from evictd.messages.validation.decoding import Decoded
 from evictd.messages.validation.hand_published_samples import complete
 from evictd_schemas import Event, Observation
+from evictd_schemas.events import read_data
+from evictd_schemas.events.evictions import Evicted
 
 
 class DemoNodes:

@@ -9,7 +9,7 @@ from itertools import islice
 
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.filesystems import with_containerfs
-from evictd.core.signals.names import DISK_RESOURCES, SIGNALS, Resource, resource_of
+from evictd.core.signals.names import DISK_RESOURCES, SIGNALS, resource_of
 from evictd.core.workload_rules.restart_level import RestartLevelError, parse_restart_level
 from evictd.core.workloads.names import format_pod_names, qualified_name
 from evictd.core.workloads.pods import (
@@ -21,7 +21,6 @@ from evictd.core.workloads.pods import (
     is_active,
     is_critical,
 )
-from evictd.core.workloads.policy import EvictionAction, RestorePolicy
 from evictd.messages.validation.authorship import is_hand_published
 from evictd.messages.validation.hand_published_samples import describe_unknown_signals
 from evictd.messages.validation.misspelled_fields import find_similar
@@ -34,6 +33,8 @@ from evictd_schemas import (
     PodStatistics,
     Resources,
 )
+from evictd_schemas.values.observation import EvictionAction, RestorePolicy
+from evictd_schemas.values.pressure import Resource
 
 EXPLANATIONS_MAX = 10
 """Explanations per cause."""

@@ -7,7 +7,6 @@ grace periods and the transition period count. Those periods therefore continue 
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.filesystems import with_containerfs
-from evictd.core.signals.names import ConditionType
 from evictd.core.signals.thresholds import Threshold, merge_thresholds
 from evictd.core.time import elapsed_seconds
 from evictd.messages.observations import sequence_of
@@ -19,6 +18,7 @@ from evictd.rules.eviction_manager.evaluation.state import (
     threshold_key,
 )
 from evictd_schemas import Layout, Moment, Observation, Pressure, SignalReading, ThresholdStatus
+from evictd_schemas.values.pressure import ConditionType
 
 
 def recover_state(rules: Rules, state: EvaluatorState, pressure: Pressure) -> EvaluatorState:

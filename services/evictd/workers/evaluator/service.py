@@ -19,7 +19,6 @@ from evictd.framework.ignored_message_events import Notices
 from evictd.framework.loop import run_steps
 from evictd.framework.node_ownership import ServedNodes
 from evictd.framework.publisher import Publisher
-from evictd.messages.events.evictions import Evicted
 from evictd.messages.observations import merge_observation, observation_problems
 from evictd.messages.validation.decoding import Decoded
 from evictd.messages.validation.problem import Problem
@@ -35,6 +34,7 @@ from evictd.workers.evaluator.demo import DemoNodes
 from evictd.workers.evaluator.ignored_input import explain_ignored_input
 from evictd.workers.evaluator.step import evaluate, forget_node, is_node_expired
 from evictd_schemas import Observation, Pressure, topics
+from evictd_schemas.events.evictions import Evicted
 from evictd_schemas.topics import ParsedTopic, Role
 
 

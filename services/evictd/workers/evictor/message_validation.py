@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from typing import Any
 
-from evictd.core.protocol.orders import OrderState
 from evictd.messages.validation import fields
 from evictd.messages.validation.fields import enum_problems, invalid, too_many
 from evictd.messages.validation.problem import Problem
 from evictd_schemas import OrderStatus, Pressure, Stopped
+from evictd_schemas.values.orders import OrderState
 
 THRESHOLDS_MAX = 1_000
 """Maximum number of thresholds in a Pressure. Nine signals, hard and soft, need only 18."""

@@ -13,7 +13,7 @@ use these terms:
 """
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import Now, observation_moment
 from evictd.rules.eviction_manager import manager
@@ -46,6 +46,7 @@ from evictd.rules.host.warnings.forecast.update import update_forecasts
 from evictd.rules.host.warnings.leaks import check_for_leaks
 from evictd.rules.host.warnings.own_limits import check_own_limits
 from evictd_schemas import Layout, Moment
+from evictd_schemas.values.decision import Mode
 
 
 def run_phases(

@@ -13,7 +13,7 @@ evictions. A steered workload has been made the OOM killer's first choice.
 from evictd.core import structs
 from evictd.core.backoff import back_off_seconds
 from evictd.core.bounded import keep_newest
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Publish, WakeAt
 from evictd.core.time import Now, add_seconds
 from evictd.rules.eviction_manager import reclaim
@@ -39,6 +39,7 @@ from evictd.rules.host.warnings.leaks import LEAKS_MAX
 from evictd.rules.host.warnings.own_limits import recover_own_limits
 from evictd.workers.evictor.inputs import RecoveredState
 from evictd_schemas import Decision, PendingRestore, PodReference
+from evictd_schemas.values.decision import Mode
 
 
 def attach_state(

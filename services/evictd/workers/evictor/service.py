@@ -34,8 +34,7 @@ from evictd.framework.ignored_message_events import Notices
 from evictd.framework.loop import run_steps
 from evictd.framework.node_ownership import ServedNodes
 from evictd.framework.publisher import Publisher
-from evictd.messages.events.envelope import encode_data, read_data
-from evictd.messages.events.workers import WishAnswered
+from evictd.messages.events import encode_data
 from evictd.messages.observations import merge_observation, observation_problems, sequence_of
 from evictd.messages.validation.operator_commands import command_problems
 from evictd.messages.validation.problem import Problem
@@ -46,7 +45,7 @@ from evictd.rules.eviction_manager.inputs import (
     RequestStatusUpdate,
     RetainedRequest,
 )
-from evictd.rules.host.operator_commands import CommandState, announce_holds
+from evictd.rules.host.operator_commands import announce_holds
 from evictd.rules.host.state import EvictorState
 from evictd.system.storage.snapshot_file import SnapshotFile
 from evictd.workers.evictor.hold_store import HoldStore
@@ -66,7 +65,10 @@ from evictd.workers.evictor.message_validation import validate_message
 from evictd.workers.evictor.step import decide
 from evictd.workers.evictor.worker_outages import WorkerOutages
 from evictd_schemas import Decision, EvictionRequest, Observation, OperatorCommand, Pressure, topics
+from evictd_schemas.events import read_data
+from evictd_schemas.events.workers import WishAnswered
 from evictd_schemas.topics import ParsedTopic, Role, Topic
+from evictd_schemas.values.orders import CommandState
 
 HOLDS_WAIT_SECONDS = 1.0
 """How long startup, shutdown and the reply to a command wait for the file of accepted holds."""

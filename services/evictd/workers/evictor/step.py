@@ -12,7 +12,6 @@ from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Retract, Tick
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.time import Now
 from evictd.rules.eviction_manager import reclaim, reclaim_recheck
 from evictd.rules.eviction_manager.inputs import (
@@ -46,6 +45,7 @@ from evictd.workers.evictor.inputs import (
     StoppedUpdate,
 )
 from evictd_schemas import Layout, topics
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 
 def _handle_pressure(rules: Rules, state: EvictorState, update: PressureUpdate, now: Now) -> Step:

@@ -5,8 +5,8 @@ not do so while these workers are unreachable, because all those victims would b
 when the outage ends.
 """
 
-from evictd.core.protocol.constants import PresenceStatus
 from evictd_schemas import WorkerStatus
+from evictd_schemas.values.worker_status import PresenceStatus
 
 
 class WorkerOutages:

@@ -9,8 +9,9 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 from uuid import NAMESPACE_URL, uuid5
 
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionStatus, RequestConditionType
-from evictd.messages.events.evictions import (
+from evictd.workers.kubernetes_adapter.resources import Resource
+from evictd_schemas import Eviction, topics
+from evictd_schemas.events.evictions import (
     Evicted,
     EvictionFailed,
     EvictionRequested,
@@ -18,8 +19,7 @@ from evictd.messages.events.evictions import (
     ResponderInterrupted,
     find_failure_event,
 )
-from evictd.workers.kubernetes_adapter.resources import Resource
-from evictd_schemas import Eviction, topics
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, ConditionStatus, RequestConditionType
 
 AGE_MAX = timedelta(hours=1)
 """The API server's default retention. Older Events would be recreated after they have expired."""

@@ -16,12 +16,7 @@ import msgspec
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.annotations import read_annotations
-from evictd.core.protocol.constants import (
-    DEFAULT_RESPONDER,
-    KUBERNETES_REQUEST_PREFIX,
-    Intent,
-    RequestConditionType,
-)
+from evictd.core.protocol.constants import KUBERNETES_REQUEST_PREFIX
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.time import Now
 from evictd.rules.eviction_requests.conditions import (
@@ -41,6 +36,7 @@ from evictd_schemas import (
     Reason,
     Report,
 )
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, Intent, RequestConditionType
 
 Resource = dict[str, Any]
 

@@ -23,7 +23,7 @@ from evictd.bus.address import Address
 from evictd.bus.mqtt import MqttLink
 from evictd.client import Cache, Change
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.protocol.constants import KUBERNETES_REQUEST_PREFIX, ConditionReason, Intent
+from evictd.core.protocol.constants import KUBERNETES_REQUEST_PREFIX
 from evictd.core.time import truncate_to_second
 from evictd.core.workloads.kubernetes_pods import PodObject
 from evictd.rules.eviction_requests.conditions import (
@@ -44,6 +44,7 @@ from evictd.workers.kubernetes_adapter.health import AdapterHealth
 from evictd.workers.kubernetes_adapter.pod_events import build_events
 from evictd.workers.kubernetes_adapter.resources import API_VERSION, NODE_LABEL, Resource
 from evictd_schemas import Eviction, EvictionRequest, Metadata, RequestStatus, topics
+from evictd_schemas.values.eviction import ConditionReason, Intent
 
 REQUESTS = "evictionrequests"
 EVICTIONS = "evictions"

@@ -23,7 +23,6 @@ import structlog
 from anyio.abc import TaskGroup
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode
 from evictd.core.errors import EvictdError
 from evictd.core.workload_rules.addresses import (
     Addresses,
@@ -35,16 +34,17 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.framework.context import WorkerContext
 from evictd.framework.publisher import Publisher
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.envelope import emit
-from evictd.messages.events.restores import AddressChanged, ProxyReloaded, ProxyReloadFailed
+from evictd.messages.events import emit
 from evictd.runtimes.interface import Proxy, ProxyLister, Runtime
 from evictd.system.storage.state_file import StateFile
 from evictd.workers.responder.policy import addresses, stale_proxies
 from evictd.workers.responder.policy.addresses import AddressState, Move
 from evictd_schemas import AddressChange, Pod, PodReference, topics
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.restores import AddressChanged, ProxyReloaded, ProxyReloadFailed
 from evictd_schemas.outages import StaleProxy
 from evictd_schemas.topics import Role
+from evictd_schemas.values.decision import Mode
 
 FILE_NAME = "addresses.json"
 FILE_SECONDS = 5.0

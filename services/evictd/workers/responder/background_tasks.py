@@ -20,7 +20,6 @@ from anyio.abc import TaskGroup
 
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, Stop, StopOutcome, StopResult
-from evictd.core.protocol.orders import OrderKind
 from evictd.core.workload_rules.address_conflicts import find_address_conflicts
 from evictd.core.workloads.identity import refers_to
 from evictd.core.workloads.kinds import BUILD_NAMESPACE
@@ -62,6 +61,7 @@ from evictd_schemas import (
     Stopped,
     topics,
 )
+from evictd_schemas.values.orders import OrderKind
 
 ORDERS_MAX = 100
 """Maximum number of concurrent orders. The evictor normally issues one at a time."""

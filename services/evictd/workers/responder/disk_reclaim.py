@@ -21,9 +21,9 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.errors import HostError
-from evictd.core.protocol.orders import TAKEN_NAMES_MAX, TRUNCATE_LOGS
+from evictd.core.protocol.orders import TAKEN_NAMES_MAX
 from evictd.core.signals.filesystems import filesystem_paths, path_for_signal
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import resource_of
 from evictd.core.signals.quantities import AMOUNT_MAX
 from evictd.core.text.reclaim_descriptions import drop_unhelpful_advice
 from evictd.runtimes import Runtime, SpaceReclaimer
@@ -31,6 +31,8 @@ from evictd.system.concurrency import RunBlocking, in_thread
 from evictd.workers.responder.policy import orders
 from evictd_schemas import Layout, Number, Order, StepOutcome
 from evictd_schemas.sources import Sources
+from evictd_schemas.values.orders import TRUNCATE_LOGS
+from evictd_schemas.values.pressure import Resource
 
 MEASURE_SECONDS = 2.0
 """Timeout for `statvfs`. After it, free space is unknown and the blocked thread is abandoned."""

@@ -14,20 +14,20 @@ from typing import Any
 import anyio
 
 from evictd.core.backoff import doubled_seconds
-from evictd.core.compiled_config import Mode
 from evictd.core.disk.image_gc import ImageGCPolicy, usage_percent
-from evictd.core.protocol.orders import BUILD_CACHE, DANGLING_IMAGES, UNUSED_IMAGES, OrderKind
 from evictd.core.signals.data_disks import describe_file_system, mount_point_of, signals_of
 from evictd.core.signals.filesystems import find_image_disk
 from evictd.core.text.reclaim_descriptions import describe_dry_run, describe_freed, describe_kept
 from evictd.framework.context import WorkerContext
 from evictd.framework.publisher import Publisher
-from evictd.messages.events.cleanups import ImageGCFinished
-from evictd.messages.events.envelope import emit
+from evictd.messages.events import emit
 from evictd.workers.responder.disk_reclaim import Disks, FreeSpace, ReclaimExecutor
 from evictd.workers.responder.hold_file import WHOLE_NODE, Holds
 from evictd_schemas import Order, StepOutcome
+from evictd_schemas.events.cleanups import ImageGCFinished
 from evictd_schemas.topics import Role
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.orders import BUILD_CACHE, DANGLING_IMAGES, UNUSED_IMAGES, OrderKind
 
 STEPS = (DANGLING_IMAGES, BUILD_CACHE, UNUSED_IMAGES)
 POLL_SECONDS = 2.0

@@ -20,19 +20,11 @@ import msgspec
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, Tick
 from evictd.core.workload_rules.outages import ExitStatus
-from evictd.core.workload_rules.restore_waits import WaitCode
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active, pod_reference
 from evictd.framework.context import WorkerContext
 from evictd.framework.publisher import Publisher
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.envelope import emit
-from evictd.messages.events.restarts import (
-    FAILURE_PHRASES,
-    RestartFailed,
-    RestartFailure,
-    RunningAgain,
-)
+from evictd.messages.events import emit
 from evictd.system.storage.state_file import StateFile
 from evictd.workers.responder.policy import outages
 from evictd.workers.responder.policy.eviction_actions import is_restart_requested
@@ -41,7 +33,15 @@ from evictd.workers.responder.policy.state import Phase, ResponderInput, StartEn
 from evictd.workers.responder.policy.watches import Sample, Watch
 from evictd.workers.responder.runtime_executor import RuntimeExecutor
 from evictd_schemas import Observation, Pod, PodReference, Stopped, topics
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.restarts import (
+    FAILURE_PHRASES,
+    RestartFailed,
+    RestartFailure,
+    RunningAgain,
+)
 from evictd_schemas.topics import Role
+from evictd_schemas.values.orders import WaitCode
 
 FILE_SECONDS = 5.0
 QUERY_SECONDS = 5.0

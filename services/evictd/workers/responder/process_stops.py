@@ -10,12 +10,7 @@ from typing import Any
 from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.effects import Publish
-from evictd.core.workload_rules.processes import (
-    ProcessOutcome,
-    Scope,
-    find_scope,
-    pair_with_workloads,
-)
+from evictd.core.workload_rules.processes import Scope, find_scope, pair_with_workloads
 from evictd.framework.context import WorkerContext
 from evictd.runtimes import Runtime
 from evictd.runtimes.workload_process_runtime import KNOWN_MAX, WorkloadProcessRuntime
@@ -23,6 +18,7 @@ from evictd.workers.responder.policy.progress_reports import record_stopped
 from evictd.workers.responder.policy.state import Phase, StopState
 from evictd.workers.responder.runtime_executor import RuntimeExecutor
 from evictd_schemas import Decision, Observation, Pod, PodReference
+from evictd_schemas.values.decision import ProcessOutcome
 
 
 class ProcessStops:

@@ -22,7 +22,6 @@ from anyio.abc import TaskGroup
 from evictd.bus import Delivery, RetainedSnapshot
 from evictd.core import structs
 from evictd.core.effects import Assigned, OwnedMessage, Publish, Stop, Tick
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.time import Now
 from evictd.core.workload_rules.processes import is_process
@@ -62,9 +61,10 @@ from evictd.workers.responder.process_stops import ProcessStops
 from evictd.workers.responder.runtime_executor import NetworkReattacher, is_reattach_key
 from evictd.workers.responder.steering import Steering
 from evictd_schemas import Eviction, Observation, OperatorCommand, Order, Pod, Stopped, topics
-from evictd_schemas.events import UnreadyRestart
 from evictd_schemas.outages import Outage, StaleProxy
 from evictd_schemas.topics import ParsedTopic, Role
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
+from evictd_schemas.worker_status import UnreadyRestart
 
 EVICTIONS_MAX = 10_000
 """Maximum number of tracked Evictions. Others are counted and ignored until redelivered."""

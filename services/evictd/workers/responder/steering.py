@@ -17,7 +17,7 @@ from anyio.abc import TaskGroup
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.compiled_config import LastResort, Mode, Rules
+from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.errors import HostError
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.causes import describe_cause
@@ -27,9 +27,7 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.framework.context import WorkerContext
 from evictd.framework.publisher import Publisher
-from evictd.messages.events.envelope import emit
-from evictd.messages.events.kernel import OOMScoreRaised, OOMScoreRestored
-from evictd.messages.events.workers import ProtectionDegraded
+from evictd.messages.events import emit
 from evictd.messages.observations import merge_observation
 from evictd.runtimes.oom_scores import RaisedScore, plan_scores, raise_scores, restore_scores
 from evictd.runtimes.processes import OWN_PROC
@@ -37,7 +35,10 @@ from evictd.system.kernel_values import read_boot_id
 from evictd.system.storage.state_file import StateFile
 from evictd.workers.responder.hold_file import Holds
 from evictd_schemas import Cause, Decision, Observation, Pod, PodReference
+from evictd_schemas.events.kernel import OOMScoreRaised, OOMScoreRestored
+from evictd_schemas.events.workers import ProtectionDegraded
 from evictd_schemas.topics import Role
+from evictd_schemas.values.decision import Mode
 
 FILE_NAME = "raised-oom-scores.json"
 RECHECK_SECONDS = 5.0

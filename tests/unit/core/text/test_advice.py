@@ -8,7 +8,6 @@ from hypothesis import given, strategies
 from msgspec import structs
 
 from evictd.core.protocol.annotations import RequestAnnotations, read_annotations
-from evictd.core.protocol.offender import Excess
 from evictd.core.text.advice import (
     advise,
     build_offender,
@@ -17,6 +16,7 @@ from evictd.core.text.advice import (
     suggest_setting,
 )
 from evictd_schemas import Pod, Reason, ThresholdStatus
+from evictd_schemas.events.offender import Excess
 
 MI = 2**20
 APP = Pod(namespace="shop", name="app-2", service="app", uid="1", runtime="docker")

@@ -2,7 +2,6 @@
 
 import pytest
 
-from evictd.core.protocol.constants import InterruptionReason, MessageKind
 from evictd.core.text.formatting import describe_breach
 from evictd.core.text.plain_words import (
     INTERRUPTIONS,
@@ -11,6 +10,7 @@ from evictd.core.text.plain_words import (
     threshold_annotations,
 )
 from evictd_schemas import Reason, ThresholdStatus
+from evictd_schemas.values.eviction import InterruptionReason, MessageKind
 
 GROWTH = "shop/app grew from 84Mi to 790Mi in 40 s"
 KUBELET = (

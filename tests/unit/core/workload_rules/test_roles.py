@@ -2,9 +2,9 @@
 
 import pytest
 
-from evictd.core.workload_rules.known_servers import Role
 from evictd.core.workload_rules.roles import guess_role
 from evictd_schemas import Pod
+from evictd_schemas.values.observation import Role
 
 
 def guess(image, name="app"):

@@ -15,14 +15,14 @@ from tests.unit.interfaces.cli.status_screens import offline_screen
 from tests.unit.interfaces.views.bus import EVICTED, NODE, failed
 
 from evictd.app import event_log
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.interfaces.gateway.node_history import load_local_history
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.envelope import emit
-from evictd.messages.events.restarts import RestartFailed, RestartFailure
-from evictd.messages.events.restores import Restored, StillStopped
+from evictd.messages.events import emit
 from evictd_schemas import Eviction
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.restarts import RestartFailed, RestartFailure
+from evictd_schemas.events.restores import Restored, StillStopped
 from evictd_schemas.topics import Role
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 Run = Callable[..., Result]
 NOW = datetime.now(UTC).replace(microsecond=0)

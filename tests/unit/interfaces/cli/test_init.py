@@ -14,13 +14,13 @@ from msgspec import structs
 
 from evictd.app.host_sample import HostSample, sample_host
 from evictd.config import load, rules_for
-from evictd.core.compiled_config import Mode
 from evictd.interfaces.cli import init
 from evictd.interfaces.doctor.probes import processes
 from evictd.interfaces.views.configuration.suggested_entries import list_outdated_carriers
 from evictd.runtimes.settings import apply_settings, build_settings_lookup, find_settings
 from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Workload
+from evictd_schemas.values.decision import Mode
 
 Run = Callable[..., Result]
 FILE = Path("evictd.yaml")

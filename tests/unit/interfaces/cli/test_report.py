@@ -16,10 +16,10 @@ from evictd.app import event_log
 from evictd.app.pressure_log import CONDITIONS
 from evictd.bus import Delivery
 from evictd.core.errors import NotFoundError
-from evictd.core.protocol.offender import Excess
 from evictd.core.text.advice import build_disk_offender, build_offender
 from evictd.workers.collector.oom_kills.reports import KillReporter
 from evictd_schemas import OomKill, Pod, PodReference, topics
+from evictd_schemas.events.offender import Excess
 
 Run = Callable[..., Result]
 

@@ -4,8 +4,8 @@ import pytest
 from tests.unit.interfaces.gateway.notifications.events import event
 
 from evictd.interfaces.gateway.node_history import build_node_event
-from evictd.messages.events.evictions import Evicted
-from evictd.messages.events.restores import Restored
+from evictd_schemas.events.evictions import Evicted
+from evictd_schemas.events.restores import Restored
 
 MEMORY = "memory.available"
 

@@ -9,12 +9,12 @@ from tests.unit.interfaces.views.bus import NODE, NOW, FakeBus
 from evictd.app import credentials
 from evictd.app.credentials import OPTION_FILE_SIGNATURE
 from evictd.core.errors import InputError
-from evictd.core.protocol.holds import CommandVerb
 from evictd.interfaces.cli.ranking_input import read_observation
 from evictd.interfaces.operations.eviction_requests import RequestHandle, RequestWatcher
 from evictd.interfaces.operations.operator_commands import AddressedCommand, ReplyWatcher
 from evictd.interfaces.simulation.recording import read_recording
 from evictd_schemas import OperatorCommand, topics
+from evictd_schemas.values.orders import CommandVerb
 
 MALFORMED_VALUES: tuple[Any, ...] = (None, 5, "text", [], [5, None, "text"], {"wish": 5}, {}, [[]])
 

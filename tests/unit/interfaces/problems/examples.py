@@ -9,10 +9,10 @@ from evictd.interfaces.problems.node_state import ActiveHold, NodeState
 from evictd.interfaces.simulation.clock import START
 from evictd_schemas import Decision, OperatorCommand, Stopped, WorkerStatus
 from evictd_schemas.concerns import Concern
-from evictd_schemas.events import DeliveryFailure
 from evictd_schemas.orders import DrainRecord
 from evictd_schemas.outages import Outage, StaleProxy
 from evictd_schemas.relief import StuckWorkload
+from evictd_schemas.worker_status import DeliveryFailure
 
 EARLIER = START - timedelta(minutes=2)
 HOLD = ActiveHold(OperatorCommand(verb="Hold"), "to end it, run `evictd hold --end`")

@@ -7,9 +7,9 @@ import msgspec
 
 from evictd.bus import Router
 from evictd.client import Cache
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd_schemas import topics
 from evictd_schemas.topics import Topic
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 NOW = datetime(2026, 11, 30, 8, 10, tzinfo=UTC)
 NODE = "edge-7"

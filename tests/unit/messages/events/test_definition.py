@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from evictd.core import structs
-from evictd.messages.events.definition import DEFINITIONS, EventData, event_title
-from evictd.messages.events.pressure import EvictionDidNotHelp
-from evictd.messages.events.warnings import DiskFilling, LeakSuspected
 from evictd_schemas import GrowthForecast, SuspectedLeak
+from evictd_schemas.events.definition import DEFINITIONS, EventData, event_title
+from evictd_schemas.events.pressure import EvictionDidNotHelp
+from evictd_schemas.events.warnings import DiskFilling, LeakSuspected
 from evictd_schemas.relief import Beneficiary
 
 MANUAL = Path(__file__).parents[4] / "docs/reference/events.md"

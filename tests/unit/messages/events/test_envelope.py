@@ -7,18 +7,18 @@ import pytest
 from tests.corruption import JUNK
 
 from evictd.core import structs
-from evictd.core.protocol.offender import Excess, Offender
 from evictd.core.text.advice import advise
-from evictd.core.text.restore_outlook import Outlook
-from evictd.messages.events.cleanups import ReclaimFinished
-from evictd.messages.events.definition import DEFINITIONS, UnknownEvent
-from evictd.messages.events.envelope import emit, encode_data, read_data
-from evictd.messages.events.evictions import Evicted, EvictionFailed
-from evictd.messages.events.kernel import SystemOOM
-from evictd.messages.events.pressure import WouldEvict
-from evictd.messages.events.warnings import StuckAtLimit
-from evictd.messages.events.workers import ProtectionDegraded
+from evictd.messages.events import emit, encode_data
 from evictd_schemas import Event, PodReference
+from evictd_schemas.events import read_data
+from evictd_schemas.events.cleanups import ReclaimFinished
+from evictd_schemas.events.definition import DEFINITIONS, UnknownEvent
+from evictd_schemas.events.evictions import Evicted, EvictionFailed, Outlook
+from evictd_schemas.events.kernel import SystemOOM
+from evictd_schemas.events.offender import Excess, Offender
+from evictd_schemas.events.pressure import WouldEvict
+from evictd_schemas.events.warnings import StuckAtLimit
+from evictd_schemas.events.workers import ProtectionDegraded
 from evictd_schemas.topics import Role
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)

@@ -3,8 +3,9 @@
 import pytest
 from tests.unit.workers.evictor.harnesses.evictor import EvictorHarness, rules_of
 
-from evictd.core.compiled_config import Budget, Mode, Portion
+from evictd.core.compiled_config import Budget, Portion
 from evictd_schemas import MemoryStatistics, PodStatistics, ProcessStatistics
+from evictd_schemas.values.decision import Mode
 
 MIB = 1 << 20
 

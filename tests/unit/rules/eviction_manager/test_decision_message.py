@@ -5,8 +5,8 @@ from tests.unit.workers.evictor.harnesses.disk_samples import host, observe_disk
 from tests.unit.workers.evictor.harnesses.evictor import EvictorHarness, amount, rules_of
 from tests.unit.workers.evictor.harnesses.explanations import STALL, SWAP, reason_of, rules_with
 
-from evictd.core.compiled_config import Mode
 from evictd_schemas import SignalReading
+from evictd_schemas.values.decision import Mode
 
 
 def test_partly_met_threshold_names_unmet_alternatives() -> None:

@@ -5,9 +5,9 @@ from datetime import timedelta
 import pytest
 from tests.unit.workers.evictor.harnesses.evictor import START, EvictorHarness, rules_of, uid_of
 
-from evictd.core.compiled_config import Candidates, Mode
 from evictd.workers.evictor.inputs import CommandUpdate
 from evictd_schemas import Decision, OperatorCommand, topics
+from evictd_schemas.values.decision import Candidates, Mode
 
 HARD = "memory.available<1Gi"
 SOFT = "memory.available<2Gi/120"

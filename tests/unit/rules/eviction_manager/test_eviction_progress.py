@@ -4,7 +4,7 @@ import pytest
 from msgspec import structs
 from tests.unit.workers.evictor.harnesses.evictor import EvictorHarness, rules_of
 
-from evictd.core.compiled_config import HOST, Mode
+from evictd.core.compiled_config import HOST
 from evictd.rules.eviction_manager.inputs import (
     EvictionUpdate,
     PressureUpdate,
@@ -25,6 +25,7 @@ from evictd_schemas import (
     RequestStatus,
     Target,
 )
+from evictd_schemas.values.decision import Mode
 
 HARD = "memory.available<1Gi"
 

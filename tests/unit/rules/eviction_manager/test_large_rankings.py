@@ -5,7 +5,7 @@ from uuid import UUID
 import pytest
 from tests.unit.workers.evaluator.harness import GI, MEMORY, START, make_threshold
 
-from evictd.core.compiled_config import HOST, Candidates, Mode, Rules
+from evictd.core.compiled_config import HOST, Rules
 from evictd.core.time import Now
 from evictd.rules.eviction_manager.decision import ROWS_MAX
 from evictd.rules.eviction_manager.evaluation.state import EvaluatorState, ObservationUpdate
@@ -14,6 +14,7 @@ from evictd.rules.host.state import EvictorState
 from evictd.workers.evaluator.step import evaluate
 from evictd.workers.evictor.step import decide
 from evictd_schemas import MemoryStatistics, Observation, Pod, PodStatistics, SignalReading
+from evictd_schemas.values.decision import Candidates, Mode
 
 
 @pytest.mark.parametrize("position", [0, ROWS_MAX - 1, ROWS_MAX])

@@ -12,7 +12,6 @@ from tests.unit.workers.evictor.harnesses.evictor import (
     threshold,
 )
 
-from evictd.core.compiled_config import Mode
 from evictd.core.signals.thresholds import Share
 from evictd.rules.eviction_manager.inputs import OrderStatusUpdate
 from evictd_schemas import (
@@ -24,6 +23,7 @@ from evictd_schemas import (
     PodStatistics,
     StepOutcome,
 )
+from evictd_schemas.values.decision import Mode
 
 DISK = "nodefs.available<2Gi"
 

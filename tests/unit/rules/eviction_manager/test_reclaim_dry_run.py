@@ -14,9 +14,9 @@ from tests.unit.workers.evictor.harnesses.evictor import (
     rules_of,
 )
 
-from evictd.core.compiled_config import Candidates, Mode
 from evictd.rules.eviction_manager.inputs import OrderStatusUpdate
 from evictd_schemas import Order, OrderStatus, StepOutcome
+from evictd_schemas.values.decision import Candidates, Mode
 
 STEPS = ("images", "logs")
 DISK = "DiskPressure"

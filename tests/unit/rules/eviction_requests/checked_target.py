@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from hypothesis.stateful import RuleBasedStateMachine
 from tests.unit.rules.eviction_requests.harness import COPY, DRAIN, START
 
-from evictd.core.compiled_config import ControllerRules, Mode
+from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import Emit, SaveToHistory, WakeAt
 from evictd.core.protocol.constants import FINAL_STATES
 from evictd.core.time import Now
@@ -20,6 +20,7 @@ from evictd.rules.eviction_requests.state import (
     is_dry_run,
 )
 from evictd_schemas import DeclaredResponder, Eviction, Pod, Registration, Report
+from evictd_schemas.values.decision import Mode
 
 
 def make_pod(

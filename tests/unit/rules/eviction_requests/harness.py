@@ -5,7 +5,7 @@ from typing import Any
 
 from msgspec import structs
 
-from evictd.core.compiled_config import ControllerRules, Mode
+from evictd.core.compiled_config import ControllerRules
 from evictd.core.effects import ControllerEffect, Emit, Tick, WakeAt
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.time import Now
@@ -35,6 +35,7 @@ from evictd_schemas import (
     ResponderStatus,
     Target,
 )
+from evictd_schemas.values.decision import Mode
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 UID = "0d9f6a52-3a52-4f0e-9a43-1c8f6f2f2a11"

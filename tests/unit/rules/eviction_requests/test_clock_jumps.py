@@ -17,7 +17,6 @@ from tests.unit.rules.eviction_requests.harness import (
 )
 
 from evictd.core.effects import Tick
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.time import EARLIEST_TIME as EARLIEST
 from evictd.core.time import LATEST_TIME, add_seconds
 from evictd.rules.eviction_requests.state import RequestUpdate
@@ -29,6 +28,7 @@ from evictd_schemas import (
     RetryableFailure,
     Target,
 )
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 JUMPS = [3600.0, -3600.0, 56 * 365 * 86_400.0]
 

@@ -4,8 +4,8 @@ import pytest
 from tests.unit.rules.eviction_requests.harness import COPY, DRAIN, TargetHarness
 
 from evictd.core.effects import Tick
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd_schemas import Registration
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 READY = {DRAIN: Registration(status="ready")}
 SUPPORTS_DRY_RUN = {DRAIN: Registration(status="ready", supports_dry_run=True)}

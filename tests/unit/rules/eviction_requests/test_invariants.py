@@ -10,9 +10,7 @@ from hypothesis.stateful import initialize, invariant, precondition, rule
 from tests.unit.rules.eviction_requests.checked_target import CheckedTarget, make_pod
 from tests.unit.rules.eviction_requests.harness import COPY, DRAIN, UID
 
-from evictd.core.compiled_config import Mode
 from evictd.core.effects import Tick
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, ResponderState
 from evictd.core.time import EARLIEST_TIME, LATEST_TIME
 from evictd.rules.eviction_requests.conditions import is_eviction_finished, is_request_finished
 from evictd.rules.eviction_requests.state import (
@@ -32,6 +30,8 @@ from evictd_schemas import (
     Registration,
     Target,
 )
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, ResponderState
 
 RESPONDERS = (DRAIN, COPY, DEFAULT_RESPONDER)
 REQUESTERS = ("acme.io/mover", "acme.io/second", "evictd.io/node-pressure")

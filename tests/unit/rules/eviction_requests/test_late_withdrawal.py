@@ -4,9 +4,9 @@ import pytest
 from msgspec import structs
 from tests.unit.rules.eviction_requests.harness import COPY, WEB, TargetHarness
 
-from evictd.core.compiled_config import Mode
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd_schemas import RetryableFailure
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 CANCELED = "CanceledDueToNoRequesters"
 

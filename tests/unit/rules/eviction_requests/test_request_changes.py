@@ -4,10 +4,10 @@ import pytest
 from msgspec import structs
 from tests.unit.rules.eviction_requests.harness import FIRST, SECOND, UID, WEB, TargetHarness
 
-from evictd.core.compiled_config import Mode
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.rules.eviction_requests.state import EvictionsRecovered, TargetState
 from evictd_schemas import Eviction, EvictionSpec, Metadata, PodTarget, Target
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 CANCELED = ("CanceledDueToNoRequesters", "No active requesters with eviction intent.")
 DRY_RUN_FINISHED = ("DryRun", "the dry run finished; mode is act")

@@ -7,7 +7,7 @@ from msgspec import structs
 from tests.unit.rules.eviction_requests.harness import COPY, WEB, TargetHarness
 
 from evictd.core.effects import Tick
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 NO_RESPONDERS = structs.replace(WEB, eviction_responders=())
 CANCELED = "CanceledDueToNoRequesters"

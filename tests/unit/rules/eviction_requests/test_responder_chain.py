@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 from hypothesis import given
 from hypothesis import strategies as st
 
-from evictd.core.protocol.constants import FINAL_STATES, InterruptionReason, ResponderState
+from evictd.core.protocol.constants import FINAL_STATES
 from evictd.rules.eviction_requests.responders import (
     TRANSITIONS,
     Chain,
@@ -18,6 +18,7 @@ from evictd.rules.eviction_requests.responders import (
     sort_chain,
 )
 from evictd_schemas import ResponderStatus, TargetResponder
+from evictd_schemas.values.eviction import InterruptionReason, ResponderState
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 NAMES = ("acme.io/a", "acme.io/b", "imperative-eviction.k8s.io/evictor")

@@ -2,8 +2,8 @@
 
 from datetime import UTC, datetime
 
-from evictd.core.compiled_config import ControllerRules, Mode
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, EVICTD
+from evictd.core.compiled_config import ControllerRules
+from evictd.core.protocol.constants import EVICTD
 from evictd.core.time import Now
 from evictd.rules.eviction_requests.reconcile import reconcile
 from evictd.rules.eviction_requests.responder_chain_preview import preview_chain
@@ -19,6 +19,8 @@ from evictd_schemas import (
     Registration,
     Target,
 )
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 UID = "0d9f6a52-3a52-4f0e-9a43-1c8f6f2f2a11"

@@ -9,7 +9,6 @@ from msgspec import structs
 from tests.unit.rules.eviction_requests.harness import SECOND, WEB, TargetHarness
 
 from evictd.core.protocol.constants import (
-    DEFAULT_RESPONDER,
     EVICTD,
     ROUND_PAUSE_SECONDS,
     ROUND_PAUSE_SECONDS_MAX,
@@ -23,6 +22,7 @@ from evictd.rules.eviction_requests.conditions import (
 )
 from evictd.rules.eviction_requests.request_sync import backoff_end
 from evictd_schemas import Eviction, EvictionStatus, Pod
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 

@@ -3,7 +3,7 @@
 from msgspec import structs
 from tests.unit.workers.evictor.harnesses.default_host import HARD, DefaultHost, flat, leak, ramp
 
-from evictd.core.compiled_config import Mode
+from evictd_schemas.values.decision import Mode
 
 
 def leaking_host(dependent):

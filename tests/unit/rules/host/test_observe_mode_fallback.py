@@ -6,9 +6,10 @@ import pytest
 from msgspec import structs
 from tests.unit.workers.evictor.harnesses.evictor import EvictorHarness, pod_of, rules_of
 
-from evictd.core.compiled_config import HOST, Candidates, Mode
+from evictd.core.compiled_config import HOST
 from evictd.workers.evictor.inputs import StoppedUpdate
 from evictd_schemas import Pod, Stopped
+from evictd_schemas.values.decision import Candidates, Mode
 
 MEMORY = "memory.available<1Gi"
 DISK = "nodefs.available<2Gi"

@@ -7,10 +7,10 @@ from msgspec import structs
 from tests.unit.workers.evictor.harnesses.default_host import DefaultHost, flat, leak
 from tests.unit.workers.responder.policy.driver import eviction
 
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.workers.kubernetes_adapter.pod_events import build_events
 from evictd.workers.kubernetes_adapter.resources import build_eviction_status, confine_reason
 from evictd_schemas import ResponderStatus, RetryableFailure
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 
 @pytest.mark.parametrize("state", ["Active", "Canceled", "Interrupted", "Completed"])

@@ -7,8 +7,8 @@ from tests.unit.runtimes.systemd.systemd_double import SystemdDouble, make_runti
 from tests.unit.workers.responder.fake_node import NODE, FakeNode, eviction
 from tests.waiting import until
 
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd_schemas import Report, Stopped, topics
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 UNIT = "indexer.service"
 KILLED = {"ActiveState": "failed", "SubState": "failed", "Result": "oom-kill"}

@@ -14,7 +14,6 @@ import pytest
 from msgspec import structs
 from structlog.testing import capture_logs
 
-from evictd.core.disk.items import ItemKind, ItemState
 from evictd.core.errors import PeerError
 from evictd.core.time import Now
 from evictd.core.usage import history as usage_history
@@ -49,6 +48,7 @@ from evictd_schemas import (
     UsageChange,
     topics,
 )
+from evictd_schemas.values.observation import ItemKind, ItemState
 
 TIME = datetime(2026, 1, 1, tzinfo=UTC)
 MIB = 1 << 20

@@ -11,7 +11,7 @@ import pytest
 from msgspec import structs
 from tests.unit.workers.collector import process_trees
 
-from evictd.core.workload_rules.processes import ProcessRole, Scope
+from evictd.core.workload_rules.processes import Scope
 from evictd.runtimes import WorkloadPaths
 from evictd.runtimes.processes import TICKS_PER_SECOND
 from evictd.workers.collector.workload_processes.growth import (
@@ -29,6 +29,7 @@ from evictd.workers.collector.workload_processes.slots import (
     find_long_lived,
 )
 from evictd.workers.collector.workload_processes.tracker import WorkloadSample, WorkloadTracker
+from evictd_schemas.values.observation import ProcessRole
 
 
 @pytest.mark.parametrize(

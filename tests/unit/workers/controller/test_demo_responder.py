@@ -3,7 +3,7 @@
 from tests.unit.rules.eviction_requests.harness import WEB, TargetHarness
 
 from evictd.core import structs
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 
 def test_stop_is_marked_as_simulated() -> None:

@@ -7,11 +7,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.unit.workers.evictor.harnesses.evictor import EvictorHarness, pod_of, rules_of
 
-from evictd.core.compiled_config import HOST, KUBELET, Mode, Profile
+from evictd.core.compiled_config import HOST, KUBELET, Profile
 from evictd.core.signals.names import resource_of
 from evictd.rules.eviction_manager.inputs import PressureUpdate
 from evictd.rules.eviction_manager.ranking import Key, RankingEntry, comparators, rank
 from evictd_schemas import Layout, Pod
+from evictd_schemas.values.decision import Mode
 
 SIGNALS = (
     "memory.available",

@@ -11,8 +11,7 @@ import msgspec
 
 from evictd.bus import Delivery, RetainedSnapshot, Router
 from evictd.bus.revision_counter import Epoch
-from evictd.core.compiled_config import Mode, Rules
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
+from evictd.core.compiled_config import Rules
 from evictd.framework.context import WorkerContext
 from evictd.framework.inbox import Inbox
 from evictd.framework.journal.interface import MemoryJournal
@@ -39,6 +38,8 @@ from evictd_schemas import (
     TargetResponder,
     topics,
 )
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 NODE = "edge-7"
 START = datetime(2026, 1, 1, tzinfo=UTC)

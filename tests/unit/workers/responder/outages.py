@@ -5,10 +5,10 @@ import asyncio
 import msgspec
 from tests.unit.workers.responder.fake_node import NODE, START, FakeNode
 
-from evictd.messages.events.envelope import read_data
-from evictd.messages.events.restarts import RestartFailed
 from evictd.workers.responder.service import DefaultResponder
 from evictd_schemas import Event, Observation, Pod, topics
+from evictd_schemas.events import read_data
+from evictd_schemas.events.restarts import RestartFailed
 
 
 async def list_running(node: FakeNode) -> list[Pod]:

@@ -8,10 +8,11 @@ import pytest
 from tests.unit.workers.responder.fake_node import NODE
 from tests.unit.workers.responder.proxied_node import Shop, addresses
 
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.workers.responder.address_monitor import OVERLAPPING_ATTEMPTS_MAX, RELOAD_SECONDS
 from evictd.workers.responder.policy.addresses import TIMEOUTS_MAX
 from evictd_schemas import AddressChange, Order, OrderStatus, Pod, topics
+from evictd_schemas.values.decision import Mode
 
 pytestmark = pytest.mark.looptime
 

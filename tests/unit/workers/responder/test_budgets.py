@@ -16,9 +16,9 @@ from tests.unit.workers.responder.fake_node import (
     topic,
 )
 
-from evictd.core.compiled_config import Budget, Mode, Portion, Rules
+from evictd.core.compiled_config import Budget, Portion, Rules
 from evictd.core.effects import StopOutcome, StopResult
-from evictd.core.workloads.kinds import SWARM_TASK_LABEL, Kind
+from evictd.core.workloads.kinds import SWARM_TASK_LABEL
 from evictd.runtimes import Change, Listing
 from evictd.testing.fake_runtime import FakeRuntime
 from evictd.workers.responder.policy.replacements import REPLACEMENT_SECONDS
@@ -31,6 +31,8 @@ from evictd_schemas import (
     Stopped,
     topics,
 )
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.observation import Kind
 
 pytestmark = pytest.mark.looptime
 

@@ -9,10 +9,10 @@ from msgspec import structs
 from tests.unit.workers.responder.fake_node import NODE, START, WEB, FakeNode, evict_web, eviction
 from tests.unit.workers.responder.restore_orders import RECORD, observation, order, run_order
 
-from evictd.core.compiled_config import Mode
 from evictd.messages.validation.operator_commands import parse_hold_file
 from evictd.workers.responder.hold_file import Holds
 from evictd_schemas import Eviction, OperatorCommand, Order, OrderStatus, PodReference, topics
+from evictd_schemas.values.decision import Mode
 
 pytestmark = pytest.mark.looptime
 

@@ -11,13 +11,13 @@ from msgspec import structs
 from tests.unit.workers.responder.fake_disk import Disk, ReclaimingRuntime
 from tests.unit.workers.responder.fake_node import NODE, START, FakeNode
 
-from evictd.core.compiled_config import Mode
 from evictd.core.disk.image_gc import ImageGCPolicy
 from evictd.messages.validation.operator_commands import parse_hold_file
 from evictd.runtimes import ShouldContinue
 from evictd.workers.responder.disk_reclaim import FreeSpace
 from evictd.workers.responder.hold_file import Holds
 from evictd_schemas import Kept, Layout, Observation, StepOutcome, topics
+from evictd_schemas.values.decision import Mode
 
 pytestmark = pytest.mark.looptime
 

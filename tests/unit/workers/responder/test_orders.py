@@ -7,9 +7,9 @@ import msgspec
 import pytest
 from tests.unit.workers.responder.fake_node import NODE, FakeNode
 
-from evictd.core.compiled_config import Mode
 from evictd.testing.fake_runtime import FakeRuntime
 from evictd_schemas import Order, OrderStatus, StepOutcome, topics
+from evictd_schemas.values.decision import Mode
 
 pytestmark = pytest.mark.looptime
 

@@ -23,11 +23,11 @@ from evictd.core.workload_rules.outages import ExitKind, ExitStatus
 from evictd.core.workload_rules.restore_waits import Surroundings
 from evictd.interfaces.problems.node_state import NodeState
 from evictd.interfaces.problems.workloads import find_killed_services, find_removed_victims
-from evictd.messages.events.restarts import RestartFailure
 from evictd.system.clock import LoopClock
 from evictd.workers.collector.oom_kills.reports import KillReporter
 from evictd.workers.responder.service import DefaultResponder
 from evictd_schemas import OomKill, Order, Pod, PodReference, topics
+from evictd_schemas.events.restarts import RestartFailure
 
 pytestmark = pytest.mark.looptime
 

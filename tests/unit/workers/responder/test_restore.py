@@ -14,10 +14,11 @@ from tests.unit.workers.responder.restore_orders import (
     run_order,
 )
 
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import StartOutcome, StartResult
 from evictd.testing.fake_runtime import FakeRuntime
 from evictd_schemas import Order, OrderStatus, Pod, PodReference, topics
+from evictd_schemas.values.decision import Mode
 
 pytestmark = pytest.mark.looptime
 

@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
-from evictd.core.compiled_config import LastResort, Mode, Rules
+from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.workloads.host_processes import process_pod
 from evictd.core.workloads.pods import pod_reference
 from evictd.runtimes.oom_scores import RaisedScore
@@ -20,6 +20,7 @@ from evictd.system.storage.state_file import StateFile
 from evictd.workers.responder import steering
 from evictd.workers.responder.hold_file import Holds
 from evictd_schemas import Cause, Observation, Pod, TrackedProcess
+from evictd_schemas.values.decision import Mode
 
 POD = Pod(namespace="shop", name="web", uid="1")
 RAISED = RaisedScore(target=pod_reference(POD), score=989, original=0)

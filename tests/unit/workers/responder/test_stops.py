@@ -15,11 +15,12 @@ from tests.unit.workers.responder.fake_node import (
     topic,
 )
 
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.framework.journal.interface import Codec
 from evictd.testing.fake_runtime import FakeRuntime
 from evictd.workers.responder.policy.state import ResponderEffect, StopState
 from evictd_schemas import Event, Pod, PodReference
+from evictd_schemas.values.decision import Mode
 
 pytestmark = pytest.mark.looptime
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from msgspec import Struct
 
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import (
     ALLOCATABLE_MEMORY_AVAILABLE,
     DISK_RESOURCES,
@@ -14,6 +14,7 @@ from evictd.core.signals.names import (
 from evictd.core.signals.thresholds import Threshold, ThresholdComparator
 from evictd.interfaces.doctor.checks.findings import Finding, note, ok, problem
 from evictd_schemas import SignalReading
+from evictd_schemas.values.decision import Mode
 
 PERMISSIONS = "kubernetes permissions"
 ACT_MODE_ACTIONS = ("get pods", "create pods/eviction", "patch nodes")

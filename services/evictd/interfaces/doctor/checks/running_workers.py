@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from evictd.core.compiled_config import Budget, Mode
+from evictd.core.compiled_config import Budget
 from evictd.core.protocol.constants import CENTRAL_NODE, ONLINE_STATUSES
 from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.workloads.names import qualified_name
@@ -20,6 +20,7 @@ from evictd.interfaces.views.health.gateway_health import GATEWAY_MISSING, is_ga
 from evictd.interfaces.views.predictions.eviction_plan import describe_shared_budgets
 from evictd_schemas import Pod, WorkerStatus
 from evictd_schemas.topics import ALL, Role
+from evictd_schemas.values.decision import Mode
 
 START_REMEDY = "run `evictd up` or `docker compose up -d`"
 GATEWAY_REMEDY = "run `evictd run gateway` for the dashboard, API and metrics of the fleet"

@@ -14,7 +14,7 @@ from evictd.app.host_discovery import engine_address
 from evictd.app.runtimes import runtimes
 from evictd.bus.broker.acl import USERS
 from evictd.core import structs
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.errors import EvictdError
 from evictd.interfaces.doctor.checks.engine import EngineFacts, SocketFacts
 from evictd.interfaces.doctor.probes.engine_api import probe_engine
@@ -25,6 +25,7 @@ from evictd.runtimes.engine_socket import SocketLostError, find_successor
 from evictd.system.concurrency import in_thread
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ALL, Role
+from evictd_schemas.values.decision import Mode
 
 RESPONDER_LOGINS = frozenset({ALL, Role.RESPONDER.value})
 COLLECTOR_LOGINS = frozenset({ALL, Role.COLLECTOR.value})

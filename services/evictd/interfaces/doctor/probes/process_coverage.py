@@ -15,7 +15,7 @@ from evictd.config.workload_entries import find_entry
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.errors import HostError
-from evictd.core.workload_rules.processes import POSTGRESQL_PROGRAMS, ProcessRole, Scope, find_scope
+from evictd.core.workload_rules.processes import POSTGRESQL_PROGRAMS, Scope, find_scope
 from evictd.core.workloads.identity import name_entry
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
@@ -29,6 +29,7 @@ from evictd.workers.collector.workload_processes.roles import find_position
 from evictd.workers.collector.workload_processes.tracker import MEMBERS_MAX
 from evictd_schemas import Pod
 from evictd_schemas.configuration import Configuration
+from evictd_schemas.values.observation import ProcessRole
 
 ON_DEMAND = (*POSTGRESQL_PROGRAMS, "php-fpm")
 """These servers can have no workers while they have no clients."""

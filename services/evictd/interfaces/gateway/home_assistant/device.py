@@ -10,15 +10,15 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals import names
-from evictd.core.signals.names import ConditionType
 from evictd.core.signals.quantities import MIB
 from evictd.interfaces.gateway.models import NodeSummary, Signal
 from evictd.interfaces.problems import Health
-from evictd.messages.events.definition import DEFINITIONS
-from evictd.messages.events.envelope import read_data
 from evictd_schemas import Event, NodeCondition
+from evictd_schemas.events import read_data
+from evictd_schemas.events.definition import DEFINITIONS
+from evictd_schemas.values.eviction import ConditionStatus
+from evictd_schemas.values.pressure import ConditionType
 
 Json = dict[str, Any]
 

@@ -19,7 +19,6 @@ from aiomqtt import Client, MqttError, Will
 
 from evictd.bus import client as mqtt
 from evictd.client import Change
-from evictd.core.protocol.holds import CommandVerb
 from evictd.core.signals.quantities import parse_duration
 from evictd.interfaces.gateway.commands import build_command
 from evictd.interfaces.gateway.home_assistant import device
@@ -27,6 +26,7 @@ from evictd.interfaces.gateway.home_assistant.connection import connect
 from evictd.interfaces.gateway.state import NODES_MAX, GatewayState
 from evictd.interfaces.operations.operator_commands import AddressedCommand
 from evictd_schemas import topics
+from evictd_schemas.values.orders import CommandVerb
 
 READINGS_SECONDS = 30.0
 """How often sensor values alone are published. Home Assistant stores every change."""

@@ -5,13 +5,13 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from evictd.interfaces.gateway.metrics.gauges import Sample
-from evictd.messages.events.definition import DEFINITIONS, SignalEvent
-from evictd.messages.events.envelope import read_data
-from evictd.messages.events.evictions import Evicted, EvictionRequested, ResponderActive
-from evictd.messages.events.kernel import SystemOOM
-from evictd.messages.events.restores import Restored
-from evictd.rules.eviction_manager.decision import Action
 from evictd_schemas import Decision, Event
+from evictd_schemas.events import read_data
+from evictd_schemas.events.definition import DEFINITIONS, SignalEvent
+from evictd_schemas.events.evictions import Evicted, EvictionRequested, ResponderActive
+from evictd_schemas.events.kernel import SystemOOM
+from evictd_schemas.events.restores import Restored
+from evictd_schemas.values.decision import Action
 
 COUNTERS = {
     "evictions_total": "Finished evictions by outcome and cause.",

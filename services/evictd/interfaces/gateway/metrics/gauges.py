@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
+from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.signals.names import Unit, find_signal, unit_of
 from evictd.core.text.formatting import threshold_kind
 from evictd.core.workloads.names import qualified_name
@@ -10,6 +10,7 @@ from evictd.interfaces.gateway.state import GatewayState
 from evictd.interfaces.problems import Health
 from evictd.interfaces.views.health.node_health import REQUIRED_ROLES
 from evictd_schemas import Pressure, topics
+from evictd_schemas.values.eviction import ConditionStatus
 
 GAUGES = {
     "node_info": "The node's mode, and whether it is a demo node.",

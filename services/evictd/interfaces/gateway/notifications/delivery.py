@@ -25,7 +25,7 @@ from evictd.interfaces.gateway.notifications.saved_notices import SavedNotices, 
 from evictd.interfaces.gateway.notifications.situation import Situation
 from evictd.system import apprise_installation
 from evictd.system.concurrency import in_thread
-from evictd_schemas.events import DeliveryFailure
+from evictd_schemas.worker_status import DeliveryFailure
 
 log = structlog.get_logger(__name__)
 

@@ -11,7 +11,6 @@ from itertools import islice
 
 from evictd.core.bounded import store_recent
 from evictd.core.protocol.drains import REASON_LENGTH_MAX, format_restore_command
-from evictd.core.text.restore_outlook import Outlook
 from evictd.interfaces.gateway.notifications.alarm_rules import DRAIN
 from evictd.interfaces.gateway.notifications.notices import (
     NAME_LENGTH_MAX,
@@ -22,10 +21,10 @@ from evictd.interfaces.gateway.notifications.notices import (
 )
 from evictd.interfaces.gateway.notifications.wording.sentences import join_sentences, join_sorted
 from evictd.interfaces.problems import Code
-from evictd.messages.events.envelope import read_data
-from evictd.messages.events.evictions import Evicted, EvictionCanceled
-from evictd.messages.events.restores import Restored, StillDrained
 from evictd_schemas import Event
+from evictd_schemas.events import read_data
+from evictd_schemas.events.evictions import Evicted, EvictionCanceled, Outlook
+from evictd_schemas.events.restores import Restored, StillDrained
 
 DRAIN_TOPIC = DRAIN.key
 QUIET_SECONDS = 3.0

@@ -8,7 +8,6 @@ UIDs of their stopped instances.
 from datetime import datetime
 
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
-from evictd.core.workload_rules.outages import OutageCause
 from evictd.core.workload_rules.restore_waits import is_left_by_operator
 from evictd.core.workloads.identity import index_by_name
 from evictd.core.workloads.names import qualified_name
@@ -18,6 +17,7 @@ from evictd.interfaces.gateway.state import GatewayState
 from evictd.interfaces.problems import Problem
 from evictd.interfaces.views.health.outages import find_responder
 from evictd_schemas import topics
+from evictd_schemas.values.worker_status import OutageCause
 
 
 class LiveSituation:

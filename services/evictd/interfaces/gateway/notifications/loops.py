@@ -3,12 +3,11 @@
 from dataclasses import dataclass, field
 
 from evictd.core.bounded import store_recent
-from evictd.core.text.restore_outlook import Outlook
 from evictd.core.usage.history import DAY_SECONDS
 from evictd.interfaces.gateway.notifications.wording.stops import has_left_files
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.evictions import Evicted, EvictionLoop, ProcessEvicted
-from evictd.messages.events.restores import Restored
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.evictions import Evicted, EvictionLoop, Outlook, ProcessEvicted
+from evictd_schemas.events.restores import Restored
 
 LOOP_NOTE = "For a day, further such evictions appear only in `evictd history`."
 WORKLOADS_MAX = 1_000

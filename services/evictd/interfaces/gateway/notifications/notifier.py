@@ -21,9 +21,9 @@ from evictd.interfaces.gateway.notifications.problem_watch import ProblemWatch
 from evictd.interfaces.gateway.notifications.selection import DEMO_KEYS, NoticeSelector
 from evictd.interfaces.gateway.state import GatewayState
 from evictd.interfaces.views.resources.evictions import end_time
-from evictd.messages.events.envelope import read_data
-from evictd.messages.events.workers import ProtectionDegraded
 from evictd_schemas import topics
+from evictd_schemas.events import read_data
+from evictd_schemas.events.workers import ProtectionDegraded
 
 DRAIN_CHECK_SECONDS = 0.5
 

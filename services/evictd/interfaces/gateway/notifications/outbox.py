@@ -31,7 +31,7 @@ from evictd.interfaces.gateway.notifications.messages import (
 )
 from evictd.interfaces.gateway.notifications.notices import Notice
 from evictd.interfaces.gateway.notifications.situation import Situation
-from evictd_schemas.events import DeliveryFailure
+from evictd_schemas.worker_status import DeliveryFailure
 
 log = structlog.get_logger(__name__)
 

@@ -5,13 +5,13 @@ The effect is the type of the event, such as an eviction or an OOM kill.
 """
 
 from evictd.core.bounded import store_recent
-from evictd.core.protocol.offender import Excess, Offender
 from evictd.core.signals.names import PID_AVAILABLE
 from evictd.core.usage.history import DAY_SECONDS
 from evictd.interfaces.gateway.notifications.job_labels import JobLabels
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.evictions import Evicted, EvictionLoop, ProcessEvicted
-from evictd.messages.events.warnings import LeakSuspected
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.evictions import Evicted, EvictionLoop, ProcessEvicted
+from evictd_schemas.events.offender import Excess, Offender
+from evictd_schemas.events.warnings import LeakSuspected
 
 RECURRENCE_SECONDS = 7 * DAY_SECONDS
 """A problem that returns within this time is a repeated one, which gets advice."""

@@ -6,16 +6,16 @@ Two notifications count as the same if they share their node, their kind and the
 from math import inf
 
 from evictd.core.bounded import store_recent
-from evictd.core.protocol.orders import TRUNCATE_LOGS
 from evictd.interfaces.gateway.notifications.notices import Notice
-from evictd.messages.events.cleanups import CleanupEvent
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.evictions import EvictionLoop, EvictionRequested
-from evictd.messages.events.kernel import SystemOOM
-from evictd.messages.events.pressure import NothingLeftToEvict, WouldEvict
-from evictd.messages.events.restores import AddressChanged
-from evictd.messages.events.warnings import DiskFilling
-from evictd.messages.events.workers import ProtectionDegraded
+from evictd_schemas.events.cleanups import CleanupEvent
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.evictions import EvictionLoop, EvictionRequested
+from evictd_schemas.events.kernel import SystemOOM
+from evictd_schemas.events.pressure import NothingLeftToEvict, WouldEvict
+from evictd_schemas.events.restores import AddressChanged
+from evictd_schemas.events.warnings import DiskFilling
+from evictd_schemas.events.workers import ProtectionDegraded
+from evictd_schemas.values.orders import TRUNCATE_LOGS
 
 KEYS_MAX = 10_000
 

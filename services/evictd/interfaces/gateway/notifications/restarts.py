@@ -4,8 +4,8 @@ from dataclasses import dataclass, field
 
 from evictd.core.bounded import store_recent
 from evictd.interfaces.gateway.notifications.wording.stops import is_requested
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.evictions import Evicted
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.evictions import Evicted
 
 RESTART_NOTE = "Restarts of its other replicas are reported only if they fail."
 ROUND_SECONDS = 1_800.0

@@ -11,7 +11,6 @@ Notices with the same *topic*, usually a workload, form one *incident* and share
 from collections.abc import Iterable
 
 from evictd.core import structs
-from evictd.core.protocol.offender import Offender
 from evictd.core.signals.quantities import parse_duration
 from evictd.core.text.advice import advise
 from evictd.core.text.formatting import format_period
@@ -29,18 +28,19 @@ from evictd.interfaces.gateway.notifications.restarts import (
 from evictd.interfaces.gateway.notifications.situation import Situation
 from evictd.interfaces.gateway.notifications.wording import describe_event
 from evictd.interfaces.gateway.notifications.wording.sentences import Subject, join_sentences
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.envelope import read_data
-from evictd.messages.events.evictions import (
+from evictd_schemas import Event, Pod
+from evictd_schemas.events import read_data
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.evictions import (
     Evicted,
     EvictionLoop,
     ProcessEvicted,
     ProcessEvictionFailed,
 )
-from evictd.messages.events.kernel import SystemOOM
-from evictd.messages.events.restores import AddressChanged, Forgotten, Restored, StillDrained
-from evictd.messages.events.warnings import DiskFilling, LeakSuspected
-from evictd_schemas import Event, Pod
+from evictd_schemas.events.kernel import SystemOOM
+from evictd_schemas.events.offender import Offender
+from evictd_schemas.events.restores import AddressChanged, Forgotten, Restored, StillDrained
+from evictd_schemas.events.warnings import DiskFilling, LeakSuspected
 from evictd_schemas.integrations import Notifications
 
 RECLAIM_NOTE = "For {}, further such cleanups appear only in evictd's log."

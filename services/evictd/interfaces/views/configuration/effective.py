@@ -38,7 +38,7 @@ from evictd.config.validation.patterns import match_warnings
 from evictd.config.validation.settings import locate_problem, setting_path
 from evictd.config.validation.thresholds import PLAUSIBLE_COUNT_MAX, PLAUSIBLE_COUNT_MIN
 from evictd.core import structs
-from evictd.core.compiled_config import Candidates, LastResort, Mode, Rules
+from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.signals.data_disks import mount_point_of
 from evictd.core.signals.names import MEMORY_AVAILABLE, STALL_SIGNALS, feature_of, is_count_signal
 from evictd.core.signals.quantities import format_reading, format_threshold_value
@@ -66,6 +66,7 @@ from evictd.rules.eviction_manager.evaluation.thresholds import comparator_for, 
 from evictd.rules.host.mode import has_opted_in
 from evictd_schemas import Observation, Pod
 from evictd_schemas.configuration import Configuration, NodeOverride, NodeSettings
+from evictd_schemas.values.decision import Candidates, Mode
 
 MIN_USEFUL_FRACTION = Fraction(1, 10_000)
 """An inode or PID threshold below this fraction of capacity triggers too late to help."""

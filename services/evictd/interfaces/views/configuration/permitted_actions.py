@@ -7,14 +7,7 @@ as the cause" means that it is stopped only if its own growth causes the pressur
 import textwrap
 from collections.abc import Iterator
 
-from evictd.core.compiled_config import Candidates, LastResort, Rules
-from evictd.core.protocol.orders import (
-    BUILD_CACHE,
-    DANGLING_IMAGES,
-    DEAD_CONTAINERS,
-    TRUNCATE_LOGS,
-    UNUSED_IMAGES,
-)
+from evictd.core.compiled_config import LastResort, Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.workload_rules.classification import classify
@@ -23,10 +16,17 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS
 from evictd.interfaces.views.configuration.process_settings import list_covered
 from evictd.interfaces.views.predictions.ranking import explain_only_as_cause, number_candidates
-from evictd.rules.eviction_manager.eligibility import VerdictCode
 from evictd.rules.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.reclaim import Reclaim
+from evictd_schemas.values.decision import Candidates, VerdictCode
+from evictd_schemas.values.orders import (
+    BUILD_CACHE,
+    DANGLING_IMAGES,
+    DEAD_CONTAINERS,
+    TRUNCATE_LOGS,
+    UNUSED_IMAGES,
+)
 
 HEADING = "In act mode:"
 """`./install` prints the paragraph that starts with this line."""

@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from evictd.core.disk.items import compute_rate
 from evictd.core.signals.data_disks import file_system_of
-from evictd.core.signals.names import DISK_RESOURCES, Resource, find_signal, resource_of
+from evictd.core.signals.names import DISK_RESOURCES, find_signal, resource_of
 from evictd.interfaces.views.disk.inventory import list_unenforced_low_signals
 from evictd_schemas import (
     DiskInventory,
@@ -25,6 +25,7 @@ from evictd_schemas import (
     SignalReading,
     ThresholdStatus,
 )
+from evictd_schemas.values.pressure import Resource
 
 FAST_SECONDS = 3600
 """Growth is fast if it would use up the rest within this time. Forecasts cover slower growth."""

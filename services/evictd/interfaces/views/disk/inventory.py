@@ -14,8 +14,7 @@ from msgspec import Struct
 
 from evictd.client import Cache
 from evictd.core import structs
-from evictd.core.disk.items import ItemKind, ItemState, compute_rate
-from evictd.core.protocol.constants import ConditionStatus
+from evictd.core.disk.items import compute_rate
 from evictd.core.signals.data_disks import (
     describe_file_system,
     file_system_of,
@@ -27,8 +26,6 @@ from evictd.core.signals.names import (
     DISK_RESOURCES,
     NODEFS_AVAILABLE,
     NODEFS_INODES_FREE,
-    ConditionType,
-    Resource,
     resource_of,
 )
 from evictd.core.signals.quantities import format_rounded, format_with_unit
@@ -53,6 +50,9 @@ from evictd_schemas import (
     ThresholdStatus,
     topics,
 )
+from evictd_schemas.values.eviction import ConditionStatus
+from evictd_schemas.values.observation import ItemKind, ItemState
+from evictd_schemas.values.pressure import ConditionType, Resource
 
 TOP_ITEMS = 5
 NAME_LENGTH_MAX = 40

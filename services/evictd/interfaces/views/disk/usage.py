@@ -14,7 +14,6 @@ from typing import Any
 
 import msgspec
 
-from evictd.core.protocol.orders import DANGLING_IMAGES, UNUSED_IMAGES
 from evictd.core.signals.names import DISK_RESOURCES, NODEFS_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded, format_with_unit
 from evictd.core.text.formatting import sanitize_text
@@ -29,6 +28,7 @@ from evictd.rules.host.attribution.disk.growth import growth_of
 from evictd.rules.host.disk.descriptions import describe_growth, format_rate, format_writes
 from evictd.rules.host.selection.explanation import Explanation, NodeSnapshot
 from evictd_schemas import DiskDecline, Pod, ReclaimOutcome, StepOutcome
+from evictd_schemas.values.orders import DANGLING_IMAGES, UNUSED_IMAGES
 
 WRITES_COLUMN = "WRITES"
 USAGE_ERRORS_MAX = 3

@@ -7,12 +7,13 @@ one process that runs all workers. Each process publishes a retained `WorkerStat
 from collections.abc import Collection
 
 from evictd.app.startup_requirements import check_gateway
-from evictd.core.protocol.constants import ONLINE_STATUSES, PresenceStatus
+from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.core.text.diagnosis import Diagnosis
 from evictd.interfaces.views.health.node_health import REQUIRED_ROLES
 from evictd_schemas import WorkerStatus
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import Role
+from evictd_schemas.values.worker_status import PresenceStatus
 
 GATEWAY_MISSING = Diagnosis(
     "the gateway is not running", "start it, or set gateway.enabled to false"

@@ -18,11 +18,12 @@ import anyio
 
 from evictd.client import Cache
 from evictd.core import structs
-from evictd.core.protocol.constants import ONLINE_STATUSES, ConditionStatus
+from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.messages.demo_detection import SIMULATED_MACHINE
 from evictd.messages.observations import GAP_INTERVALS
 from evictd_schemas import Pressure, WorkerStatus, topics
 from evictd_schemas.topics import ALL, WORKERS, Role
+from evictd_schemas.values.eviction import ConditionStatus
 
 REQUIRED_ROLES = tuple(role for role in WORKERS if role is not Role.GATEWAY)
 SERVING_ROLES = (Role.EVALUATOR, Role.EVICTOR, Role.CONTROLLER)

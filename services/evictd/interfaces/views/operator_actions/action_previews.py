@@ -14,15 +14,14 @@ from evictd.app.hold_file import matches_target
 from evictd.bus.broker.acl import GATEWAY
 from evictd.client import Cache
 from evictd.core.compiled_config import Rules
-from evictd.core.protocol.holds import CommandVerb, find_hold, is_covered
+from evictd.core.protocol.holds import find_hold, is_covered
 from evictd.core.text.formatting import format_period, join_names
 from evictd.core.text.restore_outlook import UNSTARTABLE_RUNTIMES
 from evictd.core.workload_rules.classification import classify
 from evictd.core.workloads.identity import identify_stopped, service_key
-from evictd.core.workloads.kinds import Kind
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME, is_active
-from evictd.core.workloads.policy import EvictionAction, RestorePolicy, is_auto_restorable
+from evictd.core.workloads.policy import is_auto_restorable
 from evictd.interfaces.views.operator_actions.actions import explain_passive_mode, explain_refusal
 from evictd.interfaces.views.operator_actions.restore_holds import (
     describe_remaining_time,
@@ -32,6 +31,8 @@ from evictd.interfaces.views.predictions.eviction_plan import build_plan, list_n
 from evictd.interfaces.views.resources.holds import list_active_holds, list_file_holds, list_holds
 from evictd.interfaces.views.resources.workloads import is_restored_manually
 from evictd_schemas import OperatorCommand, Pod, Stopped, topics
+from evictd_schemas.values.observation import EvictionAction, Kind, RestorePolicy
+from evictd_schemas.values.orders import CommandVerb
 
 STAYS_STOPPED = "It stays stopped until you restore it."
 

@@ -13,8 +13,7 @@ from msgspec import Struct
 
 from evictd.bus.broker.acl import GATEWAY
 from evictd.client import Cache
-from evictd.core.compiled_config import Mode
-from evictd.core.protocol.constants import EVICTD, Intent
+from evictd.core.protocol.constants import EVICTD
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.core.workloads.policy import is_freed_by_stop
@@ -22,6 +21,8 @@ from evictd.interfaces.views.health.node_health import explain_unreachable, list
 from evictd.interfaces.views.predictions.forecasts import list_current_forecasts
 from evictd.rules.eviction_requests.request_sync import check_request_target, check_request_terms
 from evictd_schemas import EvictionRequestSpec, Pod, PodReference, PodTarget, Target, topics
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import Intent
 
 
 class Action(StrEnum):

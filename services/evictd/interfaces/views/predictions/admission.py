@@ -7,8 +7,7 @@ from msgspec import Struct
 
 from evictd.client import Cache
 from evictd.core.compiled_config import Rules
-from evictd.core.protocol.constants import ConditionStatus
-from evictd.core.signals.names import MEMORY_AVAILABLE, ConditionType, Resource
+from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.workloads.pods import MEMORY
 from evictd.interfaces.views.health.node_health import (
@@ -19,6 +18,8 @@ from evictd.rules.eviction_manager.admission import is_admitted
 from evictd.rules.eviction_manager.inputs import PressureUpdate, effective_amount
 from evictd.rules.host.restore.headroom import measure_headroom
 from evictd_schemas import Pod, Pressure, topics
+from evictd_schemas.values.eviction import ConditionStatus
+from evictd_schemas.values.pressure import ConditionType, Resource
 
 UNKNOWN = "Unknown"
 INSUFFICIENT_MEMORY = "InsufficientMemory"

@@ -7,7 +7,7 @@
 from collections.abc import Iterator
 
 from evictd.core.compiled_config import Rules
-from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
+from evictd.core.signals.names import MEMORY_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.workload_rules.classification import describe_auto_coverage
 from evictd.core.workload_rules.processes import Scope, find_scope
@@ -15,8 +15,9 @@ from evictd.core.workload_rules.restart_level import describe_ignored_level, has
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS, is_active
 from evictd.interfaces.views.predictions.ranking import explain_only_as_cause
-from evictd.rules.eviction_manager.eligibility import Verdict, VerdictCode
 from evictd_schemas import Decision, Observation, Pod, RankedPod
+from evictd_schemas.values.decision import Verdict, VerdictCode
+from evictd_schemas.values.pressure import Resource
 
 YES, NO, AS_CAUSE = "Yes", "No", "Only as the cause"
 

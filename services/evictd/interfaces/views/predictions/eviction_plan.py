@@ -13,7 +13,6 @@ from evictd.core.compiled_config import Budget
 from evictd.core.protocol.constants import EVICTD
 from evictd.core.text.formatting import join_names
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.policy import EvictionAction
 from evictd.interfaces.views.resources.demo_nodes import get_current_observation
 from evictd.interfaces.views.text.formatting import EMPTY_CELL, format_duration, format_table
 from evictd.rules.eviction_requests.heartbeat_deadlines import RECONNECT_TIMEOUT_SECONDS
@@ -33,6 +32,7 @@ from evictd.workers.responder.policy.disruption_budgets import (
     stopped_pod,
 )
 from evictd_schemas import Pod, Registration, topics
+from evictd_schemas.values.observation import EvictionAction
 
 PLAN_COLUMNS = ("", "RESPONDER", "PRIORITY", "SOURCE", "START DEADLINE", "HEARTBEAT DEADLINE")
 

@@ -10,7 +10,6 @@ the victim. A `Relief` compares what one eviction was expected to free with what
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 
-from evictd.core.protocol.victim_rules import Rule
 from evictd.core.text.causes import describe_cause, describe_shortfall
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.workload_rules.processes import describe_process_growth
@@ -18,6 +17,7 @@ from evictd.core.workloads.names import qualified_name
 from evictd.interfaces.views.text.formatting import format_age
 from evictd.rules.host.usage.verification import describe_relief
 from evictd_schemas import Relief, Shortfall
+from evictd_schemas.values.decision import Rule
 
 RELIEFS_SHOWN = 3
 RULES: dict[str, str] = {

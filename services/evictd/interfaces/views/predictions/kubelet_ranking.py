@@ -8,7 +8,6 @@ for one signal.
 from collections.abc import Iterator
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode
 from evictd.core.signals.filesystems import CONTAINERFS_SIGNALS, with_containerfs
 from evictd.core.signals.names import resource_of
 from evictd.core.signals.quantities import format_with_unit
@@ -22,12 +21,12 @@ from evictd.interfaces.views.predictions.ranking import (
     list_candidates,
 )
 from evictd.interfaces.views.text.formatting import Output, format_duration, format_table
-from evictd.rules.eviction_manager.decision import Action
 from evictd.rules.eviction_manager.evaluation.state import is_status_of
 from evictd.rules.eviction_manager.evaluation.thresholds import comparator_for
 from evictd.rules.host.selection.explanation import Explanation, NodeSnapshot, explain_ranking
 from evictd.workers.evictor.step import decide
 from evictd_schemas import Decision, Layout, ThresholdStatus
+from evictd_schemas.values.decision import Action, Mode
 
 HEADINGS: dict[str, str] = {
     Action.EVICT: "The kubelet would evict now",

@@ -16,8 +16,8 @@ from evictd.core.workloads.names import qualified_name
 from evictd.interfaces.views.disk.incident import DiskIncident, is_disk_signal
 from evictd.interfaces.views.predictions.eligibility import NO
 from evictd.interfaces.views.status import NodeStatus
-from evictd.rules.host.state.forecasts import Boundary
 from evictd_schemas import GrowthForecast, PodReference
+from evictd_schemas.values.decision import Boundary
 
 PRESSURE_BOUNDARIES = (Boundary.THRESHOLD, Boundary.FULL)
 """The boundaries of a forecast at which the node runs short, and not only the workload."""

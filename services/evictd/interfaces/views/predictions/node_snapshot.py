@@ -2,7 +2,7 @@
 
 from evictd.client import Cache
 from evictd.core import structs
-from evictd.core.compiled_config import Candidates, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.signals.names import SIGNALS, resource_of
@@ -15,6 +15,7 @@ from evictd.rules.host.state import EvictorState
 from evictd.workers.evictor.inputs import CommandUpdate, EvictorInput, RecoveredState, StoppedUpdate
 from evictd.workers.evictor.step import decide
 from evictd_schemas import topics
+from evictd_schemas.values.decision import Candidates
 
 SIGNAL_ALIASES = {
     "memory": "memory.available",

@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from evictd.core.compiled_config import LastResort, Rules
-from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, Resource, resource_of
+from evictd.core.signals.names import DISK_RESOURCES, MEMORY_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_reading, format_rounded
 from evictd.core.text.causes import describe_cause, format_amount
 from evictd.core.text.formatting import abbreviate, sanitize_text
@@ -37,13 +37,15 @@ from evictd.interfaces.views.predictions.freed_resources import format_relief
 from evictd.interfaces.views.resources.workloads import format_verdict
 from evictd.interfaces.views.text.formatting import EMPTY_CELL, format_table
 from evictd.rules.eviction_manager.candidates import describe_rank
-from evictd.rules.eviction_manager.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode
+from evictd.rules.eviction_manager.eligibility import ELIGIBLE_VERDICTS
 from evictd.rules.host.mode import format_mode
 from evictd.rules.host.operator_commands import describe_hold
 from evictd.rules.host.selection.explanation import Explanation, NodeSnapshot, suggest_changes
 from evictd.rules.host.selection.groups import ONLY_AS_CAUSE, SMALL_UNIT_MAX
 from evictd.rules.host.selection.ranking_reasons import explain_order as ranking_explain_order
 from evictd_schemas import Pod, RankedPod
+from evictd_schemas.values.decision import Verdict, VerdictCode
+from evictd_schemas.values.pressure import Resource
 
 CANDIDATE_COLUMNS = ("", "WORKLOAD", "STATUS", "PRIORITY", "USAGE", "REQUEST")
 EXEMPT_COLUMNS = ("WORKLOAD", "STATUS", "USAGE", "REASON")

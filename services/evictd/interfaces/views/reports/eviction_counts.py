@@ -7,12 +7,12 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from evictd.core.protocol.constants import RequestConditionType
 from evictd.core.workload_rules.processes import find_process_workload
 from evictd.interfaces.views.resources.evictions import end_time
 from evictd.rules.eviction_requests.conditions import is_condition_true
 from evictd.rules.eviction_requests.outcomes import is_restarting
 from evictd_schemas import Eviction
+from evictd_schemas.values.eviction import RequestConditionType
 
 LAST_DAY = timedelta(days=1)
 

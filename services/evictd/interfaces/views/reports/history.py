@@ -20,7 +20,7 @@ from evictd.app.credentials import state_directory_of
 from evictd.app.event_log import read_events
 from evictd.core.errors import HostError, NotFoundError
 from evictd.core.protocol.annotations import read_annotations
-from evictd.core.protocol.constants import CENTRAL_NODE, Intent
+from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd.core.text.plain_words import describe_reason, name_participant, name_participants
 from evictd.core.time import format_time
 from evictd.core.workload_rules.processes import find_process_workload
@@ -41,9 +41,6 @@ from evictd.interfaces.views.resources.evictions import (
     format_target,
 )
 from evictd.interfaces.views.text.formatting import EMPTY_CELL, Item, format_duration
-from evictd.messages.events.definition import event_title
-from evictd.messages.events.envelope import read_data
-from evictd.messages.events.evictions import EvictionResult, ProcessEvicted, ResponderEvent
 from evictd.rules.eviction_requests.events import last_started_responder
 from evictd.rules.eviction_requests.outcomes import is_restarting, summarize_warnings
 from evictd.rules.eviction_requests.state import TargetState
@@ -51,7 +48,11 @@ from evictd.system.files import find_quarantined
 from evictd.system.storage import locate_worker_state
 from evictd_schemas import Event, Eviction, topics
 from evictd_schemas.configuration import Configuration
+from evictd_schemas.events import read_data
+from evictd_schemas.events.definition import event_title
+from evictd_schemas.events.evictions import EvictionResult, ProcessEvicted, ResponderEvent
 from evictd_schemas.topics import ParsedTopic, Role
+from evictd_schemas.values.eviction import Intent
 
 EVENT_COLUMNS = ("TIME", "NODE", "WORKER", "EVENT", "MESSAGE")
 EVENT_WIDE_COLUMNS = ("REASON", "SUBJECT", "ID")

@@ -11,11 +11,11 @@ from datetime import datetime
 from msgspec import Struct
 
 from evictd.app.pressure_log import Activity
-from evictd.core.protocol.offender import Offender
 from evictd.core.text.advice import advise
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.time import format_time
-from evictd.messages.events.definition import find_definition
+from evictd_schemas.events.definition import find_definition
+from evictd_schemas.events.offender import Offender
 
 
 class OffenderSummary(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -13,7 +13,6 @@ from datetime import datetime
 from msgspec import Struct
 
 from evictd.app.pressure_log import REMOVED, Activity, ConditionChange, Record
-from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.time import format_time
 from evictd.interfaces.views.reports.eviction_counts import EvictionCounts, describe_counts
@@ -28,15 +27,11 @@ from evictd.interfaces.views.text.formatting import (
     format_list,
     format_table,
 )
-from evictd.messages.events.definition import ReportRole, event_title
-from evictd.messages.events.evictions import (
-    Evicted,
-    EvictionLoop,
-    EvictionRequested,
-    ProcessEvicted,
-)
-from evictd.messages.events.pressure import WouldEvict
-from evictd.messages.events.restores import Restored
+from evictd_schemas.events.definition import ReportRole, event_title
+from evictd_schemas.events.evictions import Evicted, EvictionLoop, EvictionRequested, ProcessEvicted
+from evictd_schemas.events.pressure import WouldEvict
+from evictd_schemas.events.restores import Restored
+from evictd_schemas.values.eviction import ConditionStatus
 
 COLUMNS = ("TIME", "EVENT", "WORKLOAD", "MESSAGE")
 CONTINUATION_INDENT = 2

@@ -7,10 +7,10 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
-from evictd.messages.events.envelope import read_data
-from evictd.messages.events.restarts import RestartFailed, RestartFailure
-from evictd.messages.events.restores import Restored, StillStopped
 from evictd_schemas import Event
+from evictd_schemas.events import read_data
+from evictd_schemas.events.restarts import RestartFailed, RestartFailure
+from evictd_schemas.events.restores import Restored, StillStopped
 
 FAILURES: dict[RestartFailure | None, str] = {
     RestartFailure.CRASHING: "it kept crashing",

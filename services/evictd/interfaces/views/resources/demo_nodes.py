@@ -5,13 +5,11 @@ A demo node has no collector, so its last observation still lists a pod after it
 
 from evictd.client import Cache
 from evictd.core import structs
-from evictd.core.compiled_config import Mode
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.workloads.names import qualified_name
 from evictd.messages.demo_detection import NodeKind, node_kind
-from evictd.rules.eviction_manager.decision import Action
-from evictd.rules.eviction_manager.eligibility import Verdict
 from evictd_schemas import Observation, topics
+from evictd_schemas.values.decision import Action, Mode, Verdict
 
 SIMULATED_STOP = "Stopped (simulated)"
 """The state that tables and descriptions show for such a pod."""

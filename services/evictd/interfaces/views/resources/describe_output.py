@@ -36,8 +36,6 @@ from evictd.interfaces.views.text.formatting import (
     format_optional_reading,
     format_table,
 )
-from evictd.messages.events.definition import event_title
-from evictd.messages.events.envelope import read_data
 from evictd.rules.eviction_requests.responders import active_responder
 from evictd_schemas import (
     Condition,
@@ -49,6 +47,8 @@ from evictd_schemas import (
     Pod,
     topics,
 )
+from evictd_schemas.events import read_data
+from evictd_schemas.events.definition import event_title
 
 LABEL_WIDTH = 15
 RESPONDER_LABELS = (

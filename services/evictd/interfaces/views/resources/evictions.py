@@ -11,12 +11,6 @@ from typing import Any
 import msgspec
 
 from evictd.client import Cache, CacheEntry
-from evictd.core.protocol.constants import (
-    ConditionReason,
-    Intent,
-    RequestConditionType,
-    RequestType,
-)
 from evictd.core.text.plain_words import describe_failure, describe_reason
 from evictd.core.workload_rules.processes import find_process_workload
 from evictd.interfaces.views.text.formatting import (
@@ -41,6 +35,12 @@ from evictd_schemas import (
     EvictionStatus,
     RequestStatus,
     topics,
+)
+from evictd_schemas.values.eviction import (
+    ConditionReason,
+    Intent,
+    RequestConditionType,
+    RequestType,
 )
 
 NO_STATUS = "no status yet"

@@ -15,11 +15,12 @@ from datetime import datetime
 from evictd.bus.broker.acl import GATEWAY
 from evictd.client import Cache
 from evictd.core.protocol.constants import CLI_PARTICIPANT
-from evictd.core.protocol.holds import CommandVerb, is_hold_active
+from evictd.core.protocol.holds import is_hold_active
 from evictd.interfaces.problems.node_state import ActiveHold
 from evictd.interfaces.views.health.node_health import explain_unreachable
-from evictd.rules.host.operator_commands import CommandState, describe_hold, is_status_for
+from evictd.rules.host.operator_commands import describe_hold, is_status_for
 from evictd_schemas import OperatorCommand, topics
+from evictd_schemas.values.orders import CommandState, CommandVerb
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -7,7 +7,6 @@ from typing import Any
 import msgspec
 
 from evictd.client import Cache, CacheEntry
-from evictd.core.protocol.constants import ConditionStatus
 from evictd.core.signals.names import SIGNALS as KNOWN_SIGNALS
 from evictd.core.signals.names import condition_of
 from evictd.core.text.formatting import format_limit
@@ -36,6 +35,7 @@ from evictd_schemas import (
     topics,
 )
 from evictd_schemas.topics import Role, Topic
+from evictd_schemas.values.eviction import ConditionStatus
 
 
 def list_signals(cache: Cache, now: datetime) -> Iterator[Item]:

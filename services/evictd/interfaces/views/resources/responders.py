@@ -10,13 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 
 from evictd.client import Cache, CacheEntry
-from evictd.core.protocol.constants import (
-    DEFAULT_PRIORITY,
-    DEFAULT_RESPONDER,
-    ONLINE_STATUSES,
-    PresenceStatus,
-    ResponderState,
-)
+from evictd.core.protocol.constants import DEFAULT_PRIORITY, ONLINE_STATUSES
 from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.text.plain_words import describe_interruption
 from evictd.core.workloads.names import qualified_name
@@ -40,6 +34,8 @@ from evictd.rules.eviction_requests.responders import (
 from evictd_schemas import Pod, Registration, ResponderStatus, TargetResponder, topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import ALL, Role
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, ResponderState
+from evictd_schemas.values.worker_status import PresenceStatus
 
 CHAIN_COLUMNS = (
     "  RESPONDER",

@@ -32,7 +32,6 @@ from evictd.interfaces.views.text.formatting import (
     format_list,
     format_optional_reading,
 )
-from evictd.rules.eviction_manager.eligibility import VerdictCode
 from evictd_schemas import (
     Decision,
     Number,
@@ -43,6 +42,7 @@ from evictd_schemas import (
     Stopped,
     topics,
 )
+from evictd_schemas.values.decision import VerdictCode
 
 RESTORE_AUTOMATIC, RESTORE_MANUAL = "when there is enough headroom", "only manually"
 """Descriptions of when a stopped workload restarts, with and without automatic restore."""

@@ -8,7 +8,6 @@ whether the cleanup was enough, and advances no timer.
 from evictd.core import structs
 from evictd.core.compiled_config import Rules, is_layout_unsupported
 from evictd.core.effects import Emit
-from evictd.core.protocol.orders import OrderState
 from evictd.core.time import Now, is_later_in_boot, observation_moment
 from evictd.rules.eviction_manager.evaluation.pressure import (
     build_pressure,
@@ -22,6 +21,7 @@ from evictd.rules.eviction_manager.evaluation.thresholds import (
     recheck_thresholds,
 )
 from evictd_schemas import Layout, Moment, Observation, OrderStatus, Pressure
+from evictd_schemas.values.orders import OrderState
 
 
 def record_arrival(state: EvaluatorState, observation: Observation, now: Now) -> EvaluatorState:

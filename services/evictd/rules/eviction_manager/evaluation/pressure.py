@@ -11,24 +11,12 @@ from datetime import datetime
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit
-from evictd.core.protocol.constants import ConditionStatus
-from evictd.core.signals.names import ConditionType, condition_of
+from evictd.core.signals.names import condition_of
 from evictd.core.signals.quantities import format_reading, round_away
 from evictd.core.signals.thresholds import Part, Threshold, ThresholdComparator, value_text
 from evictd.core.text.formatting import describe_breach, format_threshold, threshold_kind
 from evictd.core.time import Now, in_utc, observation_moment
-from evictd.messages.events.envelope import emit
-from evictd.messages.events.pressure import (
-    ConditionEvent,
-    NodeHasDiskPressure,
-    NodeHasInsufficientMemory,
-    NodeHasInsufficientPID,
-    NodeHasNoDiskPressure,
-    NodeHasSufficientMemory,
-    NodeHasSufficientPID,
-    ThresholdReading,
-)
-from evictd.messages.events.workers import ObservationStale
+from evictd.messages.events import emit
 from evictd.messages.observations import GAP_INTERVALS, sequence_of
 from evictd.rules.eviction_manager.evaluation.hard_threshold_forecast import Forecast
 from evictd.rules.eviction_manager.evaluation.sampling_interval import (
@@ -51,6 +39,19 @@ from evictd_schemas import (
     ThresholdTerm,
     topics,
 )
+from evictd_schemas.events.pressure import (
+    ConditionEvent,
+    NodeHasDiskPressure,
+    NodeHasInsufficientMemory,
+    NodeHasInsufficientPID,
+    NodeHasNoDiskPressure,
+    NodeHasSufficientMemory,
+    NodeHasSufficientPID,
+    ThresholdReading,
+)
+from evictd_schemas.events.workers import ObservationStale
+from evictd_schemas.values.eviction import ConditionStatus
+from evictd_schemas.values.pressure import ConditionType
 
 NO_OBSERVATION = "NoObservation"
 INVALID_READING = "InvalidReading"

@@ -6,11 +6,12 @@ threshold also has *terms*, which are conditions on other signals.
 
 from collections.abc import Iterable, Iterator
 
-from evictd.core.signals.names import PSI_STARVED, Resource, resource_of
+from evictd.core.signals.names import PSI_STARVED, resource_of
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.core.workload_rules.restart_level import measure_memory_use
 from evictd.rules.eviction_manager.evaluation.state import EvaluatorState
 from evictd_schemas import Moment, Number, Observation, Pod, ThresholdStatus
+from evictd_schemas.values.pressure import Resource
 
 MINIMUM_INTERVAL_SECONDS = 0.25
 """A sample takes a few milliseconds, so more than four per second would add real load."""

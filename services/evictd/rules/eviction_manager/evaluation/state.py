@@ -9,7 +9,6 @@ from datetime import datetime
 from msgspec import Struct
 
 from evictd.core.effects import Tick
-from evictd.core.signals.names import ConditionType
 from evictd.core.signals.thresholds import Part, Threshold, Value, threshold_identity, value_text
 from evictd.rules.eviction_manager.evaluation.hard_threshold_forecast import SampleHistory
 from evictd.rules.eviction_manager.evaluation.reading_plausibility import Evidence
@@ -22,6 +21,7 @@ from evictd_schemas import (
     ThresholdStatus,
     ThresholdTerm,
 )
+from evictd_schemas.values.pressure import ConditionType
 
 
 class ConditionMemory(Struct, frozen=True, kw_only=True):

@@ -16,7 +16,7 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.filesystems import IMAGEFS_SIGNALS, with_containerfs
-from evictd.core.signals.names import STALL_SIGNALS, ConditionType, conditions_of
+from evictd.core.signals.names import STALL_SIGNALS, conditions_of
 from evictd.core.signals.thresholds import (
     Readings,
     Threshold,
@@ -45,6 +45,7 @@ from evictd.rules.eviction_manager.evaluation.soft_grace_periods import (
 from evictd.rules.eviction_manager.evaluation.stalls import with_current_stalls
 from evictd.rules.eviction_manager.evaluation.state import EvaluatorState, threshold_key
 from evictd_schemas import Layout, Moment, Observation, SignalReading
+from evictd_schemas.values.pressure import ConditionType
 
 
 class Evaluation(Struct, frozen=True, kw_only=True):

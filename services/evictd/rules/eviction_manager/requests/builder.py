@@ -12,20 +12,11 @@ from enum import StrEnum
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import Publish
 from evictd.core.protocol.annotations import RequestAnnotations, add_annotations, read_annotations
-from evictd.core.protocol.constants import (
-    LOCAL_STORAGE,
-    NODE_PRESSURE,
-    RESTART_ABOVE,
-    ConditionReason,
-    Intent,
-    MessageKind,
-    RequestConditionType,
-    RequestType,
-)
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.protocol.constants import LOCAL_STORAGE, NODE_PRESSURE, RESTART_ABOVE
+from evictd.core.signals.names import resource_of
 from evictd.core.signals.quantities import format_bytes, format_exact
 from evictd.core.text.formatting import format_kubelet_threshold
 from evictd.core.time import Now
@@ -50,6 +41,15 @@ from evictd_schemas import (
     ThresholdStatus,
     topics,
 )
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import (
+    ConditionReason,
+    Intent,
+    MessageKind,
+    RequestConditionType,
+    RequestType,
+)
+from evictd_schemas.values.pressure import Resource
 
 UID_CHARACTERS = 8
 """Length of the UID prefix in a request name, enough to distinguish instances of one pod."""

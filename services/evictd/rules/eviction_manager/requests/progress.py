@@ -13,16 +13,9 @@ from collections.abc import Callable
 
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Retract
-from evictd.core.protocol.constants import (
-    DEFAULT_RESPONDER,
-    NODE_PRESSURE,
-    ConditionStatus,
-    RequestConditionType,
-    RequestType,
-    RetryCause,
-)
+from evictd.core.protocol.constants import NODE_PRESSURE
 from evictd.core.signals.names import RESTART_SIGNAL, condition_of, resource_of
 from evictd.core.time import Now, elapsed_seconds, has_rebooted, observation_moment
 from evictd.core.workloads.host_processes import process_uids
@@ -62,6 +55,14 @@ from evictd.rules.eviction_manager.state.failures import (
 from evictd.rules.eviction_manager.storage_limits import find_violations
 from evictd.rules.eviction_requests.conditions import is_condition_true, is_eviction_finished
 from evictd_schemas import Eviction, Layout, Moment, PodTarget, Pressure
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import (
+    DEFAULT_RESPONDER,
+    ConditionStatus,
+    RequestConditionType,
+    RequestType,
+    RetryCause,
+)
 
 BLOCKING_CAUSES: dict[str, str] = {
     RetryCause.DISRUPTION_BUDGET: "a PodDisruptionBudget blocked its eviction",

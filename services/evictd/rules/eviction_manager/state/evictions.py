@@ -5,11 +5,12 @@ import math
 from msgspec import Struct
 
 from evictd.core.protocol.annotations import read_annotations
-from evictd.core.protocol.constants import Intent, RequestType
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import resource_of
 from evictd.core.workloads.pods import UNKNOWN_GRACE_SECONDS_MAX
 from evictd.rules.eviction_manager.state.failures import Failure
 from evictd_schemas import EvictionRequest, Moment, PodReference
+from evictd_schemas.values.eviction import Intent, RequestType
+from evictd_schemas.values.pressure import Resource
 
 
 class TrackedRequest(Struct, frozen=True, kw_only=True):

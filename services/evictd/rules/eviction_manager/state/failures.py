@@ -13,8 +13,8 @@ from evictd.core.backoff import BACK_OFF_SECONDS_MAX
 from evictd.core.bounded import keep_newest
 from evictd.core.time import Now, add_seconds, boot_seconds_of
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.policy import EvictionAction
 from evictd_schemas import Pod, PodReference, SkippedWorkload
+from evictd_schemas.values.observation import EvictionAction
 
 SKIP_SECONDS = 600.0
 """How long a pod is skipped after its eviction failed."""

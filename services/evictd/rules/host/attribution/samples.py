@@ -15,12 +15,12 @@ from evictd.core.signals.names import (
     STALL_SIGNALS,
     SWAP_AVAILABLE,
     WITH_SWAP_CACHE,
-    Resource,
     resource_of,
 )
 from evictd.core.workloads import pods
 from evictd.rules.eviction_manager.inputs import effective_amount
 from evictd_schemas import Moment, Observation, Pod
+from evictd_schemas.values.pressure import Resource
 
 GAUGES = (MEMORY_AVAILABLE, ALLOCATABLE_MEMORY_AVAILABLE, PID_AVAILABLE)
 """The signals that rise by a workload's usage when it stops."""

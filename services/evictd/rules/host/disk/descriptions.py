@@ -19,14 +19,15 @@ from evictd.core.workload_rules.classification import classify
 from evictd.core.workload_rules.roles import needs_protection
 from evictd.core.workloads.identity import format_workload_key, name_entry
 from evictd.core.workloads.names import qualified_name
-from evictd.messages.events.pressure import GrowingWorkload, NothingLeftToEvict
-from evictd.rules.eviction_manager.eligibility import Verdict, eligible_uids
+from evictd.rules.eviction_manager.eligibility import eligible_uids
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.host.attribution.disk import growth as disk_growth
 from evictd.rules.host.attribution.disk.forecast import DiskForecast, forecast, significant_writers
 from evictd.rules.host.disk.selection import find_loss
 from evictd.rules.host.state import EvictorState
 from evictd_schemas import DiskDecline, DiskGrowth, Pod, RankedPod, ThresholdStatus
+from evictd_schemas.events.pressure import GrowingWorkload, NothingLeftToEvict
+from evictd_schemas.values.decision import Verdict
 
 GROWING_MAX = 5
 """Number of fastest-growing workloads listed in a `NothingLeftToEvict` event."""

@@ -10,13 +10,14 @@ from collections.abc import Iterator
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.disk.keep_entries import keeps_container
-from evictd.core.protocol.orders import TRUNCATE_LOGS
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import resource_of
 from evictd.core.workloads.names import qualified_name
 from evictd.rules.host.attribution.disk.growth import GrowthWindow, compute_losses
 from evictd.rules.host.attribution.disk.peaks import FITTING_SHARE
 from evictd.rules.host.state import EvictorState
 from evictd_schemas import DiskGrowth, Layout, Pod, ReclaimOutcome, StepOutcome
+from evictd_schemas.values.orders import TRUNCATE_LOGS
+from evictd_schemas.values.pressure import Resource
 
 
 def update_losses(rules: Rules, state: EvictorState) -> EvictorState:

@@ -9,8 +9,6 @@ may always be repeated.
 """
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode
-from evictd.core.protocol.victim_rules import Rule
 from evictd.core.time import add_seconds
 from evictd.core.usage.starvation import CACHE_LOST_FRACTION, measure_starvation, starvation_limit
 from evictd.core.workloads.names import qualified_name
@@ -23,11 +21,12 @@ from evictd.rules.host.restore.plans import KILL_SECONDS
 from evictd.rules.host.restore.waits import HARMFUL_RUN, HEALTHY_SECONDS
 from evictd.rules.host.selection.policy_helpers import find_chosen
 from evictd.rules.host.state import EvictorState, Step
-from evictd.rules.host.state.records import EXPIRY_SECONDS, Fate, beneficiary_key
+from evictd.rules.host.state.records import EXPIRY_SECONDS, beneficiary_key
 from evictd.rules.host.usage.lookup import has_cause_ended
 from evictd.rules.host.usage.recording import is_exhausted
 from evictd_schemas import Pod
 from evictd_schemas.relief import Beneficiary
+from evictd_schemas.values.decision import Fate, Mode, Rule
 
 
 def record_beneficiary(

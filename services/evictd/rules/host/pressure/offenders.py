@@ -5,8 +5,7 @@ that the advice needs. A *pool* is a server's set of worker processes.
 """
 
 from evictd.core import structs
-from evictd.core.protocol.offender import Offender
-from evictd.core.signals.names import PID_AVAILABLE, Resource, resource_of
+from evictd.core.signals.names import PID_AVAILABLE, resource_of
 from evictd.core.text.advice import build_disk_offender
 from evictd.core.workload_rules.processes import is_growing_in_number, pair_with_workloads
 from evictd.core.workloads.names import qualified_name
@@ -16,7 +15,9 @@ from evictd.rules.host.disk.selection import victim_growth
 from evictd.rules.host.state import EvictorState
 from evictd.rules.host.usage.offenders import measure_offender
 from evictd_schemas import Cause, DiskGrowth, Pod
+from evictd_schemas.events.offender import Offender
 from evictd_schemas.processes import WorkloadProcess
+from evictd_schemas.values.pressure import Resource
 
 
 def find_offender(

@@ -8,10 +8,9 @@ acts on a failure.
 from math import ceil
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode
 from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION
 from evictd.core.time import elapsed_seconds, has_rebooted
-from evictd.core.workload_rules.processes import EXIT_SECONDS, ProcessOutcome, may_kill
+from evictd.core.workload_rules.processes import EXIT_SECONDS, may_kill
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.pods import pod_reference
 from evictd.rules.eviction_manager.inputs import PassContext
@@ -22,6 +21,7 @@ from evictd.rules.host.state import EvictorState
 from evictd.rules.host.state.records import EXPIRY_SECONDS
 from evictd_schemas import ThresholdStatus
 from evictd_schemas.relief import ProcessEviction
+from evictd_schemas.values.decision import Mode, ProcessOutcome
 
 REPLACEMENT_SECONDS = 7.0
 """gunicorn, php-fpm, nginx and Celery replace a worker within about three seconds.

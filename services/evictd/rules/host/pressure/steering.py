@@ -14,10 +14,9 @@ from collections.abc import Sequence
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.compiled_config import LastResort
-from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_STARVED, Resource, resource_of
+from evictd.core.signals.names import MEMORY_AVAILABLE, PSI_STARVED, resource_of
 from evictd.core.time import elapsed_seconds
 from evictd.core.workload_rules.classification import find_last_resort
-from evictd.rules.eviction_manager.decision import Action
 from evictd.rules.eviction_manager.inputs import PassContext, is_hard_threshold, sort_by_urgency
 from evictd.rules.host.attribution.causes import GrowingConsumer
 from evictd.rules.host.attribution.samples import UsageSample
@@ -26,6 +25,8 @@ from evictd.rules.host.selection.cause.breach import Breach
 from evictd.rules.host.state import EvictorState
 from evictd.rules.host.state.usage import SteeringState
 from evictd_schemas import Pod, ThresholdStatus
+from evictd_schemas.values.decision import Action
+from evictd_schemas.values.pressure import Resource
 
 NEAR_RATIO = 2
 """Memory is near its hard threshold below this multiple of it."""

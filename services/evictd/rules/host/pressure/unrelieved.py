@@ -8,17 +8,16 @@ published Decision that says how much is lacking, and which rule chose the victi
 from collections.abc import Iterator
 
 from evictd.core import structs
-from evictd.core.protocol.victim_rules import Rule
 from evictd.core.text.causes import describe_cause
 from evictd.core.text.formatting import format_names
 from evictd.core.workloads.names import qualified_name
-from evictd.rules.eviction_manager.eligibility import Verdict
 from evictd.rules.eviction_manager.inputs import PassContext, is_hard_threshold
 from evictd.rules.eviction_manager.selection import NoVictim, VictimChoice
 from evictd.rules.host.state import EvictorState
-from evictd.rules.host.state.concerns import ConcernKind, continue_concerns
+from evictd.rules.host.state.concerns import continue_concerns
 from evictd_schemas import ThresholdStatus
 from evictd_schemas.concerns import Concern
+from evictd_schemas.values.decision import ConcernKind, Rule, Verdict
 
 
 def record_unrelieved(

@@ -8,22 +8,19 @@ workload's eviction and restore.
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.holds import format_hold_expiry
-from evictd.core.signals.names import RESTART_SIGNAL, Resource, resource_of
+from evictd.core.signals.names import RESTART_SIGNAL, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.text.restore_outlook import NOTABLE_WAIT_SECONDS, annotate_disk_plan, annotate_plan
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.policy import (
-    EvictionAction,
-    RestorePolicy,
-    is_freed_by_stop,
-    is_restarted,
-)
+from evictd.core.workloads.policy import is_freed_by_stop, is_restarted
 from evictd.rules.host.attribution.disk.locations import measure_locations
 from evictd.rules.host.requests.loops import LOOP_EVICTIONS
 from evictd.rules.host.state import EvictorState
 from evictd_schemas import Layout, Pod, Reason
 from evictd_schemas.decision import RestorePlan
+from evictd_schemas.values.observation import EvictionAction, RestorePolicy
+from evictd_schemas.values.pressure import Resource
 
 
 def restore_annotations(

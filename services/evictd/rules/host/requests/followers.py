@@ -6,10 +6,9 @@ requested even if the first eviction relieved the pressure, because a partial gr
 
 from collections.abc import Mapping
 
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Retract
 from evictd.core.protocol.annotations import RequestAnnotations, read_annotations
-from evictd.core.protocol.constants import MessageKind
 from evictd.core.time import Now
 from evictd.core.workload_rules.classification import classify
 from evictd.core.workloads.names import qualified_name
@@ -25,6 +24,8 @@ from evictd.rules.host.requests.grace_periods import choose_grace_seconds
 from evictd.rules.host.state import EvictorState, Step
 from evictd.rules.host.state.victims import FollowerQueue
 from evictd_schemas import Layout, Pod, PodReference, Reason
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import MessageKind
 
 GROUPS_MAX = 100
 """Maximum number of partly evicted groups. Further groups keep their remaining members."""

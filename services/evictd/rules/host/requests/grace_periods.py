@@ -9,13 +9,7 @@ the time until the disk is full.
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect
-from evictd.core.signals.names import (
-    DISK_RESOURCES,
-    PSI_MEMORY_FULL,
-    PSI_STARVED,
-    Resource,
-    resource_of,
-)
+from evictd.core.signals.names import DISK_RESOURCES, PSI_MEMORY_FULL, PSI_STARVED, resource_of
 from evictd.core.signals.thresholds import CUTOFF_THRESHOLD_FRACTION
 from evictd.core.time import Now
 from evictd.rules.eviction_manager.inputs import PressureUpdate, is_hard_threshold
@@ -26,6 +20,7 @@ from evictd.rules.host.disk.selection import stops_only_writer
 from evictd.rules.host.disk.time_left import find_allowed_seconds
 from evictd.rules.host.state import EvictorState, Step
 from evictd_schemas import Pod
+from evictd_schemas.values.pressure import Resource
 
 CUTOFF_UNSTALLED_PERCENT = 60
 """A victim's grace period ends when less than this share of time is free of memory stalls.

@@ -18,17 +18,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 
 from evictd.core.backoff import BACK_OFF_SECONDS_MAX, back_off_seconds
-from evictd.core.compiled_config import Mode, Rules
-from evictd.core.protocol.constants import ConditionStatus
+from evictd.core.compiled_config import Rules
 from evictd.core.protocol.holds import format_hold_expiry
-from evictd.core.signals.names import (
-    DISK_RESOURCES,
-    PSI_STARVED,
-    ConditionType,
-    Resource,
-    condition_of,
-    resource_of,
-)
+from evictd.core.signals.names import DISK_RESOURCES, PSI_STARVED, condition_of, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.text.formatting import format_period
 from evictd.core.time import Now, boot_seconds_of, elapsed_seconds, observation_moment
@@ -36,7 +28,7 @@ from evictd.core.usage.starvation import measure_starvation, starvation_limit
 from evictd.core.workloads.identity import is_provisional_successor
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import usage_of
-from evictd.core.workloads.policy import RestorePolicy, is_auto_restorable
+from evictd.core.workloads.policy import is_auto_restorable
 from evictd.rules.eviction_manager.inputs import is_hard_threshold
 from evictd.rules.host.restore.context import RestoreContext
 from evictd.rules.host.restore.dependencies import (
@@ -54,10 +46,13 @@ from evictd.rules.host.restore.headroom import (
     relevant_resource,
 )
 from evictd.rules.host.restore.waits import DISK_WRITER, FULL_HOST
-from evictd.rules.host.state.records import Fate
-from evictd.rules.host.state.restores import Blocker, BlockerKind, RestoreState
+from evictd.rules.host.state.restores import Blocker, RestoreState
 from evictd_schemas import NodeCondition, Number, Stopped, ThresholdStatus
 from evictd_schemas.decision import RestorePlan
+from evictd_schemas.values.decision import BlockerKind, Fate, Mode
+from evictd_schemas.values.eviction import ConditionStatus
+from evictd_schemas.values.observation import RestorePolicy
+from evictd_schemas.values.pressure import ConditionType, Resource
 
 PAUSE_SECONDS = 30.0
 """How long a restored workload takes to show its usage: three default sampling intervals."""

@@ -10,8 +10,9 @@ from datetime import datetime
 
 from evictd.core.workloads.identity import identify_stopped, service_key
 from evictd.rules.host.restore.context import RestoreContext
-from evictd.rules.host.state.restores import Blocker, BlockerKind, RestoreState
+from evictd.rules.host.state.restores import Blocker, RestoreState
 from evictd_schemas import Pod, Stopped
+from evictd_schemas.values.decision import BlockerKind
 
 READY_SECONDS = 300.0
 """How long a restore waits for a dependency, or the previous restore, to become ready.

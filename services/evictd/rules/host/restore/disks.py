@@ -12,13 +12,15 @@ from enum import Enum, auto
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
 from evictd.rules.host.restore.headroom import HEADROOM_MARGIN
-from evictd.rules.host.state.restores import Blocker, BlockerKind, RestoreState
+from evictd.rules.host.state.restores import Blocker, RestoreState
 from evictd_schemas import Number, Pressure
+from evictd_schemas.values.decision import BlockerKind
+from evictd_schemas.values.pressure import Resource
 
 RELEASE_SECONDS = 5.0
 """Space that is free this soon after a stop is due to the stop, and not to an operator."""

@@ -19,7 +19,6 @@ from evictd.core.signals.names import (
     DISK_RESOURCES,
     MEMORY_AVAILABLE,
     PID_AVAILABLE,
-    Resource,
     resource_of,
 )
 from evictd.core.workloads import pods
@@ -27,6 +26,7 @@ from evictd.rules.eviction_manager.inputs import PressureUpdate
 from evictd.rules.host.state.restores import Baseline, Baselines
 from evictd_schemas import Number, Pod, Pressure, Stopped, ThresholdStatus, ThresholdTerm
 from evictd_schemas.decision import RestorePlan
+from evictd_schemas.values.pressure import Resource
 
 HEADROOM_MARGIN = 0.1
 """The fraction of a threshold kept free above it, because starting takes more than running."""

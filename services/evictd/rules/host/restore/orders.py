@@ -16,9 +16,8 @@ from collections.abc import Collection
 from uuid import NAMESPACE_URL, uuid5
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import BusEffect, Publish, Retract
-from evictd.core.protocol.orders import OrderKind, OrderState
 from evictd.core.time import Now, past_boot_seconds
 from evictd.core.workload_rules.addresses import AddressChanges, compare_with_records
 from evictd.core.workload_rules.restore_waits import is_left_by_operator
@@ -49,7 +48,6 @@ from evictd.rules.host.restore.waits import USELESS_RUN
 from evictd.rules.host.state.restores import (
     RESOURCE_BLOCKERS,
     Blocker,
-    BlockerKind,
     LastRestore,
     RestoreInFlight,
     RestoreState,
@@ -57,6 +55,8 @@ from evictd.rules.host.state.restores import (
     instance_reference,
 )
 from evictd_schemas import Order, OrderStatus, Stopped, topics
+from evictd_schemas.values.decision import BlockerKind, Mode
+from evictd_schemas.values.orders import OrderKind, OrderState
 
 FORGET_ORDER_NAME = "forget"
 """All forget orders share this topic name, so records are deleted one at a time."""

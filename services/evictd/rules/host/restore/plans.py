@@ -15,20 +15,17 @@ from collections.abc import Iterator
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode
-from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import (
     MEMORY_AVAILABLE,
     PSI_STARVED,
     RESTART_SIGNAL,
     STALL_SIGNALS,
-    Resource,
     resource_of,
 )
 from evictd.core.time import Now, observation_moment
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
-from evictd.core.workloads.policy import EvictionAction, is_auto_restorable
+from evictd.core.workloads.policy import is_auto_restorable
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.eviction_manager.selection import VictimChoice
 from evictd.rules.host.attribution.samples import gauge_of
@@ -41,6 +38,9 @@ from evictd.rules.host.state.restores import RestoreState
 from evictd.rules.host.usage.lookup import find_cause_measurement, find_measurement, has_cause_ended
 from evictd_schemas import Cause, Pod
 from evictd_schemas.decision import CauseRate, RestorePlan, YieldedTo
+from evictd_schemas.values.decision import Mode, Rule
+from evictd_schemas.values.observation import EvictionAction
+from evictd_schemas.values.pressure import Resource
 
 KILL_SECONDS = 60.0
 """A kernel kill this shortly before an eviction is attributed to the same cause."""

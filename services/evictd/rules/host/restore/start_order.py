@@ -13,7 +13,8 @@ from evictd.core.workload_rules.addresses import address_sort_key
 from evictd.rules.host.restore.conditions import explain_lack_of_headroom
 from evictd.rules.host.restore.context import RestoreContext
 from evictd.rules.host.restore.headroom import HEADROOM_SIGNALS
-from evictd.rules.host.state.restores import Blocker, BlockerKind
+from evictd.rules.host.state.restores import Blocker
+from evictd_schemas.values.decision import BlockerKind
 
 ORDER_SECONDS = 5.0
 """How long a workload that could start waits for one with a lower address."""

@@ -9,7 +9,6 @@ A `Subject` is the threshold that needs a victim, with the pass's inputs and the
 
 from evictd.core import structs
 from evictd.core.protocol.annotations import RequestAnnotations
-from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.signals.filesystems import signals_on_same_disk
 from evictd.core.text.formatting import format_period
 from evictd.core.workloads.names import qualified_name
@@ -23,6 +22,7 @@ from evictd.rules.host.disk import descriptions
 from evictd.rules.host.disk import selection as writers
 from evictd.rules.host.selection.inferred_dependencies import detach_inferred
 from evictd.rules.host.selection.policy_helpers import Subject, build_ranking, wait_for_list
+from evictd_schemas.events.cause_growth import CauseGrowth
 
 
 def select(subject: Subject) -> VictimChoice:

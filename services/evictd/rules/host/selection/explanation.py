@@ -16,7 +16,7 @@ from msgspec import Struct
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.filesystems import signals_on_same_disk
-from evictd.core.signals.names import MEMORY_AVAILABLE, Resource, resource_of
+from evictd.core.signals.names import MEMORY_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.signals.thresholds import LESS_THAN
 from evictd.core.time import Now
@@ -24,7 +24,7 @@ from evictd.core.workload_rules.roles import needs_protection
 from evictd.core.workloads.kinds import BUILD_ENTRY, is_build
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, PRIORITY_MAX, PRIORITY_MIN, STORAGE, priority
-from evictd.rules.eviction_manager.eligibility import Verdict, is_evictable
+from evictd.rules.eviction_manager.eligibility import is_evictable
 from evictd.rules.eviction_manager.inputs import PassContext, PressureUpdate, sort_by_urgency
 from evictd.rules.eviction_manager.ranking import RankingEntry
 from evictd.rules.eviction_manager.selection import VictimChoice
@@ -48,6 +48,8 @@ from evictd_schemas import (
     Shortfall,
     ThresholdStatus,
 )
+from evictd_schemas.values.decision import Verdict
+from evictd_schemas.values.pressure import Resource
 
 
 class NodeSnapshot(Struct, frozen=True, kw_only=True):

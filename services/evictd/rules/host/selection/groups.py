@@ -13,14 +13,10 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from evictd.core import structs
 from evictd.core.workloads.names import qualified_name
-from evictd.rules.eviction_manager.eligibility import (
-    ELIGIBLE_VERDICTS,
-    Verdict,
-    VerdictCode,
-    eligible_uids,
-)
+from evictd.rules.eviction_manager.eligibility import ELIGIBLE_VERDICTS, eligible_uids
 from evictd.rules.host.selection.relations import EvictionUnit, Relations, group_key
 from evictd_schemas import Pod, RankedPod
+from evictd_schemas.values.decision import Verdict, VerdictCode
 
 SMALL_UNIT_MAX = 20
 """The ranking counts the members of a larger unit instead of naming them."""

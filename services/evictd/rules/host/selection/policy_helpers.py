@@ -13,9 +13,7 @@ from typing import Protocol
 from msgspec import Struct
 
 from evictd.core.text.causes import describe_shortfall
-from evictd.messages.events.pressure import NothingLeftToEvict
 from evictd.rules.eviction_manager.candidates import assign_verdicts
-from evictd.rules.eviction_manager.eligibility import Verdict
 from evictd.rules.eviction_manager.inputs import is_hard_threshold
 from evictd.rules.eviction_manager.ranking import RankingEntry
 from evictd.rules.eviction_manager.selection import NoVictim, VictimChoice, explain
@@ -31,6 +29,8 @@ from evictd.rules.host.selection.relations import (
 )
 from evictd.rules.host.state import EvictorState
 from evictd_schemas import Pod, RankedPod, ThresholdStatus
+from evictd_schemas.events.pressure import NothingLeftToEvict
+from evictd_schemas.values.decision import Verdict
 
 MARGIN_FRACTION = 0.1
 """An eviction should free at least this fraction of the threshold, even if less is lacking."""

@@ -10,12 +10,12 @@ import math
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import SWAP_AVAILABLE
 from evictd.core.workload_rules.processes import RUNTIME_TIMEOUTS_SECONDS
-from evictd.core.workloads.policy import EvictionAction
 from evictd.rules.eviction_manager.requests.grace import pressure_grace_seconds
 from evictd.rules.eviction_manager.selection import VictimChoice
 from evictd.rules.eviction_requests.responders import handles_pod
 from evictd.rules.host.state import EvictorState
 from evictd_schemas import Pod, ThresholdStatus
+from evictd_schemas.values.observation import EvictionAction
 
 
 def is_premature(

@@ -13,7 +13,7 @@ from msgspec import Struct, field
 
 from evictd.core import structs
 from evictd.core.effects import BusEffect
-from evictd.core.protocol.holds import CommandVerb, find_hold
+from evictd.core.protocol.holds import find_hold
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
 from evictd.rules.eviction_manager.state import ENTRIES_MAX as ENTRIES_MAX
@@ -41,6 +41,7 @@ from evictd_schemas import Layout as Layout
 from evictd_schemas import Moment as Moment
 from evictd_schemas import Pressure as Pressure
 from evictd_schemas.concerns import Concern
+from evictd_schemas.values.orders import CommandVerb
 
 
 class CommandRecords(Struct, frozen=True, kw_only=True):

@@ -1,26 +1,11 @@
 """Define *concerns*: the lasting problems that the evictor publishes, each with its start."""
 
 from collections.abc import Iterable
-from enum import StrEnum
 
 from evictd.core import structs
 from evictd_schemas.concerns import Concern
 
 CONCERNS_MAX = 100
-
-
-class ConcernKind(StrEnum):
-    """The values of `Concern.kind`."""
-
-    UNRELIEVED = "Unrelieved"
-    DISK_FULL = "DiskFull"
-    DISK_FILLING = "DiskFilling"
-    CRASH_LOOP = "CrashLoop"
-    STUCK = "Stuck"
-    GROWTH = "Growth"
-    NO_CANDIDATES = "NoCandidates"
-    EXPOSED_STORE = "ExposedStore"
-    UNLISTED = "Unlisted"
 
 
 def continue_concerns(

@@ -1,46 +1,11 @@
-"""What the evictor remembers about forecasts, and the values of their published fields."""
+"""What the evictor remembers about forecasts."""
 
 from collections.abc import Hashable
-from enum import StrEnum
 
 from msgspec import Struct
 
 from evictd.rules.host.attribution.trend import SteadyTrend
 from evictd_schemas import GrowthForecast
-
-
-class Boundary(StrEnum):
-    """What a workload's growth is heading for."""
-
-    THRESHOLD = "Threshold"
-    LIMIT = "Limit"
-    RESTART_ABOVE = "RestartAbove"
-    FULL = "Full"
-
-
-class Outcome(StrEnum):
-    """What happens at the boundary."""
-
-    STOP = "Stop"
-    RESTART = "Restart"
-    WEBHOOK = "Webhook"
-    KILL = "Kill"
-    TRUNCATE = "Truncate"
-    END_PROCESS = "EndProcess"
-    NONE = "None"
-
-
-class Obstacle(StrEnum):
-    """Why evictd will not evict the growing workload itself."""
-
-    HELD = "Held"
-    PROTECTED = "Protected"
-    NOT_OPTED_IN = "NotOptedIn"
-    HOST_PROCESS = "HostProcess"
-    NEEDED = "Needed"
-    FAILED = "Failed"
-    UNATTRIBUTED = "Unattributed"
-    NO_THRESHOLD = "NoThreshold"
 
 
 class ForecastState(Struct, frozen=True, kw_only=True):

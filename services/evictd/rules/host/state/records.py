@@ -11,7 +11,6 @@ message about a workload that it has stopped.
 import math
 from collections.abc import Iterator
 from datetime import datetime
-from enum import StrEnum
 
 from msgspec import Struct
 
@@ -23,6 +22,7 @@ from evictd.core.workloads.names import qualified_name
 from evictd_schemas import Decision, PastEvictions, Pod, PodReference, StopHistory
 from evictd_schemas.decision import RestorePlan
 from evictd_schemas.relief import Beneficiary
+from evictd_schemas.values.decision import Fate
 
 EVICTION_WINDOW_SECONDS = 3_600.0
 """Evictions of one workload within this window count towards an eviction loop.
@@ -33,15 +33,6 @@ EXPIRY_SECONDS = 21_600.0
 """How long a stop affects later ones; well above the longest back-off, but less than a day."""
 PUBLISHED_EVICTIONS_MAX = 20
 """Eviction times per workload in a Decision; enough for the back-off to reach its maximum."""
-
-
-class Fate(StrEnum):
-    """What became of a workload that others were stopped for, unless it was helped."""
-
-    PENDING = "Pending"
-    KILLED = "Killed"
-    ENDED = "Ended"
-    STARVED = "Starved"
 
 
 class EvictionTime(Struct, frozen=True, kw_only=True):

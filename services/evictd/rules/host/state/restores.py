@@ -11,14 +11,12 @@ responder to do a task.
 
 import math
 from collections.abc import Mapping, Sequence
-from enum import StrEnum
 from typing import TypedDict, Unpack
 
 from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.bounded import keep_newest
-from evictd.core.signals.names import Resource
 from evictd.core.text.formatting import format_period
 from evictd.core.time import Now
 from evictd.core.workloads.identity import find_former_name
@@ -28,6 +26,8 @@ from evictd.rules.host.state.records import RecentStops, ReplicaRecord
 from evictd_schemas import Number, Order, Pod, PodReference, StopHistory, Stopped
 from evictd_schemas.decision import RestorePlan
 from evictd_schemas.relief import Beneficiary
+from evictd_schemas.values.decision import BlockerKind
+from evictd_schemas.values.pressure import Resource
 
 NAMES_MAX = 1_000
 """Maximum number of workload names tracked.
@@ -36,28 +36,6 @@ Beyond it the oldest are dropped, and have to be started manually if they are st
 """
 PAST_NAMES_MAX = 200
 """How many workloads keep their record after they have been restored or removed."""
-
-
-class BlockerKind(StrEnum):
-    """What a restore waits for, as published in the Decision."""
-
-    OPERATOR = "Operator"
-    """A command or setting, such as a hold or `restore: manual`."""
-    UNWANTED = "Unwanted"
-    """The `wait` in its `Stopped` record."""
-    RUNTIME = "Runtime"
-    STOPPING = "Stopping"
-    PRESSURE = "Pressure"
-    HEADROOM = "Headroom"
-    MEMORY = "Memory"
-    """It was stopped for another resource, but memory is short too."""
-    WAIT = "Wait"
-    RECOVERY = "Recovery"
-    DEPENDENCY = "Dependency"
-    READINESS = "Readiness"
-    PACING = "Pacing"
-    ADDRESS = "Address"
-    """It would take the address of a workload that cannot start first."""
 
 
 RESOURCE_BLOCKERS = (BlockerKind.PRESSURE, BlockerKind.HEADROOM, BlockerKind.MEMORY)

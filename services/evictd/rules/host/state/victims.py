@@ -10,11 +10,11 @@ from evictd.core.time import Now
 from evictd.core.workloads.kinds import is_replaced
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
-from evictd.core.workloads.policy import EvictionAction
 from evictd.rules.eviction_manager.state.failures import Failure, build_failure
 from evictd.rules.host.state.restores import NAMES_MAX, RestoreState
 from evictd_schemas import Pod, PodReference, Relief
 from evictd_schemas.relief import ProcessEviction
+from evictd_schemas.values.observation import EvictionAction
 
 EXTERNAL_RESTART_SECONDS = 60.0
 """A workload that runs again this soon after eviction is assumed restarted by a supervisor.

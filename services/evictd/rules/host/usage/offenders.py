@@ -6,7 +6,6 @@ The resulting `Offender` lets a notification suggest a limit: above the workload
 
 from math import inf
 
-from evictd.core.protocol.offender import Excess, Offender
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.text.advice import build_offender, compute_ceiling, measure_spare
 from evictd.core.workloads.identity import service_key
@@ -17,6 +16,7 @@ from evictd.rules.host.attribution.samples import SIMILAR_FRACTION
 from evictd.rules.host.state import EvictorState
 from evictd.rules.host.usage.lookup import find_measurement, find_regained_level
 from evictd_schemas import Pod
+from evictd_schemas.events.offender import Excess, Offender
 
 
 def measure_offender(

@@ -14,7 +14,6 @@ from evictd.core.signals.names import ALLOCATABLE_MEMORY_AVAILABLE, MEMORY_AVAIL
 from evictd.core.time import elapsed_seconds
 from evictd.core.usage.history import HOST_PROCESSES, UsageHistory
 from evictd.core.usage.starvation import measure_starvation, starvation_limit
-from evictd.core.workload_rules.processes import ProcessOutcome
 from evictd.rules.eviction_manager.inputs import PressureUpdate, is_hard_threshold
 from evictd.rules.host.attribution.growth import Measurement
 from evictd.rules.host.attribution.pressure_duration import measure_pressure_seconds
@@ -22,6 +21,7 @@ from evictd.rules.host.attribution.samples import GAUGES, UsageSample, gauge_of,
 from evictd.rules.host.attribution.tracking import TRACKED_SIGNALS, forget_growth, record_samples
 from evictd.rules.host.state import EvictorState
 from evictd_schemas import Moment, ThresholdStatus
+from evictd_schemas.values.decision import ProcessOutcome
 
 HISTORY_KEYS = {ALLOCATABLE_MEMORY_AVAILABLE: MEMORY_AVAILABLE}
 

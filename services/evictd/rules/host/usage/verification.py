@@ -8,8 +8,6 @@ A relief's *baseline* is the usage just before the victim's exit. A *gauge* is t
 signal that rises by a workload's usage when the workload stops.
 """
 
-from enum import StrEnum
-
 from evictd.core import structs
 from evictd.core.signals.names import STALL_SIGNALS
 from evictd.core.text.causes import format_amount
@@ -20,6 +18,7 @@ from evictd.rules.host.attribution.growth import Measurement
 from evictd.rules.host.attribution.samples import UsageSample, gauge_of
 from evictd.rules.host.state import EvictorState
 from evictd_schemas import Eviction, Moment, PodReference, Relief, ThresholdStatus
+from evictd_schemas.values.decision import ReliefState
 
 RELEASE_SECONDS = 10.0
 """How long a stopped workload may take to release its usage, unless the release is progressing."""
@@ -32,15 +31,6 @@ STALL_RECOVERY_SECONDS = 10.0
 """Stalls outlast their cause while the remaining workloads read their pages back in."""
 RETENTION_SECONDS = 3_600.0
 RELIEFS_MAX = 10
-
-
-class ReliefState(StrEnum):
-    """The progress of checking that an evicted workload's memory or PIDs were really freed."""
-
-    STOPPING = "Stopping"
-    RELEASING = "Releasing"
-    EFFECTIVE = "Effective"
-    INEFFECTIVE = "Ineffective"
 
 
 def update_reliefs(before: EvictorState, state: EvictorState) -> EvictorState:

@@ -10,7 +10,6 @@ from evictd.core import structs
 from evictd.core.effects import Emit
 from evictd.core.workloads.names import qualified_name
 from evictd.messages.acceleration_phrases import CAVEAT, compare_rates, suggest_restores
-from evictd.messages.events.pressure import GrowthAccelerated
 from evictd.rules.eviction_manager.events import CONSUMERS_MAX, build_workload_event
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.host.attribution.growth import DRIFT_FRACTION
@@ -19,6 +18,7 @@ from evictd.rules.host.restore.orders import STILL_STOPPED_SECONDS
 from evictd.rules.host.state import EvictorState, Step
 from evictd.rules.host.usage.lookup import find_cause_measurement
 from evictd_schemas import PodReference
+from evictd_schemas.events.pressure import GrowthAccelerated
 
 RATE_FACTOR_MIN = 2.0
 """Growth is clearly faster at this multiple of its earlier rate."""

@@ -11,10 +11,11 @@ from evictd.core.workloads.names import qualified_name
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.host.pressure.unrelieved import list_unrelieved
 from evictd.rules.host.state import EvictorState
-from evictd.rules.host.state.concerns import ConcernKind, continue_concerns
+from evictd.rules.host.state.concerns import continue_concerns
 from evictd.rules.host.warnings.coverage import COVERAGE_KINDS, list_coverage_gaps
 from evictd.rules.host.warnings.forecast.disk_warnings import list_disk_emergencies
 from evictd_schemas.concerns import Concern
+from evictd_schemas.values.decision import ConcernKind
 
 LONG_WAIT_SECONDS = 60.0
 """A crash loop is reported once its wait exceeds this, and until a run has lasted as long."""

@@ -22,9 +22,9 @@ from evictd.core.workloads.pods import KUBERNETES_RUNTIME, has_built_in_protecti
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.host.mode import has_opt_in_reclaim, has_opted_in
 from evictd.rules.host.state import EvictorState
-from evictd.rules.host.state.concerns import ConcernKind
 from evictd_schemas import Pod
 from evictd_schemas.concerns import Concern
+from evictd_schemas.values.decision import ConcernKind
 
 COVERAGE_KINDS = (ConcernKind.NO_CANDIDATES, ConcernKind.EXPOSED_STORE, ConcernKind.UNLISTED)
 

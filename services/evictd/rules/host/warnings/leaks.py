@@ -23,10 +23,9 @@ from evictd.core.usage.history import DAY_SECONDS
 from evictd.core.workload_rules.restart_level import has_restart_level
 from evictd.core.workloads.host_processes import process_pods, process_uids
 from evictd.core.workloads.identity import group_by_service
-from evictd.core.workloads.kinds import Kind, is_build
+from evictd.core.workloads.kinds import is_build
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, huge_pages_bytes, is_active, pod_reference
-from evictd.core.workloads.policy import RestorePolicy
 from evictd.rules.eviction_manager.inputs import PressureUpdate, is_hard_threshold
 from evictd.rules.host import events
 from evictd.rules.host.attribution.causes import NOTABLE_FRACTION, reserve_of
@@ -35,9 +34,10 @@ from evictd.rules.host.attribution.samples import SIMILAR_FRACTION
 from evictd.rules.host.attribution.tracking import TRACKED_SIGNALS
 from evictd.rules.host.state import EvictorState, Step
 from evictd.rules.host.usage.lookup import attribute, find_measurement
-from evictd.rules.host.usage.verification import ReliefState
 from evictd_schemas import Pod
 from evictd_schemas.relief import SuspectedLeak
+from evictd_schemas.values.decision import ReliefState
+from evictd_schemas.values.observation import Kind, RestorePolicy
 
 CHECK_SECONDS = 60.0
 EVIDENCE_SECONDS = 1_800.0

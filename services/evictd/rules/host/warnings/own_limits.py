@@ -16,13 +16,13 @@ from evictd.core.time import Now
 from evictd.core.usage.starvation import is_at_own_limit
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import MEMORY, pod_reference
-from evictd.messages.events.warnings import StuckAtLimit
 from evictd.rules.eviction_manager.events import build_workload_event
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.host.state import EvictorState, Step
 from evictd.rules.host.state.usage import LimitRecord
 from evictd.rules.host.usage.offenders import measure_offender
 from evictd_schemas import Pod
+from evictd_schemas.events.warnings import StuckAtLimit
 from evictd_schemas.relief import StuckWorkload
 
 STUCK_SECONDS = 60.0

@@ -20,11 +20,12 @@ from evictd.runtimes.docker.reclaim.image_activity import ImageActivity
 from evictd.runtimes.docker.reclaim.image_names import normalize_id, tags_of
 from evictd.runtimes.docker.reclaim.image_origins import Origin
 from evictd.runtimes.docker.reclaim.image_removal import ID_LENGTH, ImageRemover
-from evictd.runtimes.docker.reclaim.image_selection import ImageFacts, KeepReason, summarize_kept
+from evictd.runtimes.docker.reclaim.image_selection import ImageFacts, summarize_kept
 from evictd.runtimes.docker.reclaim.step import ReclaimItem, ReclaimStep, SlowSummary, list_pruned
 from evictd.runtimes.docker.reclaim.unused_images import UnusedImagesStep
 from evictd.runtimes.storage import DeliberateImage
 from evictd_schemas import Kept
+from evictd_schemas.values.orders import KeepReason
 
 TAGGING_SECONDS = 1.0
 """The pause before the first removal. A pull, load or build stores an image, and then tags it."""

@@ -8,12 +8,10 @@ A *dangling* image has no tag. An image is *matched* if all of its names match t
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
-from enum import StrEnum
 from math import inf
 
 from msgspec import Struct
 
-from evictd.core.protocol.orders import DANGLING_IMAGES, UNUSED_IMAGES
 from evictd.runtimes.docker.reclaim.image_names import (
     iter_ancestors,
     keeps_image,
@@ -22,6 +20,7 @@ from evictd.runtimes.docker.reclaim.image_names import (
 )
 from evictd.runtimes.settings import UnusedImages
 from evictd_schemas import Kept
+from evictd_schemas.values.orders import DANGLING_IMAGES, UNUSED_IMAGES, KeepReason
 
 
 class ImageFacts(Struct, frozen=True, kw_only=True):
@@ -50,24 +49,6 @@ class ImageFacts(Struct, frozen=True, kw_only=True):
     created_seconds: float = inf
     watched_seconds: float = inf
     """For how long every use or arrival would have been seen."""
-
-
-class KeepReason(StrEnum):
-    """Why an image is not removed."""
-
-    IN_USE = "InUse"
-    IN_PROGRESS = "InProgress"
-    DELIBERATE = "Deliberate"
-    UNREADABLE = "Unreadable"
-    DISABLED = "Disabled"
-    KEEP_PATTERN = "KeepPattern"
-    NEWEST = "Newest"
-    PARTLY_MATCHED = "PartlyMatched"
-    NOT_PULLED = "NotPulled"
-    RECENTLY_USED = "RecentlyUsed"
-    RECENTLY_ADDED = "RecentlyAdded"
-    GRACE_PERIOD = "GracePeriod"
-    BASE = "Base"
 
 
 EXPLANATIONS = {

@@ -16,14 +16,7 @@ from anyio.lowlevel import checkpoint_if_cancelled
 
 from evictd.core.disk.keep_entries import explain_suspension
 from evictd.core.errors import EvictdError, PeerError
-from evictd.core.protocol.orders import (
-    BUILD_CACHE,
-    DANGLING_IMAGES,
-    DEAD_CONTAINERS,
-    TAKEN_NAMES_MAX,
-    TRUNCATE_LOGS,
-    UNUSED_IMAGES,
-)
+from evictd.core.protocol.orders import TAKEN_NAMES_MAX
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.docker.reclaim.build_cache import BuildCacheStep
@@ -42,6 +35,13 @@ from evictd.runtimes.settings import ReclaimOptions
 from evictd.runtimes.storage import DeliberateImage
 from evictd.system.concurrency import RunBlocking
 from evictd_schemas import Kept, StepOutcome
+from evictd_schemas.values.orders import (
+    BUILD_CACHE,
+    DANGLING_IMAGES,
+    DEAD_CONTAINERS,
+    TRUNCATE_LOGS,
+    UNUSED_IMAGES,
+)
 
 KEPT_SECONDS = 3.0
 """How long finding out what a step has kept may delay the next step or an eviction."""

@@ -9,7 +9,6 @@ from collections.abc import Sequence
 
 from evictd.core import structs
 from evictd.core.disk.keep_entries import explain_suspension
-from evictd.core.protocol.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
 from evictd.runtimes.docker.container_to_pod import identify_listed
 from evictd.runtimes.docker.models.containers import ContainerDetails, ContainerSummary
 from evictd.runtimes.docker.naming import WorkloadName
@@ -17,6 +16,7 @@ from evictd.runtimes.docker.reclaim.dead_containers import ProtectionCheck, find
 from evictd.runtimes.docker.reclaim.reclaimer import EngineReclaimer
 from evictd.runtimes.storage import CleanupPolicy, Retention
 from evictd_schemas import Pod
+from evictd_schemas.values.orders import DEAD_CONTAINERS, TRUNCATE_LOGS, UNUSED_IMAGES
 
 
 class RetentionReader:

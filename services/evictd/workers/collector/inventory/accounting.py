@@ -14,7 +14,7 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.disk.items import ItemKind, ItemState, compute_rate
+from evictd.core.disk.items import compute_rate
 from evictd.core.signals.data_disks import describe_file_system, mount_point_of
 from evictd.core.signals.disk_levels import is_low
 from evictd.core.signals.names import NODEFS_AVAILABLE
@@ -24,6 +24,7 @@ from evictd.workers.collector.inventory import growth
 from evictd.workers.collector.inventory.remedies import add_remedy
 from evictd.workers.collector.sources.disk import FileSystem, build_signals
 from evictd_schemas import DiskInventory, DiskItem, FileSystemInventory, Moment
+from evictd_schemas.values.observation import ItemKind, ItemState
 
 LISTED_BYTES_MIN = 1 << 20
 LISTED_INODES_MIN = 1_000

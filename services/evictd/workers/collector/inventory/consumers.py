@@ -18,7 +18,6 @@ from pathlib import Path
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.disk.items import ItemKind, ItemState
 from evictd.core.signals.data_disks import describe_file_system
 from evictd.core.signals.filesystems import CONTAINERFS, IMAGEFS
 from evictd.core.text.formatting import abbreviate
@@ -44,6 +43,7 @@ from evictd.workers.collector.sources.disk import DiskUsage
 from evictd.workers.collector.sources.host_paths import Location
 from evictd.workers.collector.tree_sizes import NoSize, TreeResult, TreeSize, TreeSizes
 from evictd_schemas import DiskItem, FileSystemStatistics, Moment, Stopped, VolumeStatistics
+from evictd_schemas.values.observation import ItemKind, ItemState
 
 VOLUMES_MAX = 2_000
 WORKLOADS_PER_ITEM_MAX = 5

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Iterator
 
-from evictd.core.disk.items import ItemKind, ItemState
 from evictd.core.signals.filesystems import CONTAINERFS, IMAGEFS, NODEFS
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import local_volumes
@@ -11,6 +10,7 @@ from evictd.workers.collector.inventory.remedies import add_remedy
 from evictd.workers.collector.observation import Readings
 from evictd.workers.collector.sources.disk import FileSystem
 from evictd_schemas import DiskItem, FileSystemStatistics, Layout, Moment, Pod, VolumeStatistics
+from evictd_schemas.values.observation import ItemKind, ItemState
 
 PROBLEM = "the kubelet reports only running pods, so images are part of the rest"
 

@@ -10,20 +10,20 @@ from collections.abc import Sequence
 from enum import StrEnum
 
 from evictd.core import structs
-from evictd.core.disk.items import ItemKind, ItemState
-from evictd.core.protocol.orders import (
-    BUILD_CACHE,
-    DANGLING_IMAGES,
-    DEAD_CONTAINERS,
-    TRUNCATE_LOGS,
-    UNUSED_IMAGES,
-)
 from evictd.core.signals.names import IMAGEFS_AVAILABLE
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.text.formatting import abbreviate, quote_for_shell
 from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
 from evictd.runtimes.storage import CleanupPolicy, DeliberateImage, EngineStorage, Retention
 from evictd_schemas import DiskItem
+from evictd_schemas.values.observation import ItemKind, ItemState
+from evictd_schemas.values.orders import (
+    BUILD_CACHE,
+    DANGLING_IMAGES,
+    DEAD_CONTAINERS,
+    TRUNCATE_LOGS,
+    UNUSED_IMAGES,
+)
 
 TEXT_LOGS = ("-json.log", "/ctr.log")
 """The endings of the text logs of Docker and Podman."""

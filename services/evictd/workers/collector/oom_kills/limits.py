@@ -9,23 +9,15 @@ below a limit. A rise is the increase of a counter around the kill.
 """
 
 from collections.abc import Iterable, Mapping
-from enum import StrEnum
 from pathlib import Path
 
 from msgspec import Struct
 
 from evictd.workers.collector.sources import kernel_files
+from evictd_schemas.values.observation import Limit
 
 LOW_FRACTION = 0.1
 """A host that was last seen with more than this fraction available is not taken for exhausted."""
-
-
-class Limit(StrEnum):
-    """The values of `OomKill.limit`."""
-
-    WORKLOAD = "workload"
-    HOST = "host"
-    UNKNOWN = "unknown"
 
 
 class AncestorCounts(Struct, frozen=True, kw_only=True):

@@ -12,7 +12,6 @@ from evictd.core import structs
 from evictd.core.bounded import store_recent
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import Emit
-from evictd.core.protocol.offender import Excess, Offender
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.text.advice import advise, build_offender, suggest_setting
 from evictd.core.text.causes import format_amount
@@ -23,12 +22,13 @@ from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.kinds import is_replaced
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import OWN_COMPONENTS, is_critical
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.envelope import emit
-from evictd.messages.events.kernel import OOMKillLoop, SystemOOM
-from evictd.workers.collector.oom_kills.limits import Limit
+from evictd.messages.events import emit
 from evictd_schemas import OomKill, Pod
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.kernel import OOMKillLoop, SystemOOM
+from evictd_schemas.events.offender import Excess, Offender
 from evictd_schemas.topics import Role
+from evictd_schemas.values.observation import Limit
 
 RECENT_MAX = 10
 RECENT_TIME = timedelta(days=1)

@@ -19,9 +19,10 @@ from evictd.core.time import Now
 from evictd.core.workload_rules.outages import ExitStatus
 from evictd.core.workloads.kinds import is_build
 from evictd.core.workloads.pods import MEMORY, huge_pages_bytes, pod_reference, reclaimable_bytes
-from evictd.workers.collector.oom_kills.limits import HostMemory, Limit, find_limit
+from evictd.workers.collector.oom_kills.limits import HostMemory, find_limit
 from evictd.workers.collector.sources.workloads import MeasuredWorkload
 from evictd_schemas import OomKill, Pod
+from evictd_schemas.values.observation import Limit
 
 SETTLE_SECONDS = 2.0
 """The wait after a kill, which shows whether the workload survives it."""

@@ -12,16 +12,12 @@ from itertools import pairwise, takewhile
 
 from msgspec import Struct
 
-from evictd.core.workload_rules.processes import (
-    POSTGRESQL_PROGRAMS,
-    REDIS_PREFIXES,
-    ProcessRole,
-    Scope,
-)
+from evictd.core.workload_rules.processes import POSTGRESQL_PROGRAMS, REDIS_PREFIXES, Scope
 from evictd.core.workload_rules.programs import SHELLS
 from evictd.workers.collector.workload_processes.growth import Member, Scan
 from evictd.workers.collector.workload_processes.postgresql import is_client_backend
 from evictd.workers.collector.workload_processes.procfs import ProcessFiles
+from evictd_schemas.values.observation import ProcessRole
 
 SUPERVISORS = ("supervisord", "honcho")
 """Their children can look like workers: honcho forks itself, and supervisord can share a socket."""

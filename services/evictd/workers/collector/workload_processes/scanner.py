@@ -15,7 +15,7 @@ from anyio.abc import TaskGroup
 
 from evictd.core.compiled_config import Rules
 from evictd.core.signals.names import MEMORY_AVAILABLE
-from evictd.core.workload_rules.processes import ProcessOutcome, Scope, find_scope
+from evictd.core.workload_rules.processes import Scope, find_scope
 from evictd.core.workloads.pods import usage_of
 from evictd.runtimes import Workload
 from evictd.system.clock import Clock
@@ -26,6 +26,7 @@ from evictd.workers.collector.schedule import DROP_CAPACITY_FRACTION
 from evictd.workers.collector.workload_processes.tracker import WorkloadSample, WorkloadTracker
 from evictd_schemas.processes import WorkloadProcess
 from evictd_schemas.relief import ProcessEviction
+from evictd_schemas.values.decision import ProcessOutcome
 
 STEP_BYTES_MAX = 64 << 20
 WAIT_SECONDS = 0.05

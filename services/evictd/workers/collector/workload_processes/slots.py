@@ -7,13 +7,13 @@ same name) is still large enough. `baseline` is a scan of the processes from bef
 
 from contextlib import suppress
 
-from evictd.core.workload_rules.processes import ProcessRole
 from evictd.runtimes.processes import PROCESS_ERRORS, TICKS_PER_SECOND
 from evictd.workers.collector.workload_processes.growth import Member, Scan
 from evictd.workers.collector.workload_processes.procfs import ProcessFiles
 from evictd.workers.collector.workload_processes.roles import Position
 from evictd_schemas.processes import ProcessSlot
 from evictd_schemas.relief import ProcessEviction
+from evictd_schemas.values.observation import ProcessRole
 
 STARTUP_SECONDS = 60
 """A worker that was forked this soon after its parent's start is taken to be long-lived."""

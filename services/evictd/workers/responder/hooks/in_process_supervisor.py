@@ -26,7 +26,7 @@ from evictd.bus.mqtt import MqttLink
 from evictd.bus.presence import Replaced, StatusVerdict
 from evictd.bus.revision_counter import Epoch
 from evictd.core.backoff import BackOff
-from evictd.core.protocol.constants import ONLINE_STATUSES, PresenceStatus
+from evictd.core.protocol.constants import ONLINE_STATUSES
 from evictd.responder.api import Responder
 from evictd.responder.broker_connection import (
     ResponderIdentity,
@@ -36,6 +36,7 @@ from evictd.responder.broker_connection import (
 from evictd.system.concurrency import DECODE_ERRORS, leaf_exceptions
 from evictd_schemas import Registration, WorkerStatus, topics
 from evictd_schemas.topics import Role
+from evictd_schemas.values.worker_status import PresenceStatus
 
 EXPIRY_SECONDS = 45.0
 """A live responder republishes its registration, or reconnects, within 30 s. A registration that

@@ -25,11 +25,12 @@ from anyio.abc import TaskGroup
 
 from evictd.bus.workload_topics import EXTERNAL_PAYLOAD_BYTES_MAX, TopicSubscription
 from evictd.core.errors import InputError, PeerError
-from evictd.core.protocol.constants import HEARTBEAT_SECONDS, MESSAGE_LENGTH_MAX, ResponderState
+from evictd.core.protocol.constants import HEARTBEAT_SECONDS, MESSAGE_LENGTH_MAX
 from evictd.core.protocol.topic_templates import TopicPair, render_topic, template_filter
 from evictd.messages.validation.decoding import decode
 from evictd.responder.api import TIMEOUT_SECONDS, Work
 from evictd_schemas import Eviction, Report
+from evictd_schemas.values.eviction import ResponderState
 
 REQUEST_TIMEOUT_SECONDS = 60.0
 """Timeout for one HTTP request to a webhook."""

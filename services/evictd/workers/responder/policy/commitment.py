@@ -10,7 +10,7 @@ it waits for that agreement.
 """
 
 from evictd.core import structs
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, PRESSURE_REQUESTERS, Intent
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.rules.eviction_requests.progress_report_merging import with_responder_status
 from evictd.rules.eviction_requests.responders import (
     is_active_responder_committed,
@@ -19,6 +19,7 @@ from evictd.rules.eviction_requests.responders import (
 )
 from evictd.workers.responder.policy import pod_eviction
 from evictd.workers.responder.policy.state import Phase, StopState
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, Intent
 
 
 def needs_agreement(state: StopState) -> bool:

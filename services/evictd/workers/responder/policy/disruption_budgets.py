@@ -13,12 +13,13 @@ from msgspec import Struct, field
 
 from evictd.core import structs
 from evictd.core.compiled_config import Budget, Rules
-from evictd.core.protocol.constants import NODE_PRESSURE, Intent
+from evictd.core.protocol.constants import NODE_PRESSURE
 from evictd.core.workloads.identity import identify_stopped
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import FINAL_PHASES, is_active
 from evictd.workers.responder.policy.replica_counts import count_expected, count_healthy
 from evictd_schemas import Eviction, Pod, Stopped
+from evictd_schemas.values.eviction import Intent
 
 PENDING = "Pending"
 """The phase of a pod that has not started. Evicting it does not reduce availability."""

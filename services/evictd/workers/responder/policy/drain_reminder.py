@@ -9,9 +9,9 @@ from collections.abc import Iterator, Mapping
 from evictd.core import structs
 from evictd.core.effects import Emit, Publish
 from evictd.core.protocol.drains import describe_drain, format_restore_command
-from evictd.messages.events.envelope import emit
-from evictd.messages.events.restores import StillDrained
+from evictd.messages.events import emit
 from evictd_schemas import Observation, Stopped, topics
+from evictd_schemas.events.restores import StillDrained
 
 REMINDER_DELAY_SECONDS = 30.0
 """Time after evictd's start for the gateway to connect, and for restart policies to take effect."""

@@ -5,13 +5,14 @@ A hard eviction never waits for a webhook, because a host under pressure cannot 
 
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult, StopOutcome, StopResult
-from evictd.core.protocol.constants import RequestType
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.policy import EvictionAction, is_restarted
+from evictd.core.workloads.policy import is_restarted
 from evictd.workers.responder.policy import progress_reports
 from evictd.workers.responder.policy.state import StopState
 from evictd_schemas import Eviction, Pod
+from evictd_schemas.values.eviction import RequestType
+from evictd_schemas.values.observation import EvictionAction
 
 WEBHOOK_EXIT_SECONDS = 30.0
 """How long to wait for a workload to exit after its webhook ran. Engines stop one within 10 s."""

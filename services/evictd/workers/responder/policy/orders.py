@@ -11,14 +11,14 @@ from evictd.core import structs
 from evictd.core.backoff import back_off_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.effects import StartOutcome, StartResult
-from evictd.core.protocol.orders import OrderKind, OrderState
 from evictd.core.time import truncate_to_second
 from evictd.core.workloads.identity import is_started_again
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.policy import RestorePolicy
 from evictd.workers.responder.policy.progress_reports import describe_start_error
 from evictd.workers.responder.policy.stop_state_machine import check_mode
 from evictd_schemas import Moment, Order, OrderStatus, Pod, PodReference, StepOutcome, Stopped
+from evictd_schemas.values.observation import RestorePolicy
+from evictd_schemas.values.orders import OrderKind, OrderState
 
 
 def is_finished(order: Order, status: OrderStatus | None) -> bool:

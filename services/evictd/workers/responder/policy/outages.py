@@ -15,12 +15,10 @@ from evictd.core import structs
 from evictd.core.bounded import keep_newest
 from evictd.core.time import Now
 from evictd.core.workload_rules.classification import Lifetime, find_lifetime
-from evictd.core.workload_rules.outages import ExitStatus, OutageCause, OutageFailure
-from evictd.core.workload_rules.restore_waits import WaitCode
+from evictd.core.workload_rules.outages import ExitStatus
 from evictd.core.workloads.identity import NO_PROJECT, identify_stopped, service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
-from evictd.core.workloads.policy import RestorePolicy
 from evictd.workers.responder.policy.watches import (
     Progress,
     Sample,
@@ -31,8 +29,11 @@ from evictd.workers.responder.policy.watches import (
     needs_exit_status,
 )
 from evictd_schemas import OomKill, Pod, Stopped
-from evictd_schemas.events import UnreadyRestart
 from evictd_schemas.outages import Outage
+from evictd_schemas.values.observation import RestorePolicy
+from evictd_schemas.values.orders import WaitCode
+from evictd_schemas.values.worker_status import OutageCause, OutageFailure
+from evictd_schemas.worker_status import UnreadyRestart
 
 FILE_NAME = "restarts.json"
 WATCHES_MAX = 200

@@ -13,7 +13,6 @@ from datetime import timedelta
 
 from evictd.core import structs
 from evictd.core.effects import PodEvictionOutcome, StopOutcome, StopResult
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.time import Now, truncate_to_second
 from evictd.rules.eviction_requests.kubernetes_default_responder import (
     PAUSE_BASE_SECONDS,
@@ -26,6 +25,7 @@ from evictd.rules.eviction_requests.kubernetes_default_responder import (
 from evictd.rules.eviction_requests.responders import responder_status
 from evictd.workers.responder.policy.state import Phase, StopState
 from evictd_schemas import Eviction, Report, ResponderStatus, RetryableFailure
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 EXPECTED_SECONDS_MAX = 365 * 86_400
 """A pod's grace period has no limit, but a report's expected completion time does."""

@@ -16,10 +16,8 @@ from evictd.core.effects import Publish, Retract, StartOutcome, StartResult, Sto
 from evictd.core.protocol.annotations import read_annotations
 from evictd.core.protocol.constants import (
     CAUSE_DETAIL_LENGTH_MAX,
-    DEFAULT_RESPONDER,
     HEARTBEAT_SECONDS,
     MESSAGE_LENGTH_MAX,
-    RetryCause,
 )
 from evictd.core.protocol.drains import record_drain
 from evictd.core.text.formatting import sanitize_text
@@ -29,7 +27,7 @@ from evictd.core.workload_rules.restore_waits import FOREGROUND_RUN
 from evictd.core.workloads.kinds import is_replaced
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import restore_memory_bytes, restore_process_count
-from evictd.core.workloads.policy import RestorePolicy, allows_restore
+from evictd.core.workloads.policy import allows_restore
 from evictd.rules.eviction_requests.kubernetes_default_responder import (
     PAUSE_BASE_SECONDS,
     PAUSE_MAX_SECONDS,
@@ -46,6 +44,8 @@ from evictd_schemas import (
     Stopped,
     topics,
 )
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, RetryCause
+from evictd_schemas.values.observation import RestorePolicy
 
 OVERDUE_SECONDS = 120.0
 """Heartbeats end when a stop runs this long past its grace period, so that the controller's

@@ -7,10 +7,10 @@ replaces it. Its journaled state is kept instead, even after its Eviction has be
 from evictd.core import structs
 from evictd.core.compiled_config import Rules
 from evictd.core.time import Now, add_seconds, truncate_to_second
-from evictd.core.workloads.kinds import Kind
 from evictd.workers.responder.policy.progress_reports import began_boot_seconds
 from evictd.workers.responder.policy.state import Phase, StopState
 from evictd_schemas import Pod
+from evictd_schemas.values.observation import Kind
 
 REPLACEMENT_SECONDS = 600.0
 """The longest wait for a replacement. None comes if the service was scaled down or removed, or if

@@ -12,11 +12,11 @@ from math import ceil
 from msgspec import Struct, field
 
 from evictd.core.effects import Assigned, BusEffect, StartOutcome, Stop, StopOutcome
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, ResponderState
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME
 from evictd.rules.eviction_requests.conditions import is_eviction_finished
 from evictd.workers.responder.policy.disruption_budgets import NodeWorkloads
 from evictd_schemas import Eviction, Pod, PodReference, Report
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, ResponderState
 
 
 class Phase(StrEnum):

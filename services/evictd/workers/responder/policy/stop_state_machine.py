@@ -15,7 +15,7 @@ signal. A target is `gone` if the lookup shows that it has already exited.
 from typing import assert_never
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import (
     Assigned,
     Publish,
@@ -26,7 +26,7 @@ from evictd.core.effects import (
     Tick,
     WakeAt,
 )
-from evictd.core.protocol.constants import PRESSURE_REQUESTERS, RetryCause
+from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.text.restore_outlook import explain_unrestartable
 from evictd.core.time import Now, truncate_to_second
 from evictd.core.workload_rules.classification import is_protected_from
@@ -60,6 +60,8 @@ from evictd.workers.responder.policy.state import (
 )
 from evictd.workers.responder.policy.unconfirmed_stops import Liveness
 from evictd_schemas import Eviction, Pod
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import RetryCause
 
 Step = tuple[StopState, tuple[ResponderEffect, ...]]
 

@@ -15,10 +15,11 @@ from msgspec import Struct
 
 from evictd.core import structs
 from evictd.core.time import Now
-from evictd.core.workload_rules.outages import ExitKind, ExitStatus, OutageCause, OutageFailure
+from evictd.core.workload_rules.outages import ExitKind, ExitStatus
 from evictd.core.workloads.identity import find_former_name, service_key
 from evictd.core.workloads.names import qualified_name
 from evictd_schemas import Pod, PodReference
+from evictd_schemas.values.worker_status import OutageCause, OutageFailure
 
 FOLLOW_TIME = timedelta(minutes=10)
 """A start is followed for this long, and after that until the workload has stayed ready."""

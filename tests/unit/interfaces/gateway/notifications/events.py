@@ -3,16 +3,15 @@
 from datetime import timedelta
 
 from evictd.core import structs
-from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.protocol.constants import CLI_PARTICIPANT, NODE_PRESSURE
-from evictd.core.protocol.offender import Excess, Offender
-from evictd.core.text.restore_outlook import Outlook
 from evictd.interfaces.simulation.clock import START
-from evictd.messages.events.envelope import encode_data
-from evictd.messages.events.evictions import Evicted
-from evictd.messages.events.kernel import SystemOOM
-from evictd.messages.events.restores import Restored
+from evictd.messages.events import encode_data
 from evictd_schemas import Event, PodReference
+from evictd_schemas.events.cause_growth import CauseGrowth
+from evictd_schemas.events.evictions import Evicted, Outlook
+from evictd_schemas.events.kernel import SystemOOM
+from evictd_schemas.events.offender import Excess, Offender
+from evictd_schemas.events.restores import Restored
 from lab.incidents.notifications import deliver_events
 
 MIB, MINUTE, HOUR, DAY = 1 << 20, 60, 3_600, 86_400

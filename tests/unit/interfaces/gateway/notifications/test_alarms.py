@@ -22,8 +22,8 @@ from evictd.interfaces.gateway.notifications.alarms import CAUSES_MAX, NodeAlarm
 from evictd.interfaces.gateway.notifications.messages import compose, group_notices
 from evictd.interfaces.problems import Code, Problem, Severity
 from evictd.interfaces.simulation.clock import START
-from evictd.messages.events.kernel import SystemOOM
-from evictd.messages.events.warnings import DiskFull
+from evictd_schemas.events.kernel import SystemOOM
+from evictd_schemas.events.warnings import DiskFull
 from evictd_schemas.integrations import Notifications
 from lab.incidents.notifications import NODE, FixedSituation, ProblemList
 

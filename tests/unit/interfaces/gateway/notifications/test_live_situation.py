@@ -8,8 +8,8 @@ from tests.unit.interfaces.gateway.notifications.events import API, reference
 
 from evictd.interfaces.gateway.notifications.live_situation import LiveSituation
 from evictd_schemas import Observation, Pod
-from evictd_schemas.events import UnreadyRestart
 from evictd_schemas.outages import Outage
+from evictd_schemas.worker_status import UnreadyRestart
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from tests.unit.interfaces.gateway.notifications.events import (
     summarize,
 )
 
-from evictd.messages.events.evictions import EvictionLoop
+from evictd_schemas.events.evictions import EvictionLoop
 from lab.incidents.notifications import FixedSituation
 
 pytestmark = pytest.mark.looptime

@@ -18,8 +18,8 @@ from evictd.interfaces.gateway.notifications.drains import DrainSummaries
 from evictd.interfaces.gateway.notifications.messages import compose, group_notices
 from evictd.interfaces.problems import NodeState, find_problems
 from evictd.interfaces.simulation.clock import START
-from evictd.messages.events.evictions import EvictionCanceled, EvictionLoop
 from evictd_schemas import Stopped
+from evictd_schemas.events.evictions import EvictionCanceled, EvictionLoop
 from lab.incidents.notifications import FixedSituation, ProblemList
 
 pytestmark = pytest.mark.looptime

@@ -6,7 +6,7 @@ from tests.unit.interfaces.gateway.notifications.events import API, DISK, MEMORY
 
 from evictd.interfaces.gateway.notifications.messages import compose, group_notices
 from evictd.interfaces.gateway.notifications.selection import NoticeSelector
-from evictd.messages.events import definition
+from evictd_schemas.events import definition
 from evictd_schemas.integrations import Notifications
 from lab.incidents.notifications import FixedSituation
 

@@ -22,12 +22,11 @@ from tests.unit.interfaces.gateway.notifications.events import (
 )
 
 from evictd.core.text.advice import advise
-from evictd.core.text.restore_outlook import Outlook
-from evictd.messages.events.evictions import EvictionLoop
-from evictd.messages.events.pressure import WouldEvict
-from evictd.messages.events.restores import Forgotten
-from evictd.messages.events.warnings import DiskFull, LeakSuspected
 from evictd_schemas import Pod
+from evictd_schemas.events.evictions import EvictionLoop, Outlook
+from evictd_schemas.events.pressure import WouldEvict
+from evictd_schemas.events.restores import Forgotten
+from evictd_schemas.events.warnings import DiskFull, LeakSuspected
 from evictd_schemas.integrations import Notifications
 from lab.incidents.notifications import FixedSituation
 

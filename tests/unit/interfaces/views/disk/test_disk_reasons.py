@@ -6,7 +6,6 @@ from typing import Any
 import pytest
 from tests.unit.workers.evictor.harnesses.evictor import EvictorHarness, amount, pod_of, rules_of
 
-from evictd.core.compiled_config import Candidates, Mode
 from evictd.interfaces.views.predictions import ranking
 from evictd.rules.eviction_manager.inputs import OrderStatusUpdate
 from evictd.rules.host.selection.explanation import NodeSnapshot, explain_ranking
@@ -18,6 +17,7 @@ from evictd_schemas import (
     PodStatistics,
     StepOutcome,
 )
+from evictd_schemas.values.decision import Candidates, Mode
 
 RANK_OUTPUT = """\
 edge: nodefs.available is 1Gi of 16Gi; DiskPressure

@@ -12,7 +12,6 @@ from tests.unit.workers.evictor.harnesses.evictor import (
     uid_of,
 )
 
-from evictd.core.compiled_config import Mode
 from evictd.core.effects import Emit
 from evictd.interfaces.views.predictions import ranking
 from evictd.rules.eviction_manager.inputs import OrderStatusUpdate
@@ -26,6 +25,7 @@ from evictd_schemas import (
     PodStatistics,
     StepOutcome,
 )
+from evictd_schemas.values.decision import Mode
 
 OFFERED = (
     StepOutcome(step="images", listed_bytes=3 << 20, taken=("a:1", "b:\x1b[1m"), taken_total=25),

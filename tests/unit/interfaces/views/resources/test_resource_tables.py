@@ -17,12 +17,12 @@ from tests.unit.interfaces.views.bus import (
 )
 
 from evictd.core.errors import NotFoundError
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.interfaces.cli.get import KINDS, UNREADABLE_SHOWN_MAX, format_unreadable
 from evictd.interfaces.operations.name_lookup import find_running_pod, find_stopped_pod
 from evictd.interfaces.views.resources import evictions
 from evictd.interfaces.views.text import formatting
 from evictd_schemas import PodReference, topics
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 
 def rows(bus: FakeBus, kind: str) -> list[dict[str, str]]:

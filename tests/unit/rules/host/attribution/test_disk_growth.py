@@ -13,7 +13,6 @@ from tests.unit.workers.evictor.harnesses.evictor import (
     rules_of,
 )
 
-from evictd.core.compiled_config import Mode
 from evictd.core.workloads.pods import pod_reference
 from evictd.rules.host.attribution.disk.forecast import find_writers
 from evictd.rules.host.disk.descriptions import describe_growth
@@ -26,6 +25,7 @@ from evictd_schemas import (
     Pod,
     PodStatistics,
 )
+from evictd_schemas.values.decision import Mode
 
 THRESHOLDS = ("nodefs.available<2Gi", "nodefs.inodesFree<1k")
 

@@ -20,8 +20,8 @@ from tests.unit.workers.evictor.harnesses.evictor import (
     uid_of,
 )
 
-from evictd.core.compiled_config import Mode
 from evictd_schemas import ContainerStatistics, FileSystemStatistics, Layout, Pod, PodStatistics
+from evictd_schemas.values.decision import Mode
 
 
 def test_growing_pod_is_evicted_instead_of_largest() -> None:

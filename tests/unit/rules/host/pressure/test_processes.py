@@ -13,8 +13,6 @@ from tests.unit.workers.evictor.harnesses.default_host import (
 )
 from tests.unit.workers.evictor.harnesses.pool_host import PoolHost
 
-from evictd.core.compiled_config import Mode
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.text.plain_words import describe_evicted
 from evictd.interfaces.views.predictions.ranking import format_ranking
 from evictd.rules.eviction_manager.inputs import EvictionUpdate, PressureUpdate
@@ -22,6 +20,8 @@ from evictd.rules.host.selection.explanation import NodeSnapshot, explain_rankin
 from evictd.rules.host.warnings.forecast.descriptions import describe_forecast
 from evictd.workers.evictor.inputs import CommandUpdate, RegistrationUpdate
 from evictd_schemas import DeclaredResponder, Eviction, OperatorCommand, Registration
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 RUNAWAY = leak(100, 50, 60, 1)
 """Meets the hard threshold after 104 s, and exhausts the host after 120 s."""

@@ -12,11 +12,11 @@ from tests.unit.workers.evictor.harnesses.evictor import (
     uid_of,
 )
 
-from evictd.core.compiled_config import Candidates
 from evictd.interfaces.views.predictions.ranking import format_explanation, format_ranking
 from evictd.rules.eviction_manager.inputs import PressureUpdate
 from evictd.rules.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd_schemas import HostProcess, Pod, PodStatistics, ProcessStatistics
+from evictd_schemas.values.decision import Candidates
 
 MIB = 1 << 20
 OUTSIDE = "a host process"

@@ -3,7 +3,7 @@
 import pytest
 from tests.unit.workers.evictor.harnesses.evictor import EvictorHarness, StepResult, rules_of
 
-from evictd.core.compiled_config import Mode
+from evictd_schemas.values.decision import Mode
 
 MEMORY = "memory.available<1Gi"
 PSI = "psi.memory.full.avg10"

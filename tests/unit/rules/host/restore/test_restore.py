@@ -15,12 +15,12 @@ from tests.unit.workers.evictor.harnesses.restore import (
     restored_names,
 )
 
-from evictd.core.compiled_config import Mode
 from evictd.rules.eviction_manager.inputs import EvictionUpdate
 from evictd.rules.host.restore import orders as restore_orders
 from evictd.rules.host.state.records import EXPIRY_SECONDS
 from evictd.workers.evictor.inputs import NodeRemoved
 from evictd_schemas import Eviction, EvictionSpec, Metadata, Order, PodTarget, Target
+from evictd_schemas.values.decision import Mode
 
 
 def test_restore_follows_transition_period() -> None:

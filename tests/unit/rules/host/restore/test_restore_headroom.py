@@ -12,8 +12,8 @@ from tests.unit.workers.evictor.harnesses.restore import (
     restored_names,
 )
 
-from evictd.core.signals.names import Resource
 from evictd.rules.host.restore.headroom import EXITED_BASELINES_MAX, HALVING_SECONDS
+from evictd_schemas.values.pressure import Resource
 
 
 def stop_after(samples: list[tuple[str, str]], peak: str, **fields: Any) -> RestoreHarness:

@@ -5,9 +5,9 @@ from hypothesis import strategies as st
 from tests.unit.workers.evictor.harnesses.evictor import StepResult, amount, rules_of
 from tests.unit.workers.evictor.harnesses.restore import HARD, SOFT, RestoreHarness
 
-from evictd.core.compiled_config import Mode
 from evictd.rules.host.restore.headroom import HALVING_SECONDS
 from evictd_schemas import Order
+from evictd_schemas.values.decision import Mode
 
 SAMPLES = st.lists(
     st.tuples(

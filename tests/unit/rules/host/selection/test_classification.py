@@ -10,7 +10,6 @@ from msgspec import structs
 from tests.unit.workers.evictor.harnesses.evictor import NODE, START, EvictorHarness, pod_of
 
 from evictd.config import load_text, rules_of
-from evictd.core.compiled_config import Candidates
 from evictd.core.workload_rules.classification import classify
 from evictd.core.workloads.identity import is_unnamed_job
 from evictd.interfaces.problems import Code, NodeState, find_problems
@@ -23,6 +22,7 @@ from evictd.runtimes.docker.protection import OwnComponents
 from evictd.runtimes.settings import build_settings_lookup
 from evictd.workers.collector.oom_kills.reports import KillReporter
 from evictd_schemas import OomKill, Pod, PodReference
+from evictd_schemas.values.decision import Candidates
 
 ENTRIES = {
     "none": None,

@@ -8,7 +8,6 @@ from tests.unit.workers.evictor.harnesses.evictor import NODE, EvictorHarness, S
 from tests.unit.workers.responder.policy.driver import eviction
 
 from evictd.config import load_text, rules_of
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.rules.eviction_manager.inputs import EvictionUpdate
 from evictd.rules.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd_schemas import (
@@ -19,6 +18,7 @@ from evictd_schemas import (
     RetryableFailure,
     Target,
 )
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 SETTINGS = """
 mode: act

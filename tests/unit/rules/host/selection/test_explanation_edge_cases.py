@@ -12,12 +12,12 @@ from tests.unit.workers.evictor.harnesses.explanations import (
     snapshot_of,
 )
 
-from evictd.core.compiled_config import Candidates, Mode
-from evictd.core.signals.names import Resource
 from evictd.rules.eviction_manager.inputs import sort_by_urgency
 from evictd.rules.eviction_manager.requests.builder import pressure_reason
 from evictd.rules.host.selection.explanation import explain_ranking, suggest_changes
 from evictd_schemas import PodResources, SignalReading, ThresholdStatus
+from evictd_schemas.values.decision import Candidates, Mode
+from evictd_schemas.values.pressure import Resource
 
 HARD = "memory.available<1Gi"
 

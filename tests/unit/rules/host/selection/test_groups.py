@@ -17,11 +17,10 @@ from tests.unit.workers.evictor.harnesses.evictor import (
     uid_of,
 )
 
-from evictd.core.compiled_config import Candidates, Mode
 from evictd.core.text.plain_words import has_custom_message
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import pod_reference
-from evictd.rules.eviction_manager.eligibility import ELIGIBLE_VERDICTS, Verdict
+from evictd.rules.eviction_manager.eligibility import ELIGIBLE_VERDICTS
 from evictd.rules.eviction_manager.inputs import RequestStatusUpdate, RetainedRequest
 from evictd.rules.host.selection.groups import apply_relations, rank_units
 from evictd.rules.host.selection.relations import find_relations
@@ -40,6 +39,7 @@ from evictd_schemas import (
     Target,
     topics,
 )
+from evictd_schemas.values.decision import Candidates, Mode, Verdict
 
 HARD = "memory.available<1Gi"
 LIMIT = topics.REQUEST.at(

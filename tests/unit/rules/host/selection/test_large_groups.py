@@ -3,10 +3,10 @@
 import pytest
 
 from evictd.core.workloads.pods import pod_reference
-from evictd.rules.eviction_manager.eligibility import Verdict
 from evictd.rules.host.selection import groups
 from evictd.rules.host.selection.relations import find_relations
 from evictd_schemas import Pod, RankedPod
+from evictd_schemas.values.decision import Verdict
 
 COUNT = 2_000
 

@@ -6,8 +6,8 @@ from hypothesis import strategies as st
 from tests.unit.workers.evictor.harnesses.evictor import EvictorHarness, pod_of, rules_of, uid_of
 from tests.unit.workers.evictor.harnesses.explanations import MEMORY, snapshot_of
 
-from evictd.core.compiled_config import Candidates, Mode
 from evictd.rules.host.selection.explanation import NodeSnapshot, explain_ranking, suggest_changes
+from evictd_schemas.values.decision import Candidates, Mode
 
 POD = st.fixed_dictionaries(
     {

@@ -21,11 +21,11 @@ from tests.unit.workers.evictor.harnesses.disk_samples import observe_disk
 from tests.unit.workers.evictor.harnesses.evictor import START, EvictorHarness, pod_of, rules_of
 from tests.unit.workers.evictor.harnesses.restart_above_host import RestartAboveHost
 
-from evictd.core.compiled_config import Mode
 from evictd.interfaces.views.predictions.forecasts import describe_forecast
 from evictd.rules.host.warnings.forecast import outcomes
 from evictd.workers.evictor.inputs import CommandUpdate
 from evictd_schemas import DeclaredResponder, OperatorCommand, PodStatistics, ProcessStatistics
+from evictd_schemas.values.decision import Mode
 
 BEGIN = 10 * MINUTE
 FAST = leak(100, 8, BEGIN, 1)

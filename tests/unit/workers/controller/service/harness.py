@@ -13,7 +13,7 @@ import msgspec
 
 from evictd.bus import Delivery, Listener, RetainedSnapshot, Router
 from evictd.bus.revision_counter import Epoch
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import OwnedMessage
 from evictd.framework.context import WorkerContext
 from evictd.framework.inbox import Inbox
@@ -23,6 +23,7 @@ from evictd.system.clock import LoopClock
 from evictd.system.concurrency import inline
 from evictd.workers.controller.service import Controller
 from evictd_schemas import Eviction, RequestStatus, topics
+from evictd_schemas.values.decision import Mode
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 WEB = "0d9f6a52-3a52-4f0e-9a43-1c8f6f2f2a11"

@@ -9,7 +9,7 @@ from tests.unit.workers.controller.service.harness import (
     web_with_drain,
 )
 
-from evictd.core.compiled_config import Mode
+from evictd_schemas.values.decision import Mode
 
 pytestmark = pytest.mark.looptime
 

@@ -10,7 +10,6 @@ from tests.unit.workers.evictor.harnesses.evictor import (
     rules_of,
 )
 
-from evictd.core.compiled_config import Mode
 from evictd_schemas import (
     Container,
     ContainerStatistics,
@@ -20,6 +19,7 @@ from evictd_schemas import (
     Volume,
     VolumeStatistics,
 )
+from evictd_schemas.values.decision import Mode
 
 DISK = "nodefs.available<2Gi"
 MIB = 1 << 20

@@ -12,7 +12,7 @@ from uuid import NAMESPACE_OID, uuid5
 import msgspec
 from msgspec import structs
 
-from evictd.core.compiled_config import HOST, KUBELET, Candidates, Mode, Rules
+from evictd.core.compiled_config import HOST, KUBELET, Rules
 from evictd.core.effects import BusEffect, Emit, Publish, Retract, Tick, WakeAt
 from evictd.core.signals.quantities import parse_quantity
 from evictd.core.signals.thresholds import Amount, Threshold
@@ -51,6 +51,7 @@ from evictd_schemas import (
     SignalReading,
     StepOutcome,
 )
+from evictd_schemas.values.decision import Candidates, Mode
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 NODE = "edge"

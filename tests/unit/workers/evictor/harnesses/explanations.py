@@ -3,11 +3,12 @@
 from msgspec import structs
 from tests.unit.workers.evictor.harnesses.evictor import EvictorHarness, amount, rules_of
 
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.signals.thresholds import Amount, Part, Threshold
 from evictd.rules.eviction_manager.inputs import PressureUpdate
 from evictd.rules.host.selection.explanation import NodeSnapshot
 from evictd_schemas import Pod
+from evictd_schemas.values.decision import Mode
 
 SWAP = Part(signal="swap.available", value=Amount(quantity=amount("1Gi"), text="1Gi"))
 STALL = Part(signal="psi.memory.full.avg10", value=Amount(quantity=80, text="80"))

@@ -10,7 +10,7 @@ import msgspec
 
 from evictd.bus import Router
 from evictd.bus.revision_counter import Epoch
-from evictd.core.compiled_config import KUBELET, Candidates, Mode, Rules
+from evictd.core.compiled_config import KUBELET, Rules
 from evictd.core.signals.thresholds import Amount, Threshold
 from evictd.framework.context import WorkerContext
 from evictd.framework.inbox import Inbox
@@ -22,6 +22,7 @@ from evictd.system.concurrency import inline
 from evictd.workers.evaluator.service import Evaluator
 from evictd.workers.evictor.service import Evictor
 from evictd_schemas import Pressure, ThresholdStatus
+from evictd_schemas.values.decision import Candidates, Mode
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 GI = 2**30

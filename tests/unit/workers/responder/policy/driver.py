@@ -2,9 +2,8 @@
 
 from datetime import UTC, datetime, timedelta
 
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import Assigned, Publish, StopOutcome, StopResult, Tick
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.core.time import Now
 from evictd.workers.responder.policy.state import (
     LookupResult,
@@ -29,6 +28,8 @@ from evictd_schemas import (
     Target,
     TargetResponder,
 )
+from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 UID = "0d9f6a52-3a52-4f0e-9a43-1c8f6f2f2a11"
 START = datetime(2026, 1, 1, tzinfo=UTC)

@@ -13,7 +13,7 @@ from tests.unit.workers.responder.policy.driver import (
     report,
 )
 
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import (
     Assigned,
     Publish,
@@ -37,6 +37,7 @@ from evictd.workers.responder.policy.state import (
     StopEnded,
 )
 from evictd_schemas import Eviction, Forced, Pod, Reason, Stopped
+from evictd_schemas.values.decision import Mode
 
 RESTARTED = structs.replace(POD, action="restart", restore="auto")
 DELEGATED = structs.replace(POD, action="webhook")

@@ -8,7 +8,7 @@ from hypothesis import given as examples
 from hypothesis import strategies as st
 from msgspec import structs
 
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import (
     Assigned,
     StartOutcome,
@@ -34,6 +34,7 @@ from evictd.workers.responder.policy.state import (
 )
 from evictd.workers.responder.policy.stop_state_machine import respond
 from evictd_schemas import Pod, PodReference
+from evictd_schemas.values.decision import Mode
 
 ACT = Rules(node="edge-7", mode=Mode.ACT)
 TORRENT = Pod(

@@ -14,7 +14,6 @@ from tests.unit.workers.responder.policy.driver import (
 )
 
 from evictd.core.effects import Assigned, PodEvictionOutcome, Stop, StopOutcome, StopResult, Tick
-from evictd.core.protocol.constants import DEFAULT_RESPONDER
 from evictd.workers.responder.policy.state import (
     LookupResult,
     LookUpWorkload,
@@ -22,6 +21,7 @@ from evictd.workers.responder.policy.state import (
     StopEnded,
 )
 from evictd_schemas import RequesterStatus, ResponderStatus
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 FOUND = LookupResult(uid=UID, pod=structs.replace(POD, runtime="kubernetes", action="restart"))
 ACCEPTED = StopEnded(uid=UID, outcome=StopOutcome(result=StopResult.TERMINATING))

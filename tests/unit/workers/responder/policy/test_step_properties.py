@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 from msgspec import structs
 from tests.unit.workers.responder.policy.driver import POD, UID, StepDriver, eviction, only
 
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import (
     Assigned,
     StartOutcome,
@@ -23,6 +23,7 @@ from evictd.workers.responder.policy.state import (
     StartEnded,
     StopEnded,
 )
+from evictd_schemas.values.decision import Mode
 
 outcomes = st.sampled_from(list(StopResult)).map(lambda result: StopOutcome(result=result, why="x"))
 inputs = st.one_of(

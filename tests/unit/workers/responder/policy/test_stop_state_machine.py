@@ -18,7 +18,7 @@ from tests.unit.workers.responder.policy.driver import (
     report,
 )
 
-from evictd.core.compiled_config import Mode, Rules
+from evictd.core.compiled_config import Rules
 from evictd.core.effects import (
     Assigned,
     Publish,
@@ -31,6 +31,7 @@ from evictd.core.effects import (
 )
 from evictd.workers.responder.policy.state import LookupResult, LookUpWorkload, StopEnded, StopState
 from evictd_schemas import Pod, Stopped
+from evictd_schemas.values.decision import Mode
 
 
 def test_activation_looks_up_pod_and_reports_before_stopping() -> None:

@@ -17,7 +17,7 @@ from evictd.interfaces.gateway.notifications.wording.sentences import (
     capitalize,
     quote_message,
 )
-from evictd.messages.events.definition import EventData
+from evictd_schemas.events.definition import EventData
 from evictd_schemas.integrations import NotificationKind
 
 URGENT_KINDS: tuple[NotificationKind, ...] = ("unrelieved", "degraded", "oomKill")

@@ -4,9 +4,8 @@
 workload that the event is about, and has no name if the writer is unknown.
 """
 
-from evictd.core.protocol.orders import TRUNCATE_LOGS
 from evictd.core.signals.data_disks import describe_mount_point
-from evictd.core.signals.names import NODEFS_AVAILABLE, Resource, resource_of
+from evictd.core.signals.names import NODEFS_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.text.formatting import abbreviate, format_period
 from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
@@ -20,10 +19,12 @@ from evictd.interfaces.gateway.notifications.wording.sentences import (
 )
 from evictd.interfaces.problems import Code
 from evictd.interfaces.problems.resources import name_resource
-from evictd.messages.events.cleanups import CleanupEvent
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.warnings import DiskFilling
-from evictd.rules.host.state.forecasts import Boundary
+from evictd_schemas.events.cleanups import CleanupEvent
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.warnings import DiskFilling
+from evictd_schemas.values.decision import Boundary
+from evictd_schemas.values.orders import TRUNCATE_LOGS
+from evictd_schemas.values.pressure import Resource
 
 
 def describe(data: EventData, subject: Subject) -> Wording | None:

@@ -5,7 +5,6 @@ workload that the event is about. The title names it, so the other parts call it
 `quote_message` falls back to the event's own message if its second argument is empty.
 """
 
-from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.signals.names import MEMORY_AVAILABLE, PID_AVAILABLE
 from evictd.core.text.advice import suggest_setting
 from evictd.core.text.causes import format_amount
@@ -20,9 +19,10 @@ from evictd.interfaces.gateway.notifications.wording.sentences import (
 )
 from evictd.interfaces.gateway.notifications.wording.stops import identify_instance
 from evictd.interfaces.problems import Code
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.kernel import OOMKillLoop, SystemOOM
-from evictd.messages.events.warnings import LeakSuspected, RestartAboveIgnored
+from evictd_schemas.events.cause_growth import CauseGrowth
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.kernel import OOMKillLoop, SystemOOM
+from evictd_schemas.events.warnings import LeakSuspected, RestartAboveIgnored
 
 HOST_LIMIT = "host"
 HOST_EXHAUSTED = "the host ran out of memory"

@@ -19,11 +19,12 @@ from evictd.interfaces.gateway.notifications.wording.sentences import (
     quote_message,
 )
 from evictd.messages.acceleration_phrases import CAVEAT, compare_rates, suggest_restores
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.evictions import EvictionFailed, EvictionRequested
-from evictd.messages.events.pressure import EvictionDidNotHelp, GrowthAccelerated, WouldEvict
-from evictd.messages.events.workers import ProtectionDegraded
-from evictd.rules.host.state.records import EXPIRY_SECONDS, Fate
+from evictd.rules.host.state.records import EXPIRY_SECONDS
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.evictions import EvictionFailed, EvictionRequested
+from evictd_schemas.events.pressure import EvictionDidNotHelp, GrowthAccelerated, WouldEvict
+from evictd_schemas.events.workers import ProtectionDegraded
+from evictd_schemas.values.decision import Fate
 
 FATES: dict[str, str] = {
     Fate.KILLED: "lost a process",

@@ -13,9 +13,9 @@ from evictd.interfaces.gateway.notifications.wording.sentences import (
     join_sorted,
     quote_message,
 )
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.restores import AddressChanged, Forgotten, Restored
 from evictd_schemas import AddressChange
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.restores import AddressChanged, Forgotten, Restored
 
 
 def describe(data: EventData, subject: Subject) -> Wording | None:

@@ -4,7 +4,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
 
-from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.signals.data_disks import describe_mount_point
 from evictd.core.signals.names import MEMORY_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_rounded, format_with_unit
@@ -12,7 +11,8 @@ from evictd.core.text.causes import OUTSIDE_NAME, format_amount
 from evictd.core.text.formatting import NAMES_MAX, format_period, join_names
 from evictd.core.text.plain_words import PRESSURE_PHRASES
 from evictd.core.workload_rules.classification import COVERED_AUTOMATICALLY
-from evictd.messages.events.definition import EventData
+from evictd_schemas.events.cause_growth import CauseGrowth
+from evictd_schemas.events.definition import EventData
 
 RUNNING_AGAIN = "It is running again."
 PRESSURE_ENDED = "The pressure has ended since."

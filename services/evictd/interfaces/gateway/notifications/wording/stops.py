@@ -10,7 +10,6 @@ from evictd.core.protocol.constants import LOCAL_STORAGE, PRESSURE_REQUESTERS
 from evictd.core.signals.names import DISK_RESOURCES, resource_of
 from evictd.core.text.formatting import NAMES_MAX, format_period
 from evictd.core.text.plain_words import name_participant
-from evictd.core.text.restore_outlook import Outlook
 from evictd.interfaces.gateway.notifications.notices import NAME_LENGTH_MAX, Role, Wording
 from evictd.interfaces.gateway.notifications.wording.sentences import (
     RUNNING_AGAIN,
@@ -21,14 +20,15 @@ from evictd.interfaces.gateway.notifications.wording.sentences import (
     quote_message,
 )
 from evictd.interfaces.problems import Code
-from evictd.messages.events.definition import EventData
-from evictd.messages.events.evictions import (
+from evictd_schemas import PodReference
+from evictd_schemas.events.definition import EventData
+from evictd_schemas.events.evictions import (
     Evicted,
     EvictionLoop,
+    Outlook,
     ProcessEvicted,
     ProcessEvictionFailed,
 )
-from evictd_schemas import PodReference
 
 
 def describe(data: EventData, subject: Subject) -> Wording | None:

@@ -13,8 +13,9 @@ from enum import Enum, auto
 from math import inf
 
 from evictd.core import structs
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import resource_of
 from evictd_schemas import DiskDecline, DiskGrowth
+from evictd_schemas.values.pressure import Resource
 
 DECLINE_SHARE_MIN = 0.25
 """Workloads are stopped only if together they cause this fraction of the drop in free space.

@@ -15,10 +15,9 @@ from datetime import datetime
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.protocol.orders import TRUNCATE_LOGS
 from evictd.core.signals.data_disks import file_system_of, signals_of
 from evictd.core.signals.filesystems import DiskPart, signals_on_same_disk
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import resource_of
 from evictd.core.time import add_seconds, elapsed_seconds, has_rebooted
 from evictd.core.usage.history import UsageHistory
 from evictd.core.workloads.pods import pod_reference
@@ -47,6 +46,8 @@ from evictd_schemas import (
     PodReference,
     StepOutcome,
 )
+from evictd_schemas.values.orders import TRUNCATE_LOGS
+from evictd_schemas.values.pressure import Resource
 
 WINDOW_SECONDS = 60.0
 """Growth is measured over at least this period, once enough samples exist."""

@@ -19,7 +19,7 @@ from evictd.core.signals.filesystems import (
     parts_measured,
     signals_on_same_disk,
 )
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import resource_of
 from evictd.core.workloads.pods import local_volumes
 from evictd_schemas import (
     FileSystemStatistics,
@@ -29,6 +29,7 @@ from evictd_schemas import (
     SignalReading,
     VolumeStatistics,
 )
+from evictd_schemas.values.pressure import Resource
 
 REGULAR = ""
 """The name of the scan that covers all but a workload's largest volumes."""

@@ -24,9 +24,8 @@ from evictd.core.workload_rules.roles import keeps_addresses
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.identity import identify_stopped, service_key
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.policy import EvictionAction, RestorePolicy
 from evictd.core.workloads.releases import find_application
-from evictd.rules.eviction_manager.eligibility import Verdict, VerdictCode, find_exemption
+from evictd.rules.eviction_manager.eligibility import find_exemption
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.host.requests.loops import LOOP_EVICTIONS
 from evictd.rules.host.selection.groups import ONLY_AS_CAUSE, SMALL_UNIT_MAX, describe_relation
@@ -35,6 +34,8 @@ from evictd.rules.host.selection.policy_helpers import Subject
 from evictd.rules.host.selection.relations import EvictionUnit, Relations, find_relations
 from evictd.rules.host.state import EvictorState
 from evictd_schemas import Pod, RankedPod, Stopped
+from evictd_schemas.values.decision import Verdict, VerdictCode
+from evictd_schemas.values.observation import EvictionAction, RestorePolicy
 
 CARRIES_TRAFFIC = "`protect: unless-cause` lets it restart if it has grown most"
 

@@ -10,7 +10,6 @@ from collections.abc import Collection, Sequence
 from datetime import datetime
 from functools import cached_property
 
-from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import PSI_STARVED, STALL_SIGNALS
 from evictd.core.time import elapsed_seconds, observation_moment
 from evictd.core.workloads.names import qualified_name
@@ -30,6 +29,7 @@ from evictd.rules.host.state.records import beneficiary_key
 from evictd.rules.host.usage import verification
 from evictd.rules.host.usage.lookup import attribute, find_outside_step, find_regained_level
 from evictd_schemas import Pod, Relief, Shortfall, ThresholdStatus
+from evictd_schemas.values.decision import Rule
 
 LARGE_FRACTION = 0.1
 """A candidate with this fraction of capacity is worth stopping even if that may not suffice."""

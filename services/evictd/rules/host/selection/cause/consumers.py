@@ -15,9 +15,9 @@ from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.kinds import BUILD_ENTRY, is_build
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_critical
-from evictd.rules.eviction_manager.eligibility import VerdictCode
 from evictd.rules.host.attribution.samples import UsageSample
 from evictd_schemas import HostProcess, Pod, RankedPod
+from evictd_schemas.values.decision import VerdictCode
 
 PROCESS_NAMES_MAX = 3
 NAME_LENGTH_MAX = 64

@@ -15,7 +15,6 @@ from functools import partial
 from evictd.core import structs
 from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.cause_growth import summarize_cause
-from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.text.causes import describe_cause
 from evictd.core.text.formatting import format_names
@@ -23,7 +22,6 @@ from evictd.core.time import elapsed_seconds
 from evictd.core.workload_rules.classification import COVERED_AUTOMATICALLY, classify
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
-from evictd.core.workloads.policy import RestorePolicy
 from evictd.rules.eviction_manager.candidates import mark_victim
 from evictd.rules.eviction_manager.eligibility import is_evictable
 from evictd.rules.eviction_manager.inputs import is_hard_threshold
@@ -50,6 +48,8 @@ from evictd.rules.host.selection.policy_helpers import (
 from evictd.rules.host.selection.relations import EvictionUnit
 from evictd.rules.host.usage.verification import completed_stops
 from evictd_schemas import Cause, RankedPod, Shortfall
+from evictd_schemas.values.decision import Rule
+from evictd_schemas.values.observation import RestorePolicy
 
 NOT_RUNNING = "it has exited, and waits for its restart policy"
 

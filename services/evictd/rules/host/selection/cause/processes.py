@@ -11,12 +11,9 @@ from collections.abc import Sequence
 from evictd.core import structs
 from evictd.core.protocol.annotations import RequestAnnotations
 from evictd.core.protocol.cause_growth import summarize_cause
-from evictd.core.protocol.victim_rules import Rule
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import resource_of
 from evictd.core.workload_rules.classification import COVERED_AUTOMATICALLY, classify
 from evictd.core.workload_rules.processes import (
-    ProcessOutcome,
-    ProcessRole,
     Scope,
     build_target,
     describe_process_growth,
@@ -26,7 +23,6 @@ from evictd.core.workload_rules.processes import (
 )
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
-from evictd.rules.eviction_manager.eligibility import Verdict
 from evictd.rules.eviction_manager.inputs import is_hard_threshold
 from evictd.rules.eviction_manager.selection import VictimChoice
 from evictd.rules.eviction_requests.responders import handles_pod
@@ -35,6 +31,9 @@ from evictd.rules.host.selection.cause.breach import Breach
 from evictd.rules.host.state.victims import PROCESS_OWNER_PREFIX
 from evictd_schemas import Cause, Pod, RankedPod, Shortfall
 from evictd_schemas.processes import WorkloadProcess
+from evictd_schemas.values.decision import ProcessOutcome, Rule, Verdict
+from evictd_schemas.values.observation import ProcessRole
+from evictd_schemas.values.pressure import Resource
 
 RELIEF_SECONDS = 2.0
 """Ending a process must set a workload back by this long, for the result to be seen in time."""

@@ -33,7 +33,6 @@ from typing import Self
 
 from msgspec import Struct
 
-from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import STALL_SIGNALS
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
@@ -61,8 +60,8 @@ from evictd.rules.host.selection.cause.restraints import (
 )
 from evictd.rules.host.selection.cause.situation import Situation, sum_rates
 from evictd.rules.host.selection.relations import EvictionUnit
-from evictd.rules.host.usage.verification import ReliefState
 from evictd_schemas import Cause, Relief
+from evictd_schemas.values.decision import ReliefState, Rule
 
 YIELDING_MAX = 2
 """The most workloads that stay stopped under rule 2. An endless leak would otherwise take all."""

@@ -11,7 +11,6 @@ the causes under `Rule.CAUSE`, and otherwise those of the workloads above their 
 from typing import assert_never
 
 from evictd.core import structs
-from evictd.core.protocol.victim_rules import Rule
 from evictd.core.signals.names import PSI_STARVED
 from evictd.core.workloads.pods import PRIORITY_MIN, pod_reference
 from evictd.rules.host.attribution.causes import publish_cause
@@ -28,6 +27,7 @@ from evictd.rules.host.selection.cause.situation import Situation, sum_rates
 from evictd.rules.host.selection.cause.starvation import describe_starved
 from evictd.rules.host.selection.cause.starved_rule import find_starved
 from evictd_schemas import Cause, Shortfall
+from evictd_schemas.values.decision import Rule
 
 
 def publish_case(situation: Situation, case: Case) -> Shortfall:

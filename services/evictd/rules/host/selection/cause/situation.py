@@ -12,13 +12,14 @@ from functools import cached_property
 from evictd.core.workloads.identity import group_by_service
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import priority
-from evictd.rules.eviction_manager.eligibility import ELIGIBLE_VERDICTS, Verdict
+from evictd.rules.eviction_manager.eligibility import ELIGIBLE_VERDICTS
 from evictd.rules.host.attribution.causes import GrowingConsumer, build_cause, is_single_step
 from evictd.rules.host.attribution.growth import Timeline
 from evictd.rules.host.attribution.samples import gauge_of
 from evictd.rules.host.selection.cause.breach import Breach
 from evictd.rules.host.usage.lookup import find_measurement
 from evictd_schemas import Cause, Pod, RankedPod
+from evictd_schemas.values.decision import Verdict
 
 NOISE_FRACTION = 0.025
 """Usage that is less than this fraction of the reserve above its median counts as usual."""

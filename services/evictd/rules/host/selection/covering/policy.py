@@ -10,7 +10,6 @@ from collections.abc import Sequence
 
 from evictd.core import structs
 from evictd.core.protocol.annotations import RequestAnnotations
-from evictd.core.protocol.victim_rules import Rule
 from evictd.rules.eviction_manager.candidates import mark_victim, next_victim
 from evictd.rules.eviction_manager.ranking import RankingEntry
 from evictd.rules.eviction_manager.selection import NoVictim, VictimChoice, name_protected
@@ -27,6 +26,7 @@ from evictd.rules.host.selection.policy_helpers import (
     wait_for_list,
 )
 from evictd_schemas import RankedPod, Shortfall
+from evictd_schemas.values.decision import Rule
 
 
 def select(subject: Subject) -> VictimChoice:

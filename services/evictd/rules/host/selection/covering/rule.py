@@ -14,12 +14,13 @@ from msgspec import Struct
 
 from evictd.core.signals.names import resource_of
 from evictd.core.workloads.names import qualified_name
-from evictd.rules.eviction_manager.eligibility import ELIGIBLE_VERDICTS, Verdict
+from evictd.rules.eviction_manager.eligibility import ELIGIBLE_VERDICTS
 from evictd.rules.eviction_manager.ranking import RankingEntry
 from evictd.rules.host.requests.loops import describe_back_off
 from evictd.rules.host.selection.policy_helpers import MARGIN_FRACTION, Subject
 from evictd.rules.host.state import EvictorState
 from evictd_schemas import RankedPod, ThresholdStatus
+from evictd_schemas.values.decision import Verdict
 
 EVICTIONS_MAX = 10
 """A pod is too small if this many of its size would not cover the shortfall."""

@@ -11,13 +11,14 @@ from msgspec import Struct
 
 from evictd.core.protocol.holds import find_hold
 from evictd.core.signals.data_disks import describe_mount_point
-from evictd.core.signals.names import DISK_RESOURCES, PID_AVAILABLE, Resource, resource_of
+from evictd.core.signals.names import DISK_RESOURCES, PID_AVAILABLE, resource_of
 from evictd.core.signals.quantities import format_with_unit
 from evictd.core.text.formatting import format_period
 from evictd.core.workloads.names import qualified_name
 from evictd.rules.host.attribution.disk.forecast import HORIZON_SECONDS
-from evictd.rules.host.state.forecasts import Boundary, Obstacle, Outcome
 from evictd_schemas import GrowthForecast, OperatorCommand, Pod
+from evictd_schemas.values.decision import Boundary, Obstacle, Outcome
+from evictd_schemas.values.pressure import Resource
 
 ROUNDING_SECONDS = 5
 OBSTACLES: dict[str, str] = {

@@ -30,11 +30,11 @@ from evictd.rules.host.attribution.trend import SteadyTrend
 from evictd.rules.host.disk.losses import find_log_track, find_truncation_size
 from evictd.rules.host.disk.selection import find_loss
 from evictd.rules.host.state import EvictorState
-from evictd.rules.host.state.forecasts import Boundary, Obstacle, Outcome
 from evictd.rules.host.warnings.forecast.disks import Disk
 from evictd.rules.host.warnings.forecast.growers import Grower
 from evictd.rules.host.warnings.forecast.outcomes import forecast_threshold
 from evictd_schemas import DiskDecline, DiskGrowth, GrowthForecast, Pod
+from evictd_schemas.values.decision import Boundary, Obstacle, Outcome
 
 UNATTRIBUTED = Pod(namespace=PROCESS_NAMESPACE, name="unattributed", uid="unattributed")
 """Stands in a forecast for growth that no running workload explains."""

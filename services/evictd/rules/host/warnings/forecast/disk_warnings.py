@@ -12,9 +12,8 @@ from enum import IntEnum
 
 from evictd.core import structs
 from evictd.core.effects import Emit
-from evictd.core.protocol.cause_growth import CauseGrowth
 from evictd.core.signals.data_disks import describe_mount_point
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import resource_of
 from evictd.core.signals.quantities import format_rounded
 from evictd.core.text.advice import build_disk_offender
 from evictd.core.text.log_advice import ROTATION_ADVICE, TRUNCATION_EFFECTS
@@ -25,7 +24,6 @@ from evictd.core.workload_rules.roles import needs_protection
 from evictd.core.workloads.identity import service_key
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME
-from evictd.messages.events.warnings import DiskFilling, DiskFull
 from evictd.rules.eviction_manager.eligibility import is_evictable
 from evictd.rules.eviction_manager.events import build_event
 from evictd.rules.eviction_manager.inputs import PassContext
@@ -36,9 +34,7 @@ from evictd.rules.host.disk.descriptions import format_writes, suggest_entry
 from evictd.rules.host.disk.selection import find_loss
 from evictd.rules.host.pressure.offenders import describe_writer
 from evictd.rules.host.state import EvictorState, Step
-from evictd.rules.host.state.concerns import ConcernKind
 from evictd.rules.host.state.disk import DiskWarning
-from evictd.rules.host.state.forecasts import Boundary, Obstacle, Outcome
 from evictd.rules.host.warnings.forecast.descriptions import describe_forecast
 from evictd.rules.host.warnings.forecast.disks import (
     RECOVERY_FRACTION,
@@ -49,6 +45,10 @@ from evictd.rules.host.warnings.forecast.disks import (
 from evictd_schemas import GrowthForecast, Pod
 from evictd_schemas.concerns import Concern
 from evictd_schemas.disk import DiskGrowth
+from evictd_schemas.events.cause_growth import CauseGrowth
+from evictd_schemas.events.warnings import DiskFilling, DiskFull
+from evictd_schemas.values.decision import Boundary, ConcernKind, Obstacle, Outcome
+from evictd_schemas.values.pressure import Resource
 
 EVIDENCE_ABOVE_THRESHOLD = 3.0
 """Recent growth is reported once it has used three quarters of the headroom."""

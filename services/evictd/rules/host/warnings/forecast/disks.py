@@ -12,7 +12,7 @@ from msgspec import Struct
 from evictd.core.signals.data_disks import DISKS_MAX, mount_point_of
 from evictd.core.signals.disk_levels import find_low_level
 from evictd.core.signals.filesystems import signals_on_same_disk
-from evictd.core.signals.names import Resource, resource_of
+from evictd.core.signals.names import resource_of
 from evictd.core.time import elapsed_seconds
 from evictd.core.usage.history import UsageHistory
 from evictd.rules.eviction_manager.inputs import PassContext
@@ -28,6 +28,7 @@ from evictd.rules.host.warnings.forecast.outcomes import SECONDS_MAX
 from evictd.rules.host.warnings.forecast.thresholds import measure_headroom
 from evictd.rules.host.warnings.leaks import NOTICE_SECONDS_MAX
 from evictd_schemas import Moment, Number
+from evictd_schemas.values.pressure import Resource
 
 RECOVERY_FRACTION = 0.01
 """Freeing this fraction of a disk is a cleanup, and not noise."""

@@ -10,14 +10,13 @@ import math
 from collections.abc import Mapping, Sequence
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode
 from evictd.core.signals.names import MEMORY_AVAILABLE
 from evictd.core.time import add_seconds
 from evictd.core.workload_rules.classification import classify
 from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.pods import MEMORY, pod_reference
-from evictd.core.workloads.policy import EvictionAction, is_restarted
-from evictd.rules.eviction_manager.eligibility import ELIGIBLE_VERDICTS, Verdict, VerdictCode
+from evictd.core.workloads.policy import is_restarted
+from evictd.rules.eviction_manager.eligibility import ELIGIBLE_VERDICTS
 from evictd.rules.eviction_manager.eviction_pass import build_request
 from evictd.rules.eviction_manager.inputs import PassContext, is_hard_threshold
 from evictd.rules.eviction_manager.selection import VictimChoice
@@ -31,11 +30,12 @@ from evictd.rules.host.selection import timing
 from evictd.rules.host.selection.cause.admission import is_held
 from evictd.rules.host.selection.victim import select_victim
 from evictd.rules.host.state import EvictorState
-from evictd.rules.host.state.forecasts import Boundary, Obstacle, Outcome
 from evictd.rules.host.warnings.forecast.growers import Grower, is_heading_for, measure_own_headroom
 from evictd.rules.host.warnings.forecast.projection import project
 from evictd.rules.host.warnings.forecast.thresholds import list_due_times
 from evictd_schemas import GrowthForecast, Pod, Reason, ThresholdStatus
+from evictd_schemas.values.decision import Boundary, Mode, Obstacle, Outcome, Verdict, VerdictCode
+from evictd_schemas.values.observation import EvictionAction
 
 SECONDS_MAX = 30 * 86_400.0
 """Nothing is forecast further ahead, which also keeps the expected time within the calendar."""

@@ -11,13 +11,12 @@ A forecast says when growth will reach a *boundary*, which is a host threshold o
 from collections.abc import Iterator, Mapping, Sequence
 
 from evictd.core import structs
-from evictd.core.compiled_config import Mode
 from evictd.core.signals.names import MEMORY_AVAILABLE, resource_of
 from evictd.core.time import Now
 from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.host.attribution.tracking import TRACKED_SIGNALS
 from evictd.rules.host.state import EvictorState
-from evictd.rules.host.state.forecasts import Boundary, ForecastState, Outcome
+from evictd.rules.host.state.forecasts import ForecastState
 from evictd.rules.host.warnings.forecast.disk_outcomes import forecast_disk
 from evictd.rules.host.warnings.forecast.disks import list_filling_disks
 from evictd.rules.host.warnings.forecast.growers import (
@@ -29,6 +28,7 @@ from evictd.rules.host.warnings.forecast.growers import (
 from evictd.rules.host.warnings.forecast.outcomes import forecast_own_boundary, forecast_threshold
 from evictd.rules.host.warnings.forecast.thresholds import measure_headroom
 from evictd_schemas import GrowthForecast
+from evictd_schemas.values.decision import Boundary, Mode, Outcome
 
 FORECASTS_MAX = 10
 RENEWAL_FRACTION = 0.05

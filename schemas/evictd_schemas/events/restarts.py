@@ -5,8 +5,8 @@ Each class with a `title` is one event (see `definition`).
 
 from enum import StrEnum
 
-from evictd.messages.events.definition import EventData, Level
 from evictd_schemas import PodReference
+from evictd_schemas.events.definition import EventData, Level
 
 
 class RestartFailure(StrEnum):

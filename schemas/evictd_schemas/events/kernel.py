@@ -5,9 +5,9 @@ A class with a `title` is one event, and its other class variables select where 
 workload at fault, so that a notification can advise on it.
 """
 
-from evictd.core.protocol.offender import Offender
-from evictd.messages.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
 from evictd_schemas import Cause, PodReference
+from evictd_schemas.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
+from evictd_schemas.events.offender import Offender
 from evictd_schemas.integrations import NotificationKind
 
 

@@ -8,8 +8,8 @@ class with a `title` is one event, and its other class variables select where th
 
 from msgspec import field
 
-from evictd.messages.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
 from evictd_schemas import AddressChange, PodReference
+from evictd_schemas.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
 from evictd_schemas.integrations import NotificationKind
 
 RESTART_SECONDS_MAX = 60.0

@@ -9,12 +9,11 @@ and restore.
 
 from msgspec import Struct
 
-from evictd.core.protocol.cause_growth import CauseGrowth
-from evictd.core.protocol.offender import Offender
-from evictd.core.workloads.names import qualified_name
-from evictd.messages.events.definition import EventData, IfSet, Level, SignalEvent
 from evictd_schemas import Number, PodReference
 from evictd_schemas.common import Timestamp
+from evictd_schemas.events.cause_growth import CauseGrowth
+from evictd_schemas.events.definition import EventData, IfSet, Level, SignalEvent
+from evictd_schemas.events.offender import Offender
 from evictd_schemas.observation import HostProcess
 from evictd_schemas.orders import Kept
 from evictd_schemas.relief import Cause, Shortfall
@@ -162,7 +161,9 @@ class NothingLeftToEvict(ThresholdEvent, frozen=True, kw_only=True):
     def culprit(self) -> str:
         """The workload or host process that causes the pressure; empty if none is known."""
         cause = self.shortfall.cause if self.shortfall else None
-        return self.writer or (qualified_name(cause.pod) if cause and cause.pod else "")
+        return self.writer or (
+            f"{cause.pod.namespace}/{cause.pod.name}" if cause and cause.pod else ""
+        )
 
 
 class EvictionDidNotHelp(SignalEvent, frozen=True, kw_only=True):

@@ -5,18 +5,29 @@ one event, and its other class variables select where that is shown (see `defini
 field is omitted while it has its default.
 """
 
+from enum import StrEnum
 from typing import ClassVar
 
-from evictd.core.protocol.cause_growth import CauseGrowth
-from evictd.core.protocol.constants import DEFAULT_RESPONDER, ConditionReason
-from evictd.core.protocol.offender import Offender
-from evictd.core.text.restore_outlook import Outlook
-from evictd.core.workload_rules.processes import ProcessOutcome
-from evictd.messages.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
 from evictd_schemas import PodReference
 from evictd_schemas.common import Timestamp
+from evictd_schemas.events.cause_growth import CauseGrowth
+from evictd_schemas.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
+from evictd_schemas.events.offender import Offender
 from evictd_schemas.eviction import Forced
 from evictd_schemas.integrations import NotificationKind
+from evictd_schemas.values.decision import ProcessOutcome
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER, ConditionReason
+
+
+class Outlook(StrEnum):
+    """The values of `restore` in an `Evicted` event."""
+
+    AUTOMATIC = "auto"
+    BACK_OFF = "backOff"
+    MANUAL = "manual"
+    """The workload stays stopped until an operator acts."""
+    EXTERNAL = "external"
+    """Its next instance is up to an orchestrator or to whatever stopped it."""
 
 
 class EvictionRequested(SignalEvent, frozen=True, kw_only=True):

@@ -4,11 +4,11 @@ A *step* is one kind of cleanup, such as removing unused images. An *offender* i
 reports name as the cause.
 """
 
-from evictd.core.protocol.offender import NAME_LENGTH_MAX, Excess, Offender
-from evictd.core.protocol.orders import TRUNCATE_LOGS
-from evictd.messages.events.definition import SignalEvent
 from evictd_schemas import Number, StepOutcome
+from evictd_schemas.events.definition import SignalEvent
+from evictd_schemas.events.offender import NAME_LENGTH_MAX, Excess, Offender
 from evictd_schemas.integrations import NotificationKind
+from evictd_schemas.values.orders import TRUNCATE_LOGS
 
 
 class CleanupEvent(SignalEvent, frozen=True, kw_only=True):

@@ -1,4 +1,4 @@
-"""Put typed data into an `Event`, and read it back from one that any client may have published."""
+"""Put the typed data of `evictd_schemas.events` into an `Event`."""
 
 from datetime import datetime
 from functools import cache
@@ -9,14 +9,8 @@ import msgspec
 
 from evictd.core import structs
 from evictd.core.effects import Emit
-from evictd.messages.events.definition import (
-    DEFINITIONS,
-    EventData,
-    IfSet,
-    UnknownEvent,
-    find_definition,
-)
 from evictd_schemas import Event, topics
+from evictd_schemas.events.definition import DEFINITIONS, EventData, IfSet
 
 
 def emit(
@@ -61,34 +55,11 @@ def encode_data(data: EventData) -> dict[str, Any]:
     }
 
 
-def read_data(event: Event) -> EventData:
-    """Return an event's typed data. A missing or malformed field has its default."""
-    reason = event.data.get("reason")
-    definition = find_definition(reason) if isinstance(reason, str) else UnknownEvent
-    try:
-        return msgspec.convert(event.data, definition)
-    except msgspec.ValidationError:
-        valid = {
-            key: event.data[key]
-            for key in definition.__struct_encode_fields__
-            if key in event.data and _is_valid(definition, key, event.data[key])
-        }
-        return msgspec.convert(valid, definition)
-
-
 @cache
 def prepare_definitions() -> None:
     """Inspect all classes now. The first use of each would delay an eviction by about 0.5 ms."""
     for definition in DEFINITIONS.values():
         msgspec.convert(encode_data(definition()), definition)
-
-
-def _is_valid(definition: type[EventData], key: str, value: object) -> bool:
-    try:
-        msgspec.convert({key: value}, definition)
-    except msgspec.ValidationError:
-        return False
-    return True
 
 
 @cache

@@ -6,11 +6,11 @@ workload at fault, so that a notification can advise on it. A *writer* is a work
 disk.
 """
 
-from evictd.core.protocol.cause_growth import CauseGrowth
-from evictd.core.protocol.offender import Offender
-from evictd.messages.events.definition import IfSet, Level, SignalEvent
 from evictd_schemas import Number, PodReference
 from evictd_schemas.common import Timestamp
+from evictd_schemas.events.cause_growth import CauseGrowth
+from evictd_schemas.events.definition import IfSet, Level, SignalEvent
+from evictd_schemas.events.offender import Offender
 
 
 class StuckAtLimit(SignalEvent, frozen=True, kw_only=True):

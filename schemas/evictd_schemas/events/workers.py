@@ -7,8 +7,8 @@ operator command.
 
 from msgspec import Struct, field
 
-from evictd.messages.events.definition import EventData, IfSet, Level, SignalEvent
 from evictd_schemas import OperatorCommandStatus, PodReference
+from evictd_schemas.events.definition import EventData, IfSet, Level, SignalEvent
 
 
 class SourceFailed(EventData, frozen=True, kw_only=True):

@@ -1,6 +1,4 @@
-"""The Event and WorkerStatus messages."""
-
-from typing import Any
+"""The WorkerStatus message."""
 
 from msgspec import Struct
 
@@ -8,23 +6,6 @@ from evictd_schemas.common import PodReference, Presence, Timestamp
 from evictd_schemas.orders import OperatorCommand
 from evictd_schemas.outages import Outage, StaleProxy
 from evictd_schemas.reload import ConfigurationStatus
-
-
-class Event(Struct, frozen=True, kw_only=True):
-    """A CloudEvents 1.0 JSON object.
-
-    An event can be repeated after a crash, so consumers should deduplicate by `id`.
-    """
-
-    id: str
-    source: str
-    type: str
-    time: Timestamp
-    data: dict[str, Any]
-    subject: str | None = None
-    sequence: int = 0
-    datacontenttype: str = "application/json"
-    specversion: str = "1.0"
 
 
 class DeliveryFailure(Struct, frozen=True, kw_only=True, rename="camel"):

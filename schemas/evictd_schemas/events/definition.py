@@ -9,7 +9,7 @@ from typing import Annotated, ClassVar
 
 from msgspec import Struct
 
-from evictd.core.protocol.offender import Offender
+from evictd_schemas.events.offender import Offender
 from evictd_schemas.integrations import NotificationKind
 
 type IfSet[T] = Annotated[T, "if set"]  # msgspec cannot decode an alias of a bare parameter
