@@ -43,6 +43,12 @@ def find_program(command: Sequence[str]) -> str:
     return ""
 
 
+def has_script(command: Sequence[str]) -> bool:
+    """Whether a command has a shell, or any script but the entry point of an official image."""
+    names = {word.rpartition("/")[2] for word in command[:WORDS_MAX]} - {"docker-entrypoint.sh"}
+    return any(name in SHELLS or name.endswith(".sh") or "entrypoint" in name for name in names)
+
+
 def _is_option(word: str) -> bool:
     return word.startswith("-")
 

@@ -78,6 +78,8 @@ class Traits(Struct, frozen=True, kw_only=True):
     """What only a container's runtime sees. The ports are those inside the container."""
 
     program: str = ""
+    is_only_program: bool = False
+    """The command has no shell or script that could start a server beside `program`."""
     exposed_ports: frozenset[str] = frozenset()
     published_ports: frozenset[str] = frozenset()
 
@@ -184,15 +186,16 @@ def _guess(image: str, name: str, traits: Traits, *, is_server: bool) -> Guess |
     hint = _find_hint(name)
     is_client = hint in CLIENT_WORDS and not APPLICATION_NAME.match(name)
     by_program = _guess_by_server_program(traits.program)
+    by_job = _guess_job(image, traits, is_server=is_server)
 
-    is_client_of_image = is_client and not is_server and by_program is None
+    runs_only_job = traits.is_only_program and by_job == Guess(Role.JOB, Evidence.PROGRAM)
+    is_client_of_image = runs_only_job or (is_client and not is_server and by_program is None)
     if not is_client_of_image and (server := identify_image(image)):
         return Guess(server.role, Evidence.IMAGE, server.product)
     if by_program is not None:
         return by_program
 
     # An image that is built from a store's image still exposes the store's port.
-    by_job = _guess_job(image, traits, is_server=is_server)
     ports = traits.published_ports if is_client or by_job else traits.exposed_ports
     if server := next((STORE_PORTS[port] for port in STORE_PORTS if port in ports), None):
         if any(map(_is_named_like_relay, (name, _name_repository(image), traits.program))):

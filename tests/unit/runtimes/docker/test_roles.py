@@ -60,6 +60,15 @@ def add(double, name, command="app", *, image="shop-own", exposed=(), published=
         ("one", {"command": "sh -c 'pg_dump a >b'", "exposed": [5432]}, "Job Program"),
         ("one", {"image": "acme/postgres-backup-local", "exposed": [5432]}, "Job Image"),
         ("db-backup", {"command": "postgres"}, "DataStore Program postgres"),
+        ("one", {"image": "redis", "command": "exporter", "published": [9121]}, "Job Program"),
+        ("one", {"image": "postgres", "command": "docker-entrypoint.sh pg_dump a"}, "Job Program"),
+        ("one", {"image": "redis", "command": "/backup.sh"}, "DataStore Image redis"),
+        ("one", {"image": "redis", "command": "/entrypoint exporter"}, "DataStore Image redis"),
+        (
+            "one",
+            {"image": "redis", "command": "sh -c 'redis-server & redis_exporter'"},
+            "DataStore Image redis",
+        ),
         # Names
         ("db", {"command": "crond"}, "DataStore Name"),
         ("desk-nginx", {"published": [8080]}, "Proxy Name nginx"),

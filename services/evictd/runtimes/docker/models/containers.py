@@ -4,6 +4,7 @@ from typing import Any
 
 from msgspec import Struct, field
 
+from evictd.core.workload_rules.programs import has_script
 from evictd.core.workload_rules.roles import Traits, choose_program
 
 STOPPING = "stopping"
@@ -272,8 +273,10 @@ class ContainerDetails(Struct, frozen=True, kw_only=True, rename="pascal"):
         bindings = (self.network_settings and self.network_settings.ports) or {}
         ports = {*bindings, *(self.config.exposed_ports or ())}
         numbers = {port: port.removesuffix("/tcp") for port in ports}
+        command = (self.path, *(self.args or ()))
         return Traits(
-            program=choose_program((self.path, *(self.args or ())), self.config.cmd or ()),
+            program=choose_program(command, self.config.cmd or ()),
+            is_only_program=not has_script(command),
             exposed_ports=frozenset(numbers.values()),
             published_ports=frozenset(numbers[port] for port in bindings if bindings[port]),
         )
