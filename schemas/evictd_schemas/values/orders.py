@@ -51,6 +51,7 @@ class WaitCode(StrEnum):
     OTHER_RELEASE = "OtherRelease"
     PROJECT_STOPPED = "ProjectStopped"
     FOREGROUND_RUN = "ForegroundRun"
+    ADDRESS = "Address"
 
 
 class KeepReason(StrEnum):

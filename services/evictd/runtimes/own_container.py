@@ -1,14 +1,13 @@
 """Identify the container that this process runs in."""
 
-import re
 from collections.abc import Mapping
 from pathlib import Path
 
+from evictd.core.workloads.identity import FULL_ID
 from evictd.runtimes.cgroup.mounts import try_read_text
 from evictd.system.mounts import parse_mountinfo
 from evictd.system.procfs import parse_cgroups
 
-FULL_ID = re.compile(r"[0-9a-f]{64}")
 OWN_MOUNTS = ("/etc/hostname", "/etc/hosts", "/etc/resolv.conf")
 """Files that engines bind-mount into a container from a directory named after its ID."""
 

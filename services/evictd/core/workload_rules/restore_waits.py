@@ -104,7 +104,8 @@ def is_superseded(record: Stopped, surroundings: Surroundings, utc: datetime) ->
 
 def is_left_by_operator(record: Stopped) -> bool:
     """Return whether an operator's deployment or stop delays the restore. That needs no alarm."""
-    return record.wait is not None and record.wait.code != WaitCode.FOREGROUND_RUN
+    urgent_codes = (WaitCode.FOREGROUND_RUN, WaitCode.ADDRESS)
+    return record.wait is not None and record.wait.code not in urgent_codes
 
 
 def get_eviction_time(record: Stopped) -> datetime:

@@ -22,6 +22,8 @@ from evictd.core.workloads.pods import COMPOSE_SERVICE_LABEL, is_active, is_one_
 from evictd.core.workloads.releases import Platform, find_application, is_release_name
 from evictd_schemas import Pod, PodReference, Stopped
 
+FULL_ID = re.compile(r"[0-9a-f]{64}")
+"""A container's ID, as Docker and Podman write it."""
 NO_PROJECT = "_"
 """The namespace of a container that belongs to no Compose project or Swarm stack."""
 GENERATED_NAME = re.compile(r"[a-z]+_[a-z]+\d?|.+[-_]run[-_][0-9a-f]{12}")

@@ -11,7 +11,10 @@ from collections.abc import Container, Iterable, Iterator
 
 from evictd.bus.retained_loss_detection import is_outside_request
 from evictd.core import structs
-from evictd_schemas import Eviction, EvictionRequest, Reason, ResponderStatus
+from evictd.core.workload_rules.classification import CONTAINER_RUNTIMES
+from evictd.core.workloads.identity import FULL_ID
+from evictd.core.workloads.label_hashes import hash_labels
+from evictd_schemas import Eviction, EvictionRequest, Reason, ResponderStatus, Stopped
 from evictd_schemas.values.eviction import Intent, MessageKind
 
 PRESSURE_PREFIX = "The node was low on resource: "
@@ -28,6 +31,13 @@ def migrate_eviction(eviction: Eviction) -> Eviction:
 
     status = structs.replace(status, reason=reason, responders=responders)
     return structs.replace(eviction, status=status)
+
+
+def migrate_stopped(record: Stopped) -> Stopped:
+    """Hash the container labels that releases before 0.10.0 stored in clear text."""
+    if record.runtime not in CONTAINER_RUNTIMES and not FULL_ID.fullmatch(record.runtime_id):
+        return record
+    return structs.replace(record, labels=hash_labels(record.labels, record.runtime_id))
 
 
 def list_unrecorded_withdrawals(

@@ -235,7 +235,7 @@ def _describe_stop(state: NodeState, name: str, record: Stopped) -> tuple[Proble
         detail = record.wait.message if record.wait else "evictd does not start it by itself"
     elif blocker == BlockerKind.ADDRESS:
         remedy = (
-            "restore that workload first, or set `resolvesNames: true` if the proxy has a "
+            "start that workload first, or set `resolvesNames: true` if the proxy has a "
             f"resolver; to start it anyway, run `evictd restore {quote_for_shell(name)}`"
         )
     elif blocker == BlockerKind.HEADROOM and has_left_files:

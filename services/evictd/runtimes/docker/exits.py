@@ -10,6 +10,7 @@ from datetime import UTC, datetime, timedelta
 
 from evictd.core.errors import PeerError
 from evictd.core.workload_rules.outages import ExitKind, ExitStatus
+from evictd.core.workloads.identity import FULL_ID
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.container_to_pod import container_uid
 from evictd.runtimes.docker.models.containers import ContainerDetails
@@ -17,7 +18,6 @@ from evictd.runtimes.docker.models.engine import EngineEvent, parse_timestamp
 from evictd.runtimes.docker.naming import WorkloadName
 from evictd.runtimes.docker.start import find_by_name
 from evictd.runtimes.interface import KILLED_EXIT_CODE
-from evictd.runtimes.own_container import FULL_ID
 
 NORMAL_EXIT_CODES = frozenset({"0", "143"})
 """Success, and an unhandled SIGTERM."""

@@ -21,6 +21,7 @@ from evictd.core.workload_rules.classification import is_restarted_as_cause
 from evictd.core.workload_rules.outages import ExitStatus
 from evictd.core.workload_rules.restart_level import is_stop_forbidden
 from evictd.core.workload_rules.restore_waits import Surroundings, SurroundingsQuery
+from evictd.core.workloads.identity import FULL_ID
 from evictd.core.workloads.pods import known_grace_seconds
 from evictd.runtimes.docker import container_to_pod, exits, naming
 from evictd.runtimes.docker.client import Engine
@@ -58,7 +59,6 @@ from evictd.runtimes.interface import (
     Proxy,
     ShouldContinue,
 )
-from evictd.runtimes.own_container import FULL_ID
 from evictd.runtimes.settings import ReclaimOptions, SettingsFor, no_settings
 from evictd.runtimes.storage import EngineStorage, EngineUsage, UsagePart
 from evictd.runtimes.systemd import Manager

@@ -3,12 +3,12 @@
 from evictd.core import structs
 from evictd.core.effects import StartOutcome, StartResult
 from evictd.core.errors import PeerError
+from evictd.core.workloads.identity import FULL_ID
 from evictd.core.workloads.pods import is_one_off
 from evictd.runtimes.docker import naming
 from evictd.runtimes.docker.client import Engine
 from evictd.runtimes.docker.models.containers import ContainerDetails
 from evictd.runtimes.docker.naming import WorkloadName
-from evictd.runtimes.own_container import FULL_ID
 
 CONFIG_HASH_LABEL = "com.docker.compose.config-hash"
 """The label that Compose sets on every container it creates from a Compose file."""

@@ -11,7 +11,7 @@ the reloads that it starts.
 
 import asyncio
 import itertools
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -24,6 +24,7 @@ from anyio.abc import TaskGroup
 
 from evictd.core import structs
 from evictd.core.errors import EvictdError
+from evictd.core.workload_rules.address_conflicts import find_outside_conflicts
 from evictd.core.workload_rules.addresses import (
     Addresses,
     describe_changes,
@@ -39,12 +40,14 @@ from evictd.runtimes.interface import Proxy, ProxyLister, Runtime
 from evictd.system.storage.state_file import StateFile
 from evictd.workers.responder.policy import addresses, stale_proxies
 from evictd.workers.responder.policy.addresses import AddressState, Move
-from evictd_schemas import AddressChange, Pod, PodReference, topics
+from evictd_schemas import AddressChange, Pod, PodReference, Stopped, topics
 from evictd_schemas.events.definition import EventData
 from evictd_schemas.events.restores import AddressChanged, ProxyReloaded, ProxyReloadFailed
+from evictd_schemas.orders import RestoreWait
 from evictd_schemas.outages import StaleProxy
 from evictd_schemas.topics import Role
 from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.orders import WaitCode
 
 FILE_NAME = "addresses.json"
 FILE_SECONDS = 5.0
@@ -112,6 +115,22 @@ class AddressMonitor:
     def compare_with_stop(self, name: str, new: Addresses) -> tuple[AddressChange, ...]:
         """Return the changed addresses of a workload that has just started."""
         return addresses.compare_with_stop(self._state, name, new, self._pods)
+
+    def find_wait(self, record: Stopped, evicted: Container[str]) -> RestoreWait | None:
+        """Return a wait if a start could take the address of a service that ended by other means.
+
+        `evicted` names the workloads that evictd has stopped, whose order the evictor decides.
+        """
+        running = set(map(qualified_name, self._pods))
+        ended = {
+            name: seen
+            for name, seen in self._state.last_seen.items()
+            if name not in running and name not in evicted
+        }
+        conflicts = find_outside_conflicts(record, ended, self._pods)
+        if not conflicts:
+            return None
+        return RestoreWait(code=WaitCode.ADDRESS, message=conflicts[0].describe())
 
     def observe(self, listed: Sequence[Pod], *, is_complete: bool) -> None:
         """Look for address changes in a new observation.

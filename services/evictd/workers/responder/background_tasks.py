@@ -352,6 +352,8 @@ class RuntimeTasks:
             name = qualified_name(effect.pod)
             if conflicts := find_address_conflicts(name, record, self._list_stopped(), self._pods):
                 return StartOutcome(result=StartResult.DEFERRED, why=conflicts[0].describe())
+            if wait := self._restorer.check_address(effect.pod, record):
+                return StartOutcome(result=StartResult.DEFERRED, why=wait.message)
         return await self._reattacher.start(effect.pod, effect.runtime_id, START_SECONDS)
 
     def _build_record(self, state: StopState) -> Stopped | None:

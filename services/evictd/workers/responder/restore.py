@@ -16,7 +16,6 @@ from anyio.abc import TaskGroup
 
 from evictd.core import structs
 from evictd.core.effects import Emit, StartOutcome
-from evictd.core.workload_rules.classification import CONTAINER_RUNTIMES
 from evictd.core.workload_rules.restore_waits import (
     Surroundings,
     SurroundingsQuery,
@@ -24,11 +23,11 @@ from evictd.core.workload_rules.restore_waits import (
     is_superseded,
 )
 from evictd.core.workloads.identity import identify_stopped, index_by_name
-from evictd.core.workloads.label_hashes import hash_labels
 from evictd.core.workloads.names import qualified_name
+from evictd.core.workloads.policy import is_restored_automatically
 from evictd.framework.context import WorkerContext
+from evictd.framework.journal.migrations import migrate_stopped
 from evictd.framework.publisher import Publisher
-from evictd.runtimes.own_container import FULL_ID
 from evictd.workers.responder.address_monitor import AddressMonitor
 from evictd.workers.responder.outage_monitor import OutageMonitor
 from evictd.workers.responder.policy import orders
@@ -86,7 +85,7 @@ class RestoreExecutor:
 
     def observe(self, observation: Observation, tasks: TaskGroup | None) -> None:
         """Clear the `Stopped` records of workloads that are running again or have been removed."""
-        self._hash_old_labels()
+        self._migrate_records()
         records = self._records()
         pods_by_name = index_by_name((observation.pods or ()) if records else ())
         for topic, target, record in records:
@@ -109,13 +108,10 @@ class RestoreExecutor:
         if records and now_seconds >= self._reminder_seconds:
             self._remind_of_drain(observation)
 
-    def _hash_old_labels(self) -> None:
-        """Replace the container labels that releases before 0.10.0 stored in clear text."""
+    def _migrate_records(self) -> None:
         for topic, _, record in self._records():
-            if record.runtime in CONTAINER_RUNTIMES or FULL_ID.fullmatch(record.runtime_id):
-                labels = hash_labels(record.labels, record.runtime_id)
-                if labels != record.labels:
-                    self._update_record(topic, record, structs.replace(record, labels=labels))
+            if (migrated := migrate_stopped(record)) != record:
+                self._update_record(topic, record, migrated)
 
     def index_records(self) -> dict[str, Stopped]:
         """Return the `Stopped` records by `namespace/name`."""
@@ -162,7 +158,8 @@ class RestoreExecutor:
             return orders.refused_status(order, reason or "", self._moment())
 
         if order.automatic:
-            record = self._record_wait(topic, record, await self.check_wanted(record))
+            wait = await self.check_wanted(record) or self.check_address(target, record)
+            record = self._record_wait(topic, record, wait)
             if record.wait is not None:
                 status = orders.refused_status(order, record.wait.message, self._moment())
                 return structs.replace(status, deferred=True)
@@ -180,6 +177,10 @@ class RestoreExecutor:
         return find_wait(
             record, await self._executor.read_surroundings(record, self._start_query())
         )
+
+    def check_address(self, target: PodReference, record: Stopped) -> RestoreWait | None:
+        """Return a wait if the start could take the address of a crashed or stopped service."""
+        return self._addresses.find_wait(record, {qualified_name(target), *self.index_records()})
 
     def _start_query(self) -> SurroundingsQuery:
         records = self._publisher.published.values()
@@ -248,7 +249,10 @@ class RestoreExecutor:
             return
 
         if exists:
-            self._record_wait(topic, record, find_wait(record, surroundings))
+            wait = find_wait(record, surroundings)
+            if wait is None and is_restored_automatically(record):
+                wait = self.check_address(target, record)
+            self._record_wait(topic, record, wait)
         is_replaced = is_superseded(record, surroundings, self._moment().time)
         if is_replaced or missed >= MISSES_BEFORE_REMOVAL:
             self._publisher.retract(topic)

@@ -5,6 +5,7 @@ from datetime import timedelta
 
 import pytest
 from tests.unit.workers.responder.fake_node import NODE, START, WEB, FakeNode, evict_web, eviction
+from tests.unit.workers.responder.proxied_node import Shop
 from tests.unit.workers.responder.restore_orders import observation, order, run_order
 
 from evictd.core import structs
@@ -99,3 +100,39 @@ async def test_unwanted_restart_becomes_a_waiting_restore(answer):
     record = node.stopped()
     assert record.wait is not None
     assert (node.runtime.starts, record.attempts, record.start_error) == ([], 0, "")
+
+
+async def stop_api_above_ended_web(shop, **proxy):
+    """Let `web` end by itself, and evict `api`, which has the higher address."""
+    await shop.begin("web", 2)
+    api = await shop.begin("api", 3)
+    await shop.begin("proxy", 4, **{"image": "nginx", "depends_on": ("shop/web",)} | proxy)
+    await shop.end("web")
+    await shop.evict(api)
+    return api
+
+
+async def test_start_waits_for_the_address_of_a_crashed_dependency_of_the_proxy():
+    shop = Shop()
+    async with shop.run_responder():
+        api = await stop_api_above_ended_web(shop)
+        status = await run_order(shop, order(api, automatic=True))
+        assert status.deferred
+        assert status.message.endswith("the address that shop/proxy has for the stopped shop/web")
+        assert shop.engine.starts == []
+
+        await shop.begin("web", 2)
+        await run_order(shop, order(api, "again", automatic=True))
+    assert shop.engine.starts == [("shop", "api")]
+
+
+@pytest.mark.parametrize(
+    ("proxy", "automatic"),
+    [({"depends_on": ()}, True), ({"resolves_names": True}, True), ({}, False)],
+)
+async def test_start_does_not_wait_without_such_a_proxy_or_on_command(proxy, automatic):
+    shop = Shop()
+    async with shop.run_responder():
+        api = await stop_api_above_ended_web(shop, **proxy)
+        await run_order(shop, order(api, automatic=automatic))
+    assert shop.engine.starts == [("shop", "api")]

@@ -52,6 +52,7 @@ from evictd_schemas.decision import RestorePlan
 from evictd_schemas.values.decision import BlockerKind, Fate, Mode
 from evictd_schemas.values.eviction import ConditionStatus
 from evictd_schemas.values.observation import RestorePolicy
+from evictd_schemas.values.orders import WaitCode
 from evictd_schemas.values.pressure import ConditionType, Resource
 
 PAUSE_SECONDS = 30.0
@@ -125,7 +126,9 @@ def _find_blockers(context: RestoreContext, name: str, waiting: Sequence[str]) -
         yield Blocker(BlockerKind.RUNTIME, "the list of running workloads is unavailable")
     yield from _find_commands(context, name)
     if is_automatic and stopped.wait is not None:
-        yield Blocker(BlockerKind.UNWANTED, stopped.wait.message)
+        is_address = stopped.wait.code == WaitCode.ADDRESS
+        kind = BlockerKind.ADDRESS if is_address else BlockerKind.UNWANTED
+        yield Blocker(kind, stopped.wait.message)
     is_running = name in context.pods and not is_provisional_successor(stopped, context.pods[name])
     if is_running or stopped.uid in context.terminating:
         yield Blocker(BlockerKind.STOPPING, "its eviction has not finished")

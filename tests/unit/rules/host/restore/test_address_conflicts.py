@@ -7,6 +7,7 @@ from tests.unit.workers.evictor.harnesses.restore import only_order, restore_har
 
 from evictd.interfaces.problems import NodeState, find_problems
 from evictd.interfaces.problems.model import Severity
+from evictd_schemas.orders import RestoreWait
 
 TOO_LARGE = {"used": "20Gi"}
 
@@ -65,6 +66,16 @@ def test_start_waits_until_the_operator_overrides_it(web):
     (problem,) = (item for item in list_urgent(harness) if item.subject == "shop/api")
     assert problem.detail == "it would take the address that shop/edge has for the stopped shop/web"
     assert "`evictd restore shop/api`" in problem.remedy
+    assert restored_names(harness.command("Restore", "shop/api")) == ["api"]
+
+
+def test_responders_wait_for_an_address_is_urgent_too():
+    wait = RestoreWait(code="Address", message="it would take an address")
+    harness = stop_both(at(5), {"wait": wait})
+    assert "api" not in run_restores(harness)
+
+    (problem,) = list_urgent(harness)
+    assert (problem.subject, problem.detail) == ("shop/api", wait.message)
     assert restored_names(harness.command("Restore", "shop/api")) == ["api"]
 
 
