@@ -162,6 +162,7 @@ def rules_of(configuration: Configuration, node: str, kind: NodeKind = NodeKind.
         ),
         evict_processes=configuration.evict_processes,
         skips_unhelpful=_skips_unhelpful(settings),
+        is_beside_kubelet=configuration.sources.runtimes.kubernetes.enabled and not simulated,
         soft_deadline_seconds=settings.eviction_soft_deadline_seconds or 0,
     )
 

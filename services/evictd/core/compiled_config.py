@@ -133,7 +133,7 @@ class Profile(Struct, frozen=True, kw_only=True):
 
 
 KUBELET = Profile()
-"""The profile that reproduces the decisions of kubelet v1.36."""
+"""The profile that reproduces the decisions of kubelet 1.38."""
 
 HOST = Profile(
     single_precision_percentages=False,
@@ -247,6 +247,8 @@ class Rules(Struct, frozen=True, kw_only=True):
     """When images are removed without pressure. None means never."""
     skips_unhelpful: bool = False
     """The kubelet's ranking selects a victim only if its eviction can end the pressure."""
+    is_beside_kubelet: bool = False
+    """The node belongs to a real cluster, so its kubelet evicts pods too."""
     soft_deadline_seconds: float = 0
     """How long a soft pressure eviction waits for responders; 0 means no limit."""
     lacks_candidates: bool = False

@@ -49,6 +49,7 @@ class VictimChoice(Struct, frozen=True, kw_only=True):
     - `skipped`, `cause`: clauses for the Decision's reason, on protected pods and on the growth.
     - `message`, `annotations`: additions to the request's reason.
     - `is_writer`: the victim is stopped for its disk writes, so the stop frees nothing.
+    - `refusal`: why the selected victim is not evicted after all, in which case `unit` is empty.
     """
 
     ranking: tuple[RankedPod, ...] = ()
@@ -59,6 +60,7 @@ class VictimChoice(Struct, frozen=True, kw_only=True):
     message: str = ""
     annotations: RequestAnnotations = RequestAnnotations()
     is_writer: bool = False
+    refusal: str = ""
 
     @property
     def process(self) -> WorkloadProcess | None:

@@ -33,7 +33,7 @@ from evictd.rules.host.state import EvictorState, Step
 from evictd.rules.host.state.concerns import continue_concerns
 from evictd.rules.host.state.records import export_records, import_records
 from evictd.rules.host.state.restores import RestoreState, instance_reference
-from evictd.rules.host.state.victims import recover_victims
+from evictd.rules.host.state.victims import recover_eviction_times, recover_victims
 from evictd.rules.host.usage.verification import RELIEFS_MAX
 from evictd.rules.host.warnings.leaks import LEAKS_MAX
 from evictd.rules.host.warnings.own_limits import recover_own_limits
@@ -166,6 +166,7 @@ def recover_state(rules: Rules, state: EvictorState, snapshot: RecoveredState, n
         return state, unwanted
     if state.decision is None:
         state = _resume_pass(state, decision, now)
+        state = state.with_victims(eviction_times=recover_eviction_times(decision))
 
     state = recover_own_limits(state, decision.stuck[:ROWS_MAX], now)
     earlier = decision.concerns or ()

@@ -7,7 +7,7 @@ for a while, so that the next pass selects another one.
 from evictd.core.backoff import back_off_seconds
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.annotations import read_annotations
-from evictd.core.signals.names import DISK_RESOURCES, RESTART_SIGNAL
+from evictd.core.signals.names import DISK_RESOURCES, RESTART_SIGNAL, condition_of
 from evictd.core.time import Now
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.policy import allows_restart
@@ -17,7 +17,12 @@ from evictd.rules.eviction_manager.state.failures import delay_retry
 from evictd.rules.host.requests import loops
 from evictd.rules.host.state import EvictorState, Step, apply_restore_step
 from evictd.rules.host.state.records import EvictionTime, WorkloadEvictions, record_key
-from evictd.rules.host.state.victims import Victim, add_victim, detect_external_restarts
+from evictd.rules.host.state.victims import (
+    EPISODE_EVICTIONS_MAX,
+    Victim,
+    add_victim,
+    detect_external_restarts,
+)
 
 
 def watch_for_restart(
@@ -65,5 +70,11 @@ def count_eviction(rules: Rules, state: EvictorState, request: TrackedRequest, n
     key = record_key(request.pod, request.owner)
     record = state.restores.record_of(key).with_evictions(eviction, now)
     restores = state.restores.with_record(key, record)
+
+    is_new = record.evictions != state.restores.record_of(key).evictions
+    if is_new and (condition := condition_of(request.signal)):
+        times = state.victims.eviction_times
+        latest = (*times.get(condition, ()), now.utc)[-EPISODE_EVICTIONS_MAX:]
+        state = state.with_victims(eviction_times={**times, condition: latest})
 
     return apply_restore_step(state, loops.detect_loop(rules, state.restores, restores, key, now))

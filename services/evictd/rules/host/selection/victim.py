@@ -16,6 +16,7 @@ from evictd.rules.eviction_manager.inputs import PassContext
 from evictd.rules.eviction_manager.selection import NoVictim, VictimChoice
 from evictd.rules.host.selection import disk_writer
 from evictd.rules.host.selection.cause import policy as cause
+from evictd.rules.host.selection.cluster_limits import apply_cluster_limits
 from evictd.rules.host.selection.covering import policy as covering
 from evictd.rules.host.selection.policy_helpers import Selector, Subject
 from evictd.rules.host.state import EvictorState
@@ -52,8 +53,8 @@ def select_victim(
     # If the victim lies beyond the described rows, describe all of them.
     has_row = selection.unit and not selection.process
     if has_row and described_max and next_victim(selection.ranking[:described_max]) is None:
-        return selector.select(structs.replace(subject, described_max=None))
-    return selection
+        selection = selector.select(structs.replace(subject, described_max=None))
+    return apply_cluster_limits(subject, selection)
 
 
 def explain_no_victim(
@@ -61,4 +62,6 @@ def explain_no_victim(
 ) -> NoVictim:
     """Explain why a selection has no victim."""
     subject = Subject(context=context, state=state, threshold=threshold)
+    if selection.refusal:
+        return kubelet.explain(subject, selection, selection.refusal)
     return selector_for(context.rules, threshold).explain(subject, selection)

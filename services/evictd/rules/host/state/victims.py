@@ -1,6 +1,7 @@
 """What the evictor remembers about its victims, and which of them something else has restarted."""
 
 from collections.abc import Iterable, Mapping
+from datetime import datetime
 
 from msgspec import Struct
 
@@ -12,14 +13,20 @@ from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_active
 from evictd.rules.eviction_manager.state.failures import Failure, build_failure
 from evictd.rules.host.state.restores import NAMES_MAX, RestoreState
-from evictd_schemas import Pod, PodReference, Relief
+from evictd_schemas import Decision, Pod, PodReference, Relief
 from evictd_schemas.relief import ProcessEviction
 from evictd_schemas.values.observation import EvictionAction
+from evictd_schemas.values.pressure import ConditionType
 
 EXTERNAL_RESTART_SECONDS = 60.0
 """A workload that runs again this soon after eviction is assumed restarted by a supervisor.
 
 An operator would take longer, to investigate first.
+"""
+EPISODE_EVICTIONS_MAX = 2
+"""The most evictions for one episode of pressure on a Kubernetes node.
+
+The leak of an exempt pod would otherwise take every other pod in turn.
 """
 
 
@@ -53,6 +60,12 @@ def recover_victims(restores: RestoreState, now: Now) -> dict[str, Victim]:
         and not stops.published.is_restored
         and now.boot_seconds - stops.boot_seconds <= EXTERNAL_RESTART_SECONDS
     }
+
+
+def recover_eviction_times(decision: Decision) -> dict[str, tuple[datetime, ...]]:
+    """Count the latest evictions for every node condition, since a Decision names none."""
+    times = sorted([*past.times for past in decision.evictions])
+    return dict.fromkeys(ConditionType, tuple(times[-EPISODE_EVICTIONS_MAX:]))
 
 
 def add_victim(victims: Victims, name: str, victim: Victim) -> dict[str, Victim]:
@@ -145,3 +158,5 @@ class VictimRecords(Struct, frozen=True, kw_only=True):
     """What the latest memory and PID evictions freed."""
     processes: tuple[ProcessEviction, ...] = ()
     """The evictions of single processes that are being checked, or have failed lately."""
+    eviction_times: dict[str, tuple[datetime, ...]] = {}
+    """The latest evictions for each node condition; at most `EPISODE_EVICTIONS_MAX` are kept."""

@@ -29,6 +29,9 @@ from evictd.rules.host.selection.cause.starved_rule import find_starved
 from evictd_schemas import Cause, Shortfall
 from evictd_schemas.values.decision import Rule
 
+SPARES_ALL = PRIORITY_MIN
+"""The `priorityLimit` with which bus `v1` publishes `StopNothing`, as no priority is lower."""
+
 
 def publish_case(situation: Situation, case: Case) -> Shortfall:
     """Return the Shortfall that states a case."""
@@ -67,8 +70,7 @@ def publish_case(situation: Situation, case: Case) -> Shortfall:
                 skips_unmeasured=case.skips_unmeasured,
             )
         case StopNothing(reason, growing):
-            # No candidate is below the lowest priority, so this limit spares them all.
-            shortfall = structs.replace(shortfall, growing=growing, priority_limit=PRIORITY_MIN)
+            shortfall = structs.replace(shortfall, growing=growing, priority_limit=SPARES_ALL)
             return shortfall if reason is None else _add_restraint(shortfall, reason)
     assert_never(case)
 
@@ -88,7 +90,7 @@ def read_case(shortfall: Shortfall) -> Case:
             minimum_relief=shortfall.minimum_relief,
             skips_unmeasured=shortfall.skips_unmeasured,
         )
-    if limit == PRIORITY_MIN or cause is None:
+    if limit == SPARES_ALL or cause is None:
         return StopNothing(None, shortfall.growing)
     return YieldToCause(
         cause=cause,
