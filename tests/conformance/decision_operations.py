@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
+import msgspec
 from tests.conformance import scenarios
 from tests.conformance.kubelet_reference import calculate_effective_grace
 from tests.conformance.pods import parse_pod, parse_statistics
@@ -77,12 +78,9 @@ def assert_same_ranking(expected: Any, actual: Any) -> None:
 def compute_requests(given: dict[str, Any]) -> dict[str, Any]:
     """Return the pod's effective resource requests and ephemeral storage limit."""
     pod = parse_pod(given["pod"])
-    pod_level = given.get("pod_level_resources_enabled", True)
     return {
         "requests": {
-            name: _to_vector_units(
-                name, pods.effective_request(pod, _to_resource_name(name), pod_level=pod_level)
-            )
+            name: _to_vector_units(name, pods.effective_request(pod, _to_resource_name(name)))
             for name in given["resources"]
         },
         "ephemeral_storage_limit": pods.storage_limit(pod),
@@ -175,8 +173,9 @@ def classify_pod(given: dict[str, Any]) -> dict[str, Any]:
 
 def compute_qos_class(given: dict[str, Any]) -> dict[str, Any]:
     pod = parse_pod(given["pod"])
-    pod_level = given.get("pod_level_resources_enabled", True)
-    return {"qos": pods.qos_class(pod, pod_level=pod_level)}
+    if not given.get("pod_level_resources_enabled", True):
+        pod = msgspec.structs.replace(pod, pod_resources=None)
+    return {"qos": pods.qos_class(pod)}
 
 
 def compute_effective_grace(given: dict[str, Any]) -> dict[str, Any]:

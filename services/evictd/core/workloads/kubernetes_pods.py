@@ -1,6 +1,7 @@
 """Convert Kubernetes Pod objects to evictd's `Pod`. Only the fields that matter are decoded."""
 
 import re
+from collections.abc import Iterable
 from datetime import datetime
 from typing import Any
 from uuid import UUID
@@ -9,7 +10,17 @@ import msgspec
 from msgspec import Struct
 
 from evictd.core.signals.quantities import AMOUNT_MAX, QuantityError, parse_quantity, round_away
-from evictd.core.workloads.pods import KUBERNETES_RUNTIME, MIRROR_ANNOTATION, SOURCE_ANNOTATION
+from evictd.core.structs import replace
+from evictd.core.workloads.pods import (
+    KUBERNETES_RUNTIME,
+    MEMORY,
+    MIRROR_ANNOTATION,
+    SOURCE_ANNOTATION,
+    STORAGE,
+    pod_level_request,
+    storage_limit,
+    sum_with_init,
+)
 from evictd_schemas import Container, DeclaredResponder, Pod, PodResources, Resources, Volume
 
 STATIC_POD_UID = re.compile("[0-9a-f]{32}")
@@ -91,6 +102,12 @@ class _ContainerStatus(KubernetesModel, frozen=True):
     state: _ContainerState = _ContainerState()
 
 
+class _ExtraResources(ResourceRequirements, frozen=True):
+    """Resources that device claims add to a container, or to the whole pod if none is named."""
+
+    container_name: str = ""
+
+
 class PodStatus(KubernetesModel, frozen=True):
     phase: str = "Pending"
     start_time: datetime | None = None
@@ -99,6 +116,7 @@ class PodStatus(KubernetesModel, frozen=True):
     container_statuses: tuple[_ContainerStatus, ...] = ()
     init_container_statuses: tuple[_ContainerStatus, ...] = ()
     allocated_resources: _Quantities = {}
+    extra_node_allocatable_resources: tuple[_ExtraResources, ...] = ()
 
 
 class PodObject(KubernetesModel, frozen=True):
@@ -126,7 +144,7 @@ def convert_pod(source: PodObject) -> Pod:
     metadata = source.metadata
     spec = source.spec
     status = source.status
-    return Pod(
+    pod = Pod(
         namespace=metadata.namespace,
         name=metadata.name,
         uid=normalize_uid(metadata.uid),
@@ -159,6 +177,45 @@ def convert_pod(source: PodObject) -> Pod:
             (f"{item.kind}/{item.name}" for item in metadata.owner_references if item.controller),
             "",
         ),
+    )
+    extras = status.extra_node_allocatable_resources
+    return _add_extra_resources(pod, extras) if extras else pod
+
+
+def _add_extra_resources(pod: Pod, extras: Iterable[_ExtraResources]) -> Pod:
+    """Raise the requests and storage limits by what the pod's device claims add.
+
+    Containers can share a claim, so the pod's totals are precomputed instead of being their sum.
+    """
+    by_container = {item.container_name: item for item in extras}
+    whole = by_container.get("", _ExtraResources())
+    added_requests = _parse_amounts(whole.requests)
+    added_limits = _parse_amounts(whole.limits)
+
+    requests = {}
+    for name in (MEMORY, STORAGE):
+        total = sum_with_init(pod, name, lambda item: item.requests) + added_requests.get(name, 0)
+        if pod_level_request(pod, name) is None:
+            requests[name] = total and total + pod.overhead.get(name, 0)
+    limit = storage_limit(pod)
+
+    def extend(container: Container) -> Container:
+        # The kubelet compares a container's usage with its request plus the extra limit.
+        extra = by_container.get(container.name, _ExtraResources())
+        own_requests = dict(container.requests)
+        own_limits = dict(container.limits)
+        for name, amount in _parse_amounts(extra.limits).items():
+            own_requests[name] = own_requests.get(name, 0) + amount
+            if own_limits.get(name):
+                own_limits[name] += amount
+        return replace(container, requests=own_requests, limits=own_limits)
+
+    return replace(
+        pod,
+        requests=requests,
+        limits={} if limit is None else {STORAGE: limit + added_limits.get(STORAGE, 0)},
+        containers=tuple(map(extend, pod.containers)),
+        init_containers=tuple(map(extend, pod.init_containers)),
     )
 
 

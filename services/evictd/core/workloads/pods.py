@@ -4,7 +4,7 @@ A pod without statistics has None, which differs from zero usage. A missing valu
 statistics counts as zero.
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 
 from evictd.core.signals.filesystems import DiskPart
 from evictd.core.signals.names import PID_AVAILABLE
@@ -14,7 +14,6 @@ from evictd_schemas import (
     Number,
     Pod,
     PodReference,
-    PodResources,
     PodStatistics,
     Resources,
     Volume,
@@ -47,8 +46,7 @@ OWN_COMPONENTS = frozenset({"evictd", "evictd's broker", "the socket proxy"})
 FINAL_PHASES = frozenset({"Succeeded", "Failed"})
 
 _HUGE_PAGES = "hugepages-"
-
-
+_QOS_RESOURCES = frozenset({CPU, MEMORY})
 _LOCAL_VOLUME_KINDS = frozenset({"hostPath", "configMap", "gitRepo"})
 
 
@@ -111,24 +109,27 @@ def is_never_evicted(pod: Pod) -> bool:
     return is_critical(pod)
 
 
-def effective_request(pod: Pod, resource: str, *, pod_level: bool = True) -> Number:
+def effective_request(pod: Pod, resource: str) -> Number:
     """Return the pod's total request for a resource, plus overhead if the request is nonzero.
 
-    A precomputed value in `pod.requests` is returned unchanged. If `pod_level` is true and the pod
-    sets any pod-level resource, container requests are ignored for all resources.
+    A precomputed value in `pod.requests` is returned unchanged. A pod-level request replaces the
+    containers' requests for that resource only.
     """
     if resource in pod.requests:
         return pod.requests[resource]
-    level = pod.pod_resources
-    if level is None and not pod.containers and not pod.init_containers:
-        return 0
-    if level is not None and (pod_request := _pod_level_request(level, resource)) is not None:
-        request = pod_request
-    elif pod_level and level is not None and _has_pod_level_resources(level):
-        request = 0
-    else:
-        request = _sum_with_init(pod, resource, lambda container: container.requests)
+
+    request = pod_level_request(pod, resource)
+    if request is None:
+        request = sum_with_init(pod, resource, lambda container: container.requests)
     return request + pod.overhead.get(resource, 0) if request else 0
+
+
+def pod_level_request(pod: Pod, resource: str) -> Number | None:
+    """Return the pod-level request, or None if it is unset or the resource cannot have one."""
+    is_supported = resource in _QOS_RESOURCES or resource.startswith(_HUGE_PAGES)
+    if pod.pod_resources is None or not is_supported:
+        return None
+    return pod.pod_resources.requests.get(resource)
 
 
 def storage_limit(pod: Pod) -> Number | None:
@@ -141,7 +142,7 @@ def storage_limit(pod: Pod) -> Number | None:
     containers = _regular_and_init_containers(pod)
     if not containers or not any(STORAGE in container.limits for container in containers):
         return None
-    limit = _sum_with_init(pod, STORAGE, lambda container: container.limits)
+    limit = sum_with_init(pod, STORAGE, lambda container: container.limits)
     return limit + pod.overhead.get(STORAGE, 0) if limit else 0
 
 
@@ -153,31 +154,33 @@ def container_request(pod: Pod, name: str, resource: str) -> Number | None:
     return None
 
 
-def qos_class(pod: Pod, *, pod_level: bool = True) -> str:
-    """Return Guaranteed, Burstable or BestEffort, preferring the class in the pod's status.
-
-    If `pod_level` is true and the pod has pod-level resources, only those count.
-    """
+def qos_class(pod: Pod) -> str:
+    """Return Guaranteed, Burstable or BestEffort, preferring the class in the pod's status."""
     if pod.qos_class:
         return pod.qos_class
-    resources = _qos_resources(pod, pod_level=pod_level)
-    requests = [_filter_cpu_and_memory(requests) for requests, _ in resources]
-    limits = [_filter_cpu_and_memory(limits) for _, limits in resources]
-    if not any(requests) and not any(limits):
+
+    amounts = [
+        (requests.get(name, 0), limits.get(name, 0))
+        for requests, limits in _qos_resources(pod)
+        for name in _QOS_RESOURCES
+    ]
+    if not any(request or limit for request, limit in amounts):
         return "BestEffort"
-    bounded = all(len(limit) == 2 for limit in limits)
-    if bounded and _sum_resources(requests) == _sum_resources(limits):
+    if all(request == limit != 0 for request, limit in amounts):
         return "Guaranteed"
     return "Burstable"
 
 
-def _qos_resources(pod: Pod, *, pod_level: bool) -> list[tuple[Resources, Resources]]:
+def _qos_resources(pod: Pod) -> list[tuple[Resources, Resources]]:
     """Return the (requests, limits) pairs that determine the QoS class.
 
-    Pod-level resources, even if empty, replace those of the containers and the precomputed totals.
+    Pod-level resources that name CPU or memory replace those of the containers and the precomputed
+    totals.
     """
-    if pod_level and pod.pod_resources is not None:
-        return [(pod.pod_resources.requests, pod.pod_resources.limits)]
+    level = pod.pod_resources
+    if level is not None and not _QOS_RESOURCES.isdisjoint({*level.requests, *level.limits}):
+        return [(level.requests, level.limits)]
+
     resources = [
         (container.requests, container.limits) for container in _regular_and_init_containers(pod)
     ]
@@ -186,16 +189,9 @@ def _qos_resources(pod: Pod, *, pod_level: bool) -> list[tuple[Resources, Resour
     return resources
 
 
-def _filter_cpu_and_memory(amounts: Resources) -> Resources:
-    return {name: amounts[name] for name in (CPU, MEMORY) if amounts.get(name, 0) > 0}
-
-
-def _sum_resources(parts: Iterable[Resources]) -> Resources:
-    total: Resources = {}
-    for part in parts:
-        for name, amount in part.items():
-            total[name] = round(total.get(name, 0) + amount, 6)  # CPU is fractional
-    return total
+def is_sidecar(container: Container) -> bool:
+    """Whether an init container keeps running beside the regular containers."""
+    return container.restart_policy == "Always"
 
 
 def _regular_and_init_containers(pod: Pod) -> tuple[Container, ...]:
@@ -203,20 +199,7 @@ def _regular_and_init_containers(pod: Pod) -> tuple[Container, ...]:
     return pod.containers + pod.init_containers
 
 
-def _has_pod_level_resources(level: PodResources) -> bool:
-    """Whether any resource that Kubernetes supports at pod level is set."""
-    return any(_is_pod_level_resource(name) for name in (*level.requests, *level.limits))
-
-
-def _pod_level_request(level: PodResources, resource: str) -> Number | None:
-    return level.requests.get(resource) if _is_pod_level_resource(resource) else None
-
-
-def _is_pod_level_resource(resource: str) -> bool:
-    return resource in {CPU, MEMORY} or resource.startswith(_HUGE_PAGES)
-
-
-def _sum_with_init(
+def sum_with_init(
     pod: Pod, resource: str, resources_of: Callable[[Container], Resources]
 ) -> Number:
     """Return the larger of the pod's steady-state total and its peak during initialization.
@@ -229,7 +212,7 @@ def _sum_with_init(
     init_peak: Number = 0
     for container in pod.init_containers:
         amount = resources_of(container).get(resource, 0)
-        if container.restart_policy == "Always":
+        if is_sidecar(container):
             sidecars += amount
             amount = sidecars
         else:

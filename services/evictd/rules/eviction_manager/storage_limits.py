@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from msgspec import Struct
 
 from evictd.core.signals.quantities import format_bytes
-from evictd.core.workloads.pods import STORAGE, storage_limit
+from evictd.core.workloads.pods import STORAGE, is_sidecar, storage_limit
 from evictd_schemas import ContainerStatistics, Layout, Pod
 
 EMPTY_DIR_LIMIT = "emptydirfs.limit"
@@ -50,9 +50,10 @@ def _find_first_violation(pod: Pod, layout: Layout) -> LimitViolation | None:
 
 
 def _check_empty_dir_limits(pod: Pod) -> LimitViolation | None:
-    """Find the first emptyDir volume, of any medium, that exceeds its size limit.
+    """Find the first emptyDir volume that exceeds its size limit.
 
-    If the statistics list a volume twice, the last entry counts.
+    A volume in memory is exempt, since the kernel enforces its limit. If the statistics list a
+    volume twice, the last entry counts.
     """
     entries = () if pod.stats is None else pod.stats.volume
     used_bytes = {entry.name: entry.used_bytes for entry in entries}
@@ -60,7 +61,8 @@ def _check_empty_dir_limits(pod: Pod) -> LimitViolation | None:
     for volume in pod.volumes:
         limit = volume.size_limit or 0
         used = used_bytes.get(volume.name)
-        if volume.kind == "emptyDir" and limit > 0 and used is not None and used > limit:
+        is_checked = volume.kind == "emptyDir" and volume.medium != "Memory"
+        if is_checked and limit > 0 and used is not None and used > limit:
             shown = format_bytes(limit)
             message = f'Usage of EmptyDir volume "{volume.name}" exceeds the limit "{shown}". '
             return LimitViolation(pod=pod, signal=EMPTY_DIR_LIMIT, message=message)
@@ -82,8 +84,9 @@ def _check_pod_limit(pod: Pod) -> LimitViolation | None:
 
 
 def _check_container_limits(pod: Pod, layout: Layout) -> LimitViolation | None:
-    """Find the first container over its storage limit. Sidecars are exempt, as in kubelet 1.36."""
-    limits = {container.name: container.limits.get(STORAGE, 0) for container in pod.containers}
+    """Find the first container or sidecar that exceeds its storage limit."""
+    containers = (*pod.containers, *filter(is_sidecar, pod.init_containers))
+    limits = {container.name: container.limits.get(STORAGE, 0) for container in containers}
     for entry in () if pod.stats is None else pod.stats.containers:
         limit = limits.get(entry.name, 0)
         if limit and _container_bytes(entry, layout) > limit:
