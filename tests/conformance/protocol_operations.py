@@ -15,7 +15,6 @@ from tests.conformance.protocol_objects import (
 )
 from tests.conformance.protocol_scenarios import assert_same_steps, run_scenario
 
-from evictd.core.protocol.constants import UPSTREAM
 from evictd.rules.eviction_requests import conditions, metadata, request_sync, responders, targets
 from evictd_schemas import (
     Condition,
@@ -47,7 +46,7 @@ def identify_target(given: Given) -> dict[str, Any]:
 
 def check_scheduling_group(given: Given) -> dict[str, Any]:
     target = decode(given["target"], Target)
-    return {"value": targets.in_scheduling_group(UPSTREAM, target, parse_pod(given["pod"]))}
+    return {"value": targets.in_scheduling_group(target, parse_pod(given["pod"]))}
 
 
 def check_terminal(given: Given) -> dict[str, Any]:
@@ -65,7 +64,6 @@ def get_finish_time(given: Given) -> dict[str, Any]:
 
 def list_responders(given: Given) -> dict[str, Any]:
     result = targets.declared_responders(
-        UPSTREAM,
         decode(given["target"], Target),
         parse_pod(given["pod"]),
         include_default=bool(given["includeDefault"]),
@@ -142,7 +140,7 @@ def compute_labels(given: Given) -> dict[str, Any]:
     target, pod = decode(given["target"], Target), parse_pod(given["pod"])
     responder_names = None
     if not targets.is_gone(target, pod):
-        responder_names = [item.name for item in targets.declared_responders(UPSTREAM, target, pod)]
+        responder_names = [item.name for item in targets.declared_responders(target, pod)]
     return {
         "labels": metadata.compute_labels(
             given["labels"] or {}, responder_names, _parse_requests(given)
@@ -159,11 +157,11 @@ def validate_target(given: Given) -> dict[str, Any]:
     target, pod = decode(given["target"], Target), parse_pod(given["pod"])
     if given["kind"] == "EvictionRequest":
         text = request_sync.check_request_target(
-            UPSTREAM, target, pod, has_evictions=bool(given["targetHasEvictions"])
+            target, pod, has_evictions=bool(given["targetHasEvictions"])
         )
     else:
         duplicate = bool(given["isDuplicate"])
-        text = request_sync.check_eviction_target(UPSTREAM, target, pod, duplicate=duplicate)
+        text = request_sync.check_eviction_target(target, pod, duplicate=duplicate)
     if text is None:
         return {"conditions": None, "changed": False}
     return _apply_verdict(given, conditions.failure(conditions.ConditionReason.INVALID, text))
@@ -198,7 +196,6 @@ def sort_requests(given: Given) -> dict[str, Any]:
 
 def init_chain(given: Given) -> dict[str, Any]:
     result, initialized = responders.build_chain(
-        UPSTREAM,
         _parse_chain(given["statusTargetResponders"]),
         decode(given["target"], Target),
         parse_pod(given["pod"]),

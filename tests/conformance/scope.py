@@ -19,8 +19,6 @@ REFERENCE_FILES = {
 }
 
 UPSTREAM_POLICY_CASES = {
-    "01-target-info::responders/replaced-pod-leaks-its-own-list",
-    "07-early-validation::Eviction/replaced-pod-in-a-group-is-misjudged",
     "13-object-admission::Eviction/create/object-name-bad",
     "13-object-admission::Eviction/create/pod-name-upper-case",
     "13-object-admission::EvictionRequest/create/object-name-bad",

@@ -117,6 +117,25 @@ def test_withdrawal_by_intent_and_by_deletion(release: Release) -> None:
     assert not release.is_terminating("cache")
 
 
+def test_end_of_a_blocked_pod_completes_the_responder_and_a_late_edit_is_observed(release):
+    uid = release.create_pod("blocked")
+    release.create_budget("blocked", 1)
+    release.request("blocked", uid)
+    eviction = release.wait_for_eviction("blocked")
+    release.wait_for(eviction, "attempts=2")
+
+    release.remove_pod("blocked")
+    release.wait_for("evictionrequests/blocked", "PodDeleted")
+    release.wait_for(eviction, "PodDeleted")
+    assert release.read_status(eviction)["targetResponders"][-1]["state"] == "Completed"
+
+    release.request("blocked", uid, intent="Withdrawn")
+    wait(
+        "the edit is observed",
+        lambda: release.read_status("evictionrequests/blocked")["observedGeneration"] == 2,
+    )
+
+
 def test_recreated_pod_is_left_alone(release: Release) -> None:
     uid = release.create_pod("db-0", WITH_RESPONDER)
     release.request("db-0", uid)

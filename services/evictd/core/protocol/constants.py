@@ -56,8 +56,6 @@ class Policy(Struct, frozen=True, kw_only=True):
     """Controller behavior that differs between Kubernetes (the defaults) and evictd.
 
     - `requires_dns_names`: otherwise a name may be any valid topic level.
-    - `reads_replacement_pod`: read responders and the scheduling group from a pod with the same
-      name but another UID.
     - `requires_newer_observation`: only an observation newer than the request shows a missing pod.
     - `waits_for_termination`: wait for an observation after the last responder completes, and for a
       terminating pod after a withdrawal.
@@ -72,7 +70,6 @@ class Policy(Struct, frozen=True, kw_only=True):
     """
 
     requires_dns_names: bool = True
-    reads_replacement_pod: bool = True
     requires_newer_observation: bool = False
     waits_for_termination: bool = False
     tracks_terminal_phase_time: bool = False
@@ -94,7 +91,6 @@ UPSTREAM = Policy()
 
 EVICTD = Policy(
     requires_dns_names=False,
-    reads_replacement_pod=False,
     requires_newer_observation=True,
     waits_for_termination=True,
     tracks_terminal_phase_time=True,

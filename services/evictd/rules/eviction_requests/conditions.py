@@ -49,6 +49,9 @@ PENDING = DesiredConditions(
     evicted=ConditionStatus.FALSE,
     evicted_cause=ConditionReason.AWAITING,
 )
+FINAL_REPORT_PENDING = structs.replace(
+    PENDING, evicted_message="Target is evicted, but waiting for the last active responder update."
+)
 
 
 def failure(cause: ConditionReason, message: str) -> DesiredConditions:
@@ -201,7 +204,18 @@ def derive_conditions(
         return TERMINAL
     if canceled:
         return CANCELED
-    return EXHAUSTED if done else PENDING
+    if done:
+        return EXHAUSTED
+    return FINAL_REPORT_PENDING if waiting else PENDING
+
+
+def awaits_final_report(conditions: Sequence[Condition]) -> bool:
+    """Whether the target has ended, and the Active responder has a few seconds left to complete.
+
+    Upstream's API shows this state only in the message of TargetEvicted.
+    """
+    condition = find_condition(conditions, RequestConditionType.TARGET_EVICTED)
+    return condition is not None and condition.message == FINAL_REPORT_PENDING.evicted_message
 
 
 def has_eviction_intent(request: EvictionRequest) -> bool:
@@ -243,8 +257,8 @@ def merge_requesters(
 
     A requester's intent is Eviction if any of its requests has that intent.
 
-    Unlike upstream, `limit` counts requesters, not requests. The evictor is never dropped, because
-    its entry is what lets the Eviction bypass disruption budgets.
+    Extension: the evictor is never dropped to meet `limit`, because its entry is what lets the
+    Eviction bypass disruption budgets.
     """
     # A requester stays listed after its request is deleted. A placeholder without a creation time
     # represents it, and sorts last.

@@ -178,7 +178,7 @@ def _sync_running_eviction(
 ) -> TargetState:
     # 1. Fail an Eviction that is a duplicate, or whose target is not supported.
     problem = request_sync.check_eviction_target(
-        rules.policy, eviction.spec.target, state.pod, duplicate=_is_duplicate(state, eviction)
+        eviction.spec.target, state.pod, duplicate=_is_duplicate(state, eviction)
     )
     if problem is not None:
         return _fail(rules, state, eviction, failure(ConditionReason.INVALID, problem), now)
@@ -220,7 +220,7 @@ def sync_metadata(rules: ControllerRules, state: TargetState, eviction: Eviction
     # Once the target is gone, its responders are unknown, and their labels stay as they are.
     responder_names = None
     if not state.gone and not targets.is_gone(eviction.spec.target, state.pod):
-        declared = targets.declared_responders(rules.policy, eviction.spec.target, state.pod)
+        declared = targets.declared_responders(eviction.spec.target, state.pod)
         in_chain = [item.name for item in eviction.status.target_responders]
         responder_names = [*(item.name for item in declared), *in_chain]
 
@@ -401,7 +401,6 @@ def _ensure_chain(
     """
     rules = _with_restarting_responders(rules, state, now)
     chain, _ = responders.build_chain(
-        rules.policy,
         eviction.status.target_responders,
         eviction.spec.target,
         state.pod,
@@ -439,7 +438,7 @@ def _with_restarting_responders(
 def _new_chain_state(
     rules: ControllerRules, state: TargetState, eviction: Eviction, names: Sequence[str], now: Now
 ) -> ChainState:
-    pod = targets.resolve_pod(rules.policy, eviction.spec.target, state.pod)
+    pod = targets.resolve_pod(eviction.spec.target, state.pod)
     declared = {item.name: item for item in pod.eviction_responders} if pod is not None else {}
     registered = {name: rules.registrations[name] for name in names if name in rules.registrations}
 
@@ -661,7 +660,7 @@ def _derive_conditions(
         terminal=has_ended and not state.gone,
         canceled=context.target is TargetPhase.UNWANTED and not may_still_end,
         done=outcome.step.done and not may_still_end,
-        waiting=has_active_responder,
+        waiting=has_ended and has_active_responder,
     )
 
 

@@ -1,11 +1,10 @@
 """The sync logic of Kubernetes' default responder, which calls a pod's `/eviction` subresource.
 
 Upstream also calls it the imperative eviction responder. The built-in responder uses this logic for
-Kubernetes pods, in `responder.builtin.policy.pod_eviction`.
+Kubernetes pods, in `workers.responder.policy.pod_eviction`.
 
 The attempt count is stored in the status message, so it survives a restart. The caller keeps the
-time of the last rejected call in memory, per pod UID. Messages match upstream exactly, including
-the repeated "been".
+time of the last rejected call in memory, per pod UID. Messages match upstream exactly.
 """
 
 import re
@@ -85,7 +84,7 @@ def sync_eviction(
     if pod.deletion_time is not None:
         expected = structs.replace(entry, expected_completion_time=max(pod.deletion_time, now))
         by = f" {SUBRESOURCE}" if SUBRESOURCE in entry.message else ""
-        detail = f"has been been marked for deletion{by} and is being terminated gracefully"
+        detail = f"has been marked for deletion{by} and is being terminated gracefully"
         return _build_result(entry, expected, f"{name} pod {detail}", now, HEARTBEAT_SECONDS)
 
     # The pod is running: call the API, unless the backoff after a refusal still lasts.
@@ -103,7 +102,7 @@ def handle_response(eviction: Eviction, response: EvictionResponse, now: datetim
 
     name = _quoted_pod_name(eviction)
     if response.accepted:
-        detail = f"has been been marked for deletion {SUBRESOURCE} and will be terminated"
+        detail = f"has been marked for deletion {SUBRESOURCE} and will be terminated"
         return _build_result(entry, entry, f"{name} pod {detail} gracefully", now, None)
 
     # Every refusal is retried, whatever its status code.

@@ -81,7 +81,7 @@ def _is_former_requester(name: str, role: str, computed: Mapping[str, str]) -> b
 def eviction_name(pod_name: str, number: int) -> str:
     """Return `pod-<number>-<pod name>`, truncated to 253 bytes.
 
-    Unlike upstream, a trailing dash or dot is removed, since it would make the name invalid.
+    A trailing dash or dot is removed, since it would make the name invalid.
     """
     return topics.truncate(f"pod-{number}-{pod_name}").rstrip("-.")
 

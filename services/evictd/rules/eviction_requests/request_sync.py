@@ -250,9 +250,7 @@ def _transition_sort_key(eviction: Eviction, kind: str) -> tuple[datetime, Natur
     return changed, natural_sort_key(eviction.metadata.name)
 
 
-def check_request_target(
-    policy: Policy, target: Target, pod: Pod | None, *, has_evictions: bool
-) -> str | None:
+def check_request_target(target: Target, pod: Pod | None, *, has_evictions: bool) -> str | None:
     """Return why a request's target is invalid, or None if it is valid.
 
     Once an Eviction exists, a missing pod means success and is not an error.
@@ -263,20 +261,18 @@ def check_request_target(
         return NOT_FOUND
     if not has_evictions and pod is not None and pod.uid != target.pod.uid:
         return f"Target pod UID mismatch: expected {target.pod.uid}, got {pod.uid}."
-    if targets.in_scheduling_group(policy, target, pod):
+    if targets.in_scheduling_group(target, pod):
         return SCHEDULING_GROUP_UNSUPPORTED
     return None
 
 
-def check_eviction_target(
-    policy: Policy, target: Target, pod: Pod | None, *, duplicate: bool
-) -> str | None:
+def check_eviction_target(target: Target, pod: Pod | None, *, duplicate: bool) -> str | None:
     """Return why an Eviction cannot run, or None if it can."""
     if target.pod is None:
         return UNSUPPORTED
     if duplicate:
         return DUPLICATE
-    if targets.in_scheduling_group(policy, target, pod):
+    if targets.in_scheduling_group(target, pod):
         return SCHEDULING_GROUP_UNSUPPORTED
     return None
 
@@ -369,7 +365,7 @@ def check_acceptance(
 
     # Upstream's checks come first. evictd's own apply only while the target exists.
     pod = state.pod
-    problem = check_request_target(rules.policy, target, pod, has_evictions=has_evictions)
+    problem = check_request_target(target, pod, has_evictions=has_evictions)
     is_pod_missing = problem == NOT_FOUND
     if is_pod_missing:  # Help the requester to spot a wrong name.
         listed = describe_listed_pods(rules, tracked.request.metadata.namespace)

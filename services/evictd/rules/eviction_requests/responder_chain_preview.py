@@ -10,7 +10,6 @@ from collections.abc import Callable, Mapping
 
 from msgspec import Struct
 
-from evictd.core.protocol.constants import Policy
 from evictd.rules.eviction_requests.eviction_sync import resolve_deadlines
 from evictd.rules.eviction_requests.heartbeat_deadlines import RECONNECT_TIMEOUT_SECONDS
 from evictd.rules.eviction_requests.responders import (
@@ -90,12 +89,10 @@ class ChainPreview(Struct, frozen=True, kw_only=True):
         return total
 
 
-def preview_chain(
-    policy: Policy, pod: Pod, registrations: Mapping[str, Registration]
-) -> ChainPreview:
+def preview_chain(pod: Pod, registrations: Mapping[str, Registration]) -> ChainPreview:
     """Return the responder chain that a soft Eviction of this pod would use."""
     target = Target(pod=PodTarget(name=pod.name, uid=pod.uid))
-    chain, _ = build_chain(policy, (), target, pod, registrations)
+    chain, _ = build_chain((), target, pod, registrations)
 
     declared = {item.name: item for item in pod.eviction_responders}
     planned = tuple(

@@ -19,7 +19,7 @@ from itertools import takewhile
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.protocol.constants import FINAL_STATES, ONLINE_STATUSES, Policy
+from evictd.core.protocol.constants import FINAL_STATES, ONLINE_STATUSES
 from evictd.core.text.formatting import abbreviate, sanitize_text
 from evictd.core.time import add_seconds
 from evictd.core.workload_rules.processes import is_workload_process
@@ -72,7 +72,6 @@ def sort_chain(chain: Iterable[TargetResponder]) -> Chain:
 
 
 def build_chain(
-    policy: Policy,
     existing: Chain,
     target: EvictionTarget,
     pod: Pod | None,
@@ -90,7 +89,7 @@ def build_chain(
     if existing:
         return existing, False
 
-    declared = targets.declared_responders(policy, target, pod)
+    declared = targets.declared_responders(target, pod)
     if not declared:
         return (), False
     assert pod is not None  # noqa: S101 - a missing pod declares no responders

@@ -8,7 +8,7 @@ from datetime import datetime
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.protocol.constants import DEFAULT_PRIORITY, Policy
+from evictd.core.protocol.constants import DEFAULT_PRIORITY
 from evictd.core.workloads.pods import is_active
 from evictd_schemas import DeclaredResponder, Pod, Target
 from evictd_schemas.values.eviction import DEFAULT_RESPONDER
@@ -24,20 +24,16 @@ def is_terminal(pod: Pod | None) -> bool:
     return pod is not None and not is_active(pod)
 
 
-def resolve_pod(policy: Policy, target: Target, pod: Pod | None) -> Pod | None:
-    """Return the pod if it is the target.
-
-    Unlike upstream, evictd's policy does not accept a replacement with the same name, whose
-    responders know nothing of the target.
-    """
+def resolve_pod(target: Target, pod: Pod | None) -> Pod | None:
+    """Return the pod if it is the target, and not a replacement with the same name."""
     if target.pod is None or pod is None:
         return None
-    return pod if policy.reads_replacement_pod or pod.uid == target.pod.uid else None
+    return pod if pod.uid == target.pod.uid else None
 
 
-def in_scheduling_group(policy: Policy, target: Target, pod: Pod | None) -> bool:
+def in_scheduling_group(target: Target, pod: Pod | None) -> bool:
     """Return whether the pod is in a scheduling group, whose members cannot be evicted singly."""
-    resolved = resolve_pod(policy, target, pod)
+    resolved = resolve_pod(target, pod)
     return resolved is not None and resolved.scheduling_group is not None
 
 
@@ -64,10 +60,10 @@ def terminal_time(pod: Pod | None) -> datetime | None:
 
 
 def declared_responders(
-    policy: Policy, target: Target, pod: Pod | None, *, include_default: bool = True
+    target: Target, pod: Pod | None, *, include_default: bool = True
 ) -> tuple[DeclaredResponder, ...]:
     """Return the responders that the pod declares, in order, followed by the built-in responder."""
-    resolved = resolve_pod(policy, target, pod)
+    resolved = resolve_pod(target, pod)
     if resolved is None:
         return ()
     default = DeclaredResponder(name=DEFAULT_RESPONDER, priority=DEFAULT_PRIORITY)

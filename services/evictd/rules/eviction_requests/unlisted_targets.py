@@ -1,6 +1,6 @@
 """Answer a request whose target is not in the node's latest pod list.
 
-Upstream looks the pod up, and fails the request at once. evictd knows pods only from observations.
+Upstream waits up to 3 s for the pod to reach its cache. evictd knows pods only from observations.
 A collector's next sample shows whether such a pod exists. A node whose observations are published
 by hand may never send another one, so there the latest list decides after a short wait.
 

@@ -148,7 +148,8 @@ class KubernetesRuntime:
         try:
             await self._post_eviction(target, grace)
         except ApiError as error:
-            if error.status.code not in UNCERTAIN_CODES or not await self._is_deleted(target):
+            may_be_deleted = error.is_not_found or error.status.code in UNCERTAIN_CODES
+            if not may_be_deleted or not await self._is_deleted(target):
                 raise
 
     async def _is_deleted(self, target: PodReference) -> bool:

@@ -12,9 +12,9 @@ import anyio
 from evictd.core.effects import BusEffect
 from evictd.core.errors import PeerError
 from evictd.core.signals.kubelet_summary import NodeSummary
-from evictd.core.workloads.pods import KUBERNETES_RUNTIME
+from evictd.core.workloads.pods import KUBERNETES_RUNTIME, is_active
 from evictd.framework.context import WorkerContext
-from evictd.runtimes import Listing
+from evictd.runtimes import Change, Listing
 from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
 from evictd.system.clock import Clock
 from evictd.workers.collector.disk_usage import SCAN_INTERVAL_SECONDS, has_changed
@@ -31,7 +31,7 @@ from evictd.workers.collector.sources.kubelet import (
 from evictd_schemas.sources import Sources
 
 PAUSE_SECONDS = 2.0
-"""The shortest pause between samples. A Summary is costly, and most of it changes every 10 s."""
+"""The usual pause between samples. A Summary is costly, and most of it changes every 10 s."""
 STALE_SECONDS = 60.0
 """A source may fail for this long, or for three intervals, before the collector is not ready."""
 KUBELET_SOURCE = "kubelet"
@@ -93,6 +93,8 @@ class KubeletCollector(Collector):
         """The boot time at which each source last supplied data."""
         self._accountant = Accountant()
         self._survey: Survey | None = None
+        self._sampled_uids: set[str] = set()
+        """The pods that were active at the last sample."""
 
     def statistics(self) -> dict[str, float]:
         return {"looks": self.samples, "pods cut": self.pods_cut}
@@ -130,10 +132,25 @@ class KubeletCollector(Collector):
             self._survey = survey
             self._publish_inventory(self._accountant.build(survey))
 
+    def _on_runtime_change(self, change: Change) -> None:
+        """Report a pod's end at once, or the controller would activate its next responder."""
+        if self._has_pod_ended():
+            self._request_sample("pod ended")
+        else:
+            super()._on_runtime_change(change)
+
+    def _has_pod_ended(self) -> bool:
+        return not self._sampled_uids <= self._find_active_uids()
+
+    def _find_active_uids(self) -> set[str]:
+        entries = self._runtime.pods.objects.values()
+        return {entry.pod.uid for entry in entries if is_active(entry.pod)}
+
     async def _run_loop(self) -> None:
         clock = self._context.clock
         interval = self._sources.interval_seconds
-        pause = max(min(PAUSE_SECONDS, interval), self._sources.minimum_interval_seconds)
+        shortest_pause = self._sources.minimum_interval_seconds
+        usual_pause = max(min(PAUSE_SECONDS, interval), shortest_pause)
 
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._watch_runtime, self._runtime)
@@ -141,6 +158,7 @@ class KubeletCollector(Collector):
             async for _ in self._context.inbox:
                 now_seconds = clock.now().boot_seconds
                 self._pacer.planned_seconds = None
+                pause = shortest_pause if self._has_pod_ended() else usual_pause
                 if (
                     self._pacer.last_seconds is not None
                     and now_seconds < self._pacer.last_seconds + pause
@@ -149,6 +167,7 @@ class KubeletCollector(Collector):
                     continue
 
                 self._pacer.last_seconds = now_seconds
+                self._sampled_uids = self._find_active_uids()
                 sample = await sample_node(self._runtime, clock)
                 self._record_reads(sample)
                 self._publish_events(sample, self._publish(sample))

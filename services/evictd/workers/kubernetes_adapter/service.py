@@ -295,6 +295,10 @@ class Adapter:
 
     async def _sync_request(self, name: str, resource: Resource) -> None:
         if resources.is_settled(resource):
+            # An edit after the pod's eviction changes nothing but the observed generation.
+            await self._write_status(
+                REQUESTS, resource, resources.build_request_status(resource, ())
+            )
             return
         try:
             request = resources.to_request(resource, self._get_rules())

@@ -3,7 +3,6 @@
 from datetime import UTC, datetime
 
 from evictd.core.compiled_config import ControllerRules
-from evictd.core.protocol.constants import EVICTD
 from evictd.core.time import Now
 from evictd.rules.eviction_requests.reconcile import reconcile
 from evictd.rules.eviction_requests.responder_chain_preview import preview_chain
@@ -62,7 +61,7 @@ def test_preview_matches_controllers_chain() -> None:
     state, _ = reconcile(rules, TargetState(), update, Now(boot_seconds=0, utc=NOW))
     (eviction,) = state.evictions
     actual = [(item.name, item.priority) for item in eviction.status.target_responders]
-    preview = preview_chain(EVICTD, POD, REGISTRATIONS)
+    preview = preview_chain(POD, REGISTRATIONS)
     assert [(responder.name, responder.priority) for responder in preview.responders] == actual
     assert {
         responder.name: responder.deadlines for responder in preview.responders
@@ -71,7 +70,7 @@ def test_preview_matches_controllers_chain() -> None:
 
 def test_worst_case_sums_custom_responder_deadlines() -> None:
     online = REGISTRATIONS | {"acme.io/drain": Registration(status="ready")}
-    preview = preview_chain(EVICTD, POD, online)
+    preview = preview_chain(POD, online)
     assert [responder.seconds_max for responder in preview.responders] == [
         1200 + 30,
         60 + 1200,
@@ -83,7 +82,7 @@ def test_worst_case_sums_custom_responder_deadlines() -> None:
 
 
 def test_preview_shows_registration_status() -> None:
-    preview = preview_chain(EVICTD, POD, REGISTRATIONS)
+    preview = preview_chain(POD, REGISTRATIONS)
     assert [
         (responder.status, responder.declared, responder.builtin)
         for responder in preview.responders
@@ -96,13 +95,13 @@ def test_preview_shows_registration_status() -> None:
 
 
 def test_stop_begins_immediately_without_custom_responders() -> None:
-    preview = preview_chain(EVICTD, Pod(namespace="shop", name="web", uid=UID), {})
+    preview = preview_chain(Pod(namespace="shop", name="web", uid=UID), {})
     assert [responder.name for responder in preview.responders] == [DEFAULT_RESPONDER]
     assert (preview.handover_seconds_max, preview.grace_seconds) == (0, None)
 
 
 def test_lost_responders_share_one_short_wait() -> None:
     lost = dict.fromkeys(("acme.io/drain", "acme.io/copy"), Registration(status="lost"))
-    preview = preview_chain(EVICTD, POD, lost)
+    preview = preview_chain(POD, lost)
     assert len(preview.responders) == 3
     assert (preview.unanswered_seconds, preview.handover_seconds_max) == (10, 10)

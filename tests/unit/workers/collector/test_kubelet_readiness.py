@@ -2,6 +2,7 @@
 
 from unittest.mock import Mock
 
+from evictd.runtimes.interface import Change, ChangeKind
 from evictd.workers.collector.kubelet_collector import KubeletCollector
 from evictd_schemas.sources import Sources
 
@@ -24,3 +25,23 @@ def test_readiness_needs_recent_statistics_and_pods() -> None:
     assert sample(81, statistics=False) == "no statistics from the kubelet for over 60 s"
     assert sample(150, pods=False) == "no pod list for over 60 s"
     assert sample(160) == ""
+
+
+def test_only_the_end_of_a_pod_is_sampled_at_once():
+    context = Mock()
+    context.clock.now.return_value.boot_seconds = 0.0
+    runtime = Mock()
+    collector = KubeletCollector(context, Sources(), runtime)
+    collector._sampled_uids = {"web"}
+
+    def change(**phases):
+        runtime.pods.objects = {
+            uid: Mock(pod=Mock(uid=uid, phase=phase)) for uid, phase in phases.items()
+        }
+        context.inbox.feed.reset_mock()
+        collector._on_runtime_change(Change(kind=ChangeKind.LOST))
+        return context.inbox.feed.called
+
+    assert not change(web="Running", new="Pending")
+    assert change(web="Failed")
+    assert change()

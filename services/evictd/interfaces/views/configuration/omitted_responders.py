@@ -8,7 +8,6 @@ from collections.abc import Iterator, Sequence
 
 from evictd.config.errors import Note
 from evictd.config.validation.responders import build_registration
-from evictd.core.protocol.constants import EVICTD
 from evictd.core.workloads.names import qualified_name
 from evictd.rules.eviction_requests.responder_chain_preview import preview_chain
 from evictd.rules.eviction_requests.responders import describe_omitted
@@ -26,7 +25,7 @@ def warn_about_omitted_responders(
     # Maps each set of omitted responders to the first workload that would omit it.
     subjects: dict[tuple[str, ...], str] = {}
     for subject, pod in (*running, *_list_stand_ins(configuration)):
-        if omitted := preview_chain(EVICTD, pod, registrations).omitted:
+        if omitted := preview_chain(pod, registrations).omitted:
             subjects.setdefault(omitted, subject)
 
     for omitted, subject in subjects.items():

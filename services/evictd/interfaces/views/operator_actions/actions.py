@@ -78,7 +78,7 @@ def explain_refusal(cache: Cache, node: str, pod: Pod, now: datetime, *, restart
         target=target, requester=GATEWAY, intent=Intent.EVICTION, restart=restart
     )
     return (
-        check_request_target(EVICTD, target, pod, has_evictions=False)
+        check_request_target(target, pod, has_evictions=False)
         or check_request_terms(EVICTD, pod, spec, hard_requesters=())
         or explain_passive_mode(cache, node)
     )

@@ -10,7 +10,6 @@ from typing import Any
 
 from evictd.client import Cache
 from evictd.core.compiled_config import Budget
-from evictd.core.protocol.constants import EVICTD
 from evictd.core.text.formatting import join_names
 from evictd.core.workloads.names import qualified_name
 from evictd.interfaces.views.resources.demo_nodes import get_current_observation
@@ -59,7 +58,7 @@ def build_plan(cache: Cache, node: str, pod: Pod, budgets: Sequence[Budget]) -> 
     return EvictionPlan(
         node=node,
         pod=pod,
-        chain=preview_chain(EVICTD, pod, _index_registrations(cache, node)),
+        chain=preview_chain(pod, _index_registrations(cache, node)),
         budgets=tuple(check_budgets(budgets, pod, workloads)),
         shared_budgets=tuple(describe_shared_budgets(matching, workloads.pods)),
     )

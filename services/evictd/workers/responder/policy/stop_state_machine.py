@@ -35,6 +35,7 @@ from evictd.core.workloads.host_processes import is_host_process
 from evictd.core.workloads.names import qualified_name
 from evictd.core.workloads.pods import is_critical, is_never_evicted, known_grace_seconds
 from evictd.core.workloads.policy import has_restart_policy
+from evictd.rules.eviction_requests.conditions import awaits_final_report
 from evictd.workers.responder.policy import (
     commitment,
     disruption_budgets,
@@ -160,6 +161,7 @@ def _on_eviction(rules: Rules, state: StopState, eviction: Eviction | None, now:
     if state.eviction is None or state.eviction.metadata.uid != eviction.metadata.uid:
         state = _replace_eviction(state, eviction, now)
     is_extended = _has_expired(state.eviction, now) and not _has_expired(eviction, now)
+    has_just_ended = _has_target_ended(eviction) and not _has_target_ended(state.eviction)
     state = structs.replace(state, eviction=eviction, eviction_deleted=False)
     if eviction.status.node not in ("", rules.node) or state.target is None:
         return StopState(), ()
@@ -181,7 +183,7 @@ def _on_eviction(rules: Rules, state: StopState, eviction: Eviction | None, now:
 
     # 4. Look the workload up if the responder has just become Active, or may retry early.
     ends_pause = state.phase is Phase.PAUSING and (
-        is_extended or _should_retry_now(rules, state, eviction)
+        is_extended or has_just_ended or _should_retry_now(rules, state, eviction)
     )
     if was_unconfirmed or state.phase is Phase.IDLE or ends_pause:
         state = structs.replace(state, phase=Phase.LOOKING)
@@ -326,6 +328,11 @@ def _has_expired(eviction: Eviction | None, now: Now) -> bool:
     """Whether it is too late to begin a stop. Checked here because the controller may be down."""
     time = None if eviction is None else eviction.status.expiration_time
     return time is not None and now.utc >= time
+
+
+def _has_target_ended(eviction: Eviction | None) -> bool:
+    """Whether the controller has seen the workload end, and waits for the responder's report."""
+    return eviction is not None and awaits_final_report(eviction.status.conditions)
 
 
 def _on_oom_kill(rules: Rules, state: StopState, uid: str, now: Now) -> Step:

@@ -1,6 +1,6 @@
 """The built-in responder's state machine with a Kubernetes pod as its target."""
 
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 
 from msgspec import structs
 from tests.unit.workers.responder.policy.driver import (
@@ -14,6 +14,7 @@ from tests.unit.workers.responder.policy.driver import (
 )
 
 from evictd.core.effects import Assigned, PodEvictionOutcome, Stop, StopOutcome, StopResult, Tick
+from evictd.rules.eviction_requests.conditions import FINAL_REPORT_PENDING, apply_conditions
 from evictd.workers.responder.policy.state import (
     LookupResult,
     LookUpWorkload,
@@ -129,3 +130,25 @@ def test_grace_period_shortened_during_a_refused_call_does_not_prevent_withdrawa
     for update in (assign(grace=20), FOUND, assign(grace=1)):
         responder(update)
     assert not report(responder(refuse())).point_of_no_return
+
+
+def test_end_of_a_blocked_pod_ends_the_back_off():
+    responder = StepDriver()
+    responder(assign())
+    responder(FOUND)
+    acknowledge(responder)
+    responder(refuse(retry_after_seconds=600))
+    assert not only(acknowledge(responder), LookUpWorkload)
+
+    current = responder.state.eviction
+    conditions, _ = apply_conditions((), FINAL_REPORT_PENDING, datetime.now(UTC))
+    status = structs.replace(current.status, conditions=conditions)
+    assert only(
+        responder(Assigned(eviction=structs.replace(current, status=status))), LookUpWorkload
+    )
+
+    responder(LookupResult(uid=UID, pod=None))
+    assert only(acknowledge(responder), Stop)
+    assert report(
+        responder(StopEnded(uid=UID, outcome=StopOutcome(result=StopResult.NOT_FOUND)))
+    ).target_gone
