@@ -49,6 +49,7 @@ nav:
       - The systemd service: deployments/the-systemd-service.md
       - Kubernetes: deployments/kubernetes.md
       - Helm and kubectl: deployments/helm-and-kubectl.md
+      - Native responders: deployments/native-responders.md
       - Fleets: deployments/fleets.md
       - Installation problems: deployments/installation-problems.md
   - Reference for eviction rules:

@@ -1049,6 +1049,11 @@ components:
         hasHealthCheck:
           type: boolean
           default: false
+        nativeResponders:
+          type: array
+          items:
+            type: string
+          default: []
         staticNetworks:
           type: array
           items:
@@ -3935,6 +3940,9 @@ components:
           - type: number
           - type: 'null'
           default: null
+        servesNatively:
+          type: boolean
+          default: false
       required:
       - status
     LabelSelector:

@@ -68,23 +68,37 @@ class MockKubelet(ThreadingHTTPServer):
         return (token, resource) in self._allowed
 
     def render_summary(self) -> str:
-        time = f'"time": "{datetime.now(UTC):%FT%TZ}"'
-        summary = json.loads(re.sub('"time": ?"[^"]*"', time, (DUMPS / "summary.json").read_text()))
-        node, pod = summary["node"], summary["pods"][0]
-        node["nodeName"] = self._node
-        node["memory"]["availableBytes"] = self.available_bytes
-        node["memory"]["workingSetBytes"] = self.capacity_bytes - self.available_bytes
-        limit = self.pods_limit_bytes or self.capacity_bytes
-        for container in node["systemContainers"]:
-            if container["name"] == "pods":
-                used = sum(self.usage.copy().values())
-                container["memory"]["availableBytes"] = limit - used
-                container["memory"]["workingSetBytes"] = used
-        summary["pods"] = [
-            {**pod, "podRef": {"uid": uid}, "memory": {**pod["memory"], "workingSetBytes": used}}
-            for uid, used in self.usage.copy().items()
-        ]
-        return json.dumps(summary, indent=1)
+        usage = self.usage.copy()
+        return render_summary(
+            self._node, self.available_bytes, usage, self.capacity_bytes, self.pods_limit_bytes
+        )
+
+
+def render_summary(
+    node_name: str,
+    available_bytes: int,
+    usage: dict[str, int],
+    capacity_bytes: int = CAPACITY_BYTES,
+    pods_limit_bytes: int | None = None,
+) -> str:
+    """Return a real kubelet's Summary with these figures, and the current time."""
+    time = f'"time": "{datetime.now(UTC):%FT%TZ}"'
+    summary = json.loads(re.sub('"time": ?"[^"]*"', time, (DUMPS / "summary.json").read_text()))
+    node, pod = summary["node"], summary["pods"][0]
+    node["nodeName"] = node_name
+    node["memory"]["availableBytes"] = available_bytes
+    node["memory"]["workingSetBytes"] = capacity_bytes - available_bytes
+    limit = pods_limit_bytes or capacity_bytes
+    for container in node["systemContainers"]:
+        if container["name"] == "pods":
+            used = sum(usage.values())
+            container["memory"]["availableBytes"] = limit - used
+            container["memory"]["workingSetBytes"] = used
+    summary["pods"] = [
+        {**pod, "podRef": {"uid": uid}, "memory": {**pod["memory"], "workingSetBytes": used}}
+        for uid, used in usage.items()
+    ]
+    return json.dumps(summary, indent=1)
 
 
 class _Handler(BaseHTTPRequestHandler):

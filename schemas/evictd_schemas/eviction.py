@@ -233,3 +233,7 @@ class Registration(Struct, frozen=True, kw_only=True, rename="camel"):
     """The responder runs inside a worker, and yields to any other process with its name."""
     restore_deadline_seconds: Number | None = None
     """How long a canceled Eviction is kept, so that the responder can still undo its work."""
+    serves_natively: bool = False
+    """The responder also serves Kubernetes' own Evictions. A pod that declares it in
+    `spec.evictionResponders` gets it through those only.
+    """

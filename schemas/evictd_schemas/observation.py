@@ -258,6 +258,10 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """
     has_health_check: bool = False
     """True if `ready` reflects a container's health check."""
+    native_responders: tuple[str, ...] = ()
+    """The names in a Kubernetes pod's `spec.evictionResponders`. Unless such a responder is
+    registered on the bus, a native EvictionRequest reaches it instead of evictd's own chain.
+    """
     static_networks: tuple[str, ...] = ()
     """The networks on which it has a static address, and which `addresses` therefore omits."""
     follows_crash: bool = False

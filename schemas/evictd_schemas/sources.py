@@ -90,6 +90,8 @@ class KubernetesSource(Section, frozen=True, kw_only=True):
     """Whether to serve the `evictd.io` custom resources and record pod Events. Default false."""
     allow_exec: bool = False
     """Whether `exec` responders may run commands in pods through `pods/exec`. Default false."""
+    native_responders: bool = False
+    """Whether configured responders also serve Kubernetes' own Evictions. Default false."""
     taint: bool = False
     """Whether mode `act` gives the node a NoSchedule taint during pressure. Default false."""
     taint_key: str = DEFAULT_TAINT_KEY

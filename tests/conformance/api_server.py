@@ -135,7 +135,7 @@ def entry_problems(
             yield immutable(path)
         yield from _check_immutable_times(path, entry, previous)
         return
-    if active and entry.start_time is None:
+    if active and entry.start_time is None and before.start_time is None:
         yield required(f"{path}.startTime")
     problems = [
         *_check_immutable_times(path, entry, before),

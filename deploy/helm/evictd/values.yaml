@@ -19,6 +19,10 @@ taintKey: evictd.io/pressure
 # Lets `exec` responders run. Grants pods/exec, which permits any command in any pod of the cluster.
 allowExec: false
 
+# In mode `act`, runs the configured responders for Kubernetes' own Evictions (1.38, alpha) of the
+# pods that declare them. Grants a right with which evictd can complete any responder of any pod.
+nativeResponders: false
+
 # The name of a Secret whose key `token` is the token of the dashboard, the API and the metrics.
 # If empty, each pod generates its own.
 tokenSecret: ""

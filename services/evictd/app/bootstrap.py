@@ -2,8 +2,8 @@
 
 # ruff: noqa: PLC0415 - a process imports only the workers that it runs, to save memory
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractAsyncContextManager, AsyncExitStack
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -89,8 +89,10 @@ class Application:
                 stack.push_async_callback(runtime.close)
                 self.live.subscribe_runtime(runtime)
             explain_unready: Callable[[], str] = report_nothing
+            faults: list[Callable[[], str]] = []
             if Role.RESPONDER in self.roles and self.configuration.responders:
-                explain_unready = await stack.enter_async_context(self._run_responders(broker))
+                responders = self._run_responders(broker, runtimes, faults)
+                explain_unready = await stack.enter_async_context(responders)
             kubernetes = self.configuration.sources.runtimes.kubernetes
             if Role.RESPONDER in self.roles and kubernetes.enabled:
                 from evictd.app.kubernetes import maintain_taint
@@ -101,8 +103,8 @@ class Application:
                 from evictd.app.kubernetes import serve_custom_resources
 
                 adapter = serve_custom_resources(self.live, runtimes)
-                explain_degraded = await stack.enter_async_context(adapter)
-                process = replace(process, explain_degraded=explain_degraded)
+                faults.append(await stack.enter_async_context(adapter))
+            process = replace(process, explain_degraded=partial(_join_faults, faults))
             if runtimes and (engine := engine_address(self.configuration)) is not None:
                 from evictd.runtimes.docker.connection_monitor import monitor_connection
 
@@ -115,14 +117,28 @@ class Application:
                     process = replace(process, reloader=reloader)
             await run_workers(process, (*self._build_worker_specs(runtimes), *self.extra_workers))
 
-    def _run_responders(self, broker: Address) -> AbstractAsyncContextManager[Callable[[], str]]:
+    @asynccontextmanager
+    async def _run_responders(
+        self, broker: Address, runtimes: Sequence[Runtime], faults: list[Callable[[], str]]
+    ) -> AsyncIterator[Callable[[], str]]:
+        """Run the configured responders. Each one that serves native Evictions adds to `faults`."""
         from evictd.workers.responder.hooks.from_config import build_responders
         from evictd.workers.responder.hooks.in_process_supervisor import run_embedded
 
         engine = engine_address(self.configuration)
         kubernetes = self.configuration.sources.runtimes.kubernetes
         responders = build_responders(self.configuration.responders, engine, kubernetes, broker)
-        return run_embedded(responders, broker, self.node)
+        serves_natively = kubernetes.enabled and kubernetes.native_responders
+
+        async with AsyncExitStack() as stack:
+            if serves_natively:
+                from evictd.app.kubernetes import serve_native_evictions
+
+                for responder in responders:
+                    serving = serve_native_evictions(self.live, runtimes, responder, broker)
+                    faults.append(await stack.enter_async_context(serving))
+            embedded = run_embedded(responders, broker, self.node, serves_natively=serves_natively)
+            yield await stack.enter_async_context(embedded)
 
     def _create_runtimes(self) -> tuple[Runtime, ...]:
         """Create the Docker, cgroup and systemd backends if this process lists or stops workloads.
@@ -204,6 +220,12 @@ class Application:
             from evictd.workers.responder.policy.state import ResponderEffect, StopState
             from evictd.workers.responder.service import DefaultResponder
 
+            native_requester = None
+            if sources.runtimes.kubernetes.enabled:
+                from evictd.app.kubernetes import create_native_requester
+
+                native_requester = create_native_requester(self.live, runtimes)
+
             directory = state_directory_of(self.configuration)
             yield WorkerSpec(
                 role=Role.RESPONDER,
@@ -218,11 +240,16 @@ class Application:
                     read_stored_holds=partial(
                         stored_holds.read_stored_holds, directory, context.node
                     ),
+                    native_requester=native_requester,
                 ),
                 state=StopState,
                 effects=ResponderEffect,
                 home_only=True,
             )
+
+
+def _join_faults(faults: Sequence[Callable[[], str]]) -> str:
+    return "; ".join(filter(None, (describe() for describe in faults)))
 
 
 def _create_collector(

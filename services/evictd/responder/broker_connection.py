@@ -113,6 +113,7 @@ class ResponderPresence(Presence):
     """Maintains a responder's Registration across reconnects."""
 
     embedded = False
+    serves_natively = False
 
     def __init__(self, identity: ResponderIdentity, epoch: Epoch) -> None:
         super().__init__(identity, epoch)
@@ -132,7 +133,10 @@ class ResponderPresence(Presence):
         registration = self.responder.registration(
             status, epoch=self.epoch.epoch, connection=self.connection
         )
-        fields: dict[str, Any] = structs.asdict(registration) | {"embedded": self.embedded}
+        registration = structs.replace(
+            registration, embedded=self.embedded, serves_natively=self.serves_natively
+        )
+        fields: dict[str, Any] = structs.asdict(registration)
         return msgspec.json.encode(NumberedRegistration(**fields, lists=self._snapshot_count))
 
 

@@ -77,6 +77,7 @@ class ResponderRunner:
 
     With `linked`, the bus is bridged to a broker and the caller reports connectivity through
     `set_broker_reachable`. Otherwise the runner starts once the retained messages are delivered.
+    `workload_bus` carries the handlers' own topics, if `bus` does not.
     """
 
     def __init__(
@@ -88,17 +89,19 @@ class ResponderRunner:
         epoch: Epoch,
         *,
         linked: bool = False,
+        workload_bus: Bus | None = None,
     ) -> None:
         self._responder = responder
         self._node = node
         self._bus = bus
+        self._workload_bus = workload_bus or bus
         self._clock = clock
         self._epoch = epoch
 
         self._inbox: Inbox[ActivationInput] = Inbox(clock)
         self._publisher = Publisher(bus, epoch, self, self._inbox.wake_at)
         self._decoder = MessageDecoder(Role.ANY_RESPONDER, self._publisher, clock, lambda *_: ())
-        self._external_topics = ExternalTopics(bus, responder.subscriptions)
+        self._external_topics = ExternalTopics(self._workload_bus, responder.subscriptions)
 
         self._jobs: dict[str, _Job] = {}
         self._target_locks: dict[tuple[str, str], anyio.Lock] = {}
@@ -130,7 +133,7 @@ class ResponderRunner:
         """
         async with anyio.create_task_group() as tasks:
             await tasks.start(self._host_handlers)
-            self._bus.attach(self._external_topics)
+            self._workload_bus.attach(self._external_topics)
             self._bus.attach(self)
             task_status.started()
             try:
@@ -138,7 +141,7 @@ class ResponderRunner:
                     await self._process_batch(batch)
             finally:
                 self._bus.detach(self)
-                self._bus.detach(self._external_topics)
+                self._workload_bus.detach(self._external_topics)
                 for job in self._jobs.values():
                     job.cancel(CancelReason.STOPPING)
                 self._closing.set()

@@ -135,6 +135,18 @@ def test_exec_needs_its_option(control_plane: ControlPlane) -> None:
         control_plane.run("helm", "template", CHART, "-f-", stdin=values)
 
 
+@pytest.mark.parametrize("mode", ["observe", "act"])
+@pytest.mark.parametrize("is_serving", [False, True])
+def test_native_rights_need_mode_act_and_their_option(
+    control_plane: ControlPlane, mode: str, is_serving: bool
+) -> None:
+    values = json.dumps({"config": {"mode": mode}, "nativeResponders": is_serving})
+    rendered = control_plane.run("helm", "template", CHART, "-f-", stdin=values)
+    assert ("lifecycle.k8s.io" in rendered) == (mode == "act")
+    assert ("args: [withdraw-native]" in rendered) == (mode == "act")
+    assert ("resources: [evictions/status]" in rendered) == (mode == "act" and is_serving)
+
+
 def test_token_comes_from_a_secret(control_plane: ControlPlane) -> None:
     rendered = control_plane.run("helm", "template", CHART, "--set=tokenSecret=dashboard")
     assert 'secret: {secretName: "dashboard"}' in rendered

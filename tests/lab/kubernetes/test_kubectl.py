@@ -338,6 +338,21 @@ def test_chart_is_healthy_and_restricted(release: Release) -> None:
     assert all(f"spec.nodeName%3D{release.name}" in uri for uri in reads)
 
 
+def test_cluster_without_the_native_api_is_not_asked_for_it(release: Release) -> None:
+    """Kubernetes 1.34 drops a pod's `evictionResponders`."""
+    uid = release.create_pod("native", evictionResponders=[{"name": DRAIN, "priority": 5000}])
+    release.request("native", uid)
+    wait("the pod terminates", lambda: release.is_terminating("native"))
+    release.remove_pod("native")
+
+    paths = [item["requestURI"] for item in release.cluster.audit(release.name)]
+    assert f"{release.path}/pods/native/eviction" in paths
+    assert not [path for path in paths if "lifecycle.k8s.io" in path]
+    assert "native responders" not in (release.directory / "evictd.log").read_text()
+    for command in ("status", "doctor"):
+        assert "native responders" not in release.execute("evictd", command).stdout
+
+
 def test_drain_suggests_cordoning_the_node(release: Release) -> None:
     release.create_pod("drained")
     command = ("evictd", "drain", "--dry-run", "--node", release.name)

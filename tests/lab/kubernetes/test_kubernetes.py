@@ -12,11 +12,8 @@ from typing import Any
 import pytest
 from tests import waiting
 
-from evictd.config.loader import load_text
 from evictd.core.effects import PodEvictionOutcome, StopResult
 from evictd.core.errors import PeerError
-from evictd.interfaces.doctor.checks.kubernetes import NATIVE_API, check_kubernetes
-from evictd.interfaces.doctor.probes.kubernetes import probe_kubernetes
 from evictd.runtimes.kubernetes import client, nodes
 from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
 from evictd.system.clock import SystemClock
@@ -309,48 +306,6 @@ async def test_taint_follows_its_key_and_leaves_other_taints(
     for key, replacement in (("acme.io/first", "dedicated"), ("second", None)):
         assert await set_taint(key) == [other, TAINT | {"key": key, "value": "evictd.io"}]
         assert await set_taint(replacement) == [other]
-
-
-async def test_doctor_reports_the_native_api(namespace: Namespace) -> None:
-    kubeconfig = str(namespace.create_account())
-    settings = {"runtimes": {"kubernetes": {"enabled": True, "kubeconfig": kubeconfig}}}
-    configuration = load_text(json.dumps({"sources": settings}), "test").configuration
-    cluster, group = namespace.cluster, "lifecycle.k8s.io"
-
-    async def find_notes() -> list[str]:
-        facts = await probe_kubernetes(configuration, namespace.name)
-        assert facts is not None
-        return [str(item) for item in check_kubernetes(facts) if NATIVE_API in str(item)]
-
-    def serve(kind: str) -> None:
-        """Stand in for the API, which this server predates, with a custom resource."""
-        plural, schema = f"{kind.lower()}s", {"openAPIV3Schema": {"type": "object"}}
-        version = {"name": "v1alpha1", "served": True, "storage": True, "schema": schema}
-        approval = {"api-approved.kubernetes.io": "unapproved"}
-        definition = {
-            "metadata": {"name": f"{plural}.{group}", "annotations": approval},
-            "spec": {
-                "group": group,
-                "scope": "Namespaced",
-                "names": {"kind": kind, "plural": plural},
-                "versions": [version],
-            },
-        }
-        cluster.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
-        until(
-            f"{plural} are served",
-            lambda: (
-                plural in str(cluster.request("GET", f"/apis/{group}/v1alpha1")[1])
-                and cluster.request("GET", f"/apis/{group}")[0] == 200
-            ),
-        )
-
-    assert await find_notes() == []
-    serve("Maintenance")
-    assert await find_notes() == []
-    serve("EvictionRequest")
-    (text,) = await find_notes()
-    assert "evictionrequests.evictd.io" in text
 
 
 async def test_lost_response_to_an_eviction_is_not_a_failure(

@@ -171,23 +171,29 @@ class Node:
             if item["requestURI"].endswith("/eviction") and item["responseStatus"]["code"] == 201
         ]
 
-    def run_helm_with_hook(self, *arguments: str) -> None:
-        """Run Helm, and meanwhile the container of its Job, once the scheduler has placed it."""
+    def run_helm_with_hooks(self, *arguments: str) -> list[str]:
+        """Run Helm, and meanwhile each of its Jobs that is scheduled. Return their commands."""
+        commands = []
         with ThreadPoolExecutor() as pool:
             helm = pool.submit(self.cluster.run, "helm", *arguments, "-n", self.release.name)
 
-            def find_bound() -> list[Any]:
-                assert not helm.done(), helm.result()
-                return [pod for pod in self.list_pods("job-name") if "nodeName" in pod["spec"]]
+            def run_scheduled() -> bool:
+                for pod in self.list_pods("job-name"):
+                    if "nodeName" in pod["spec"] and pod["status"]["phase"] == "Pending":
+                        commands.extend(self.run_hook(pod))
+                return helm.done()
 
-            self.wait("the hook is scheduled", find_bound)
-            (pod,) = find_bound()
-            kubeconfig = self.cluster.log_in(self.release.name, pod["spec"]["serviceAccountName"])
-            command = [sys.executable, "-m", "evictd", *pod["spec"]["containers"][0]["args"]]
-            code = subprocess.call(command, env={"KUBECONFIG": str(kubeconfig)})
-            self.release.set_status(pod["metadata"]["name"], phase="Succeeded")
+            self.wait("Helm ends", run_scheduled)
             helm.result()
-        assert code == 0
+        return commands
+
+    def run_hook(self, pod: Any) -> list[str]:
+        arguments = pod["spec"]["containers"][0]["args"]
+        kubeconfig = self.cluster.log_in(self.release.name, pod["spec"]["serviceAccountName"])
+        command = [sys.executable, "-m", "evictd", *arguments]
+        subprocess.run(command, env={"KUBECONFIG": str(kubeconfig)}, check=True)
+        self.release.set_status(pod["metadata"]["name"], phase="Succeeded")
+        return arguments
 
 
 @pytest.fixture
@@ -319,14 +325,14 @@ def test_taint_moves_a_leak_and_never_outlives_evictd(node: Node) -> None:
     release.kill()
     upgrade = ("upgrade", "evictd", CHART, "--reuse-values")
     node.cluster.call("PATCH", node.path, leftover)
-    node.run_helm_with_hook(*upgrade, "--set=taint=false")
+    assert node.run_helm_with_hooks(*upgrade, "--set=taint=false") == ["untaint"]
     assert node.read_taints() == [OTHER_TAINT]
 
     node.cluster.run("helm", *upgrade, "--set=taint=true", "-n", release.name)
     node.wait("the first hook is gone", lambda: not node.list_pods("job-name"))
     for name in (release.name, other):
         node.cluster.call("PATCH", f"/api/v1/nodes/{name}", leftover)
-    node.run_helm_with_hook("uninstall", "evictd")
+    assert node.run_helm_with_hooks("uninstall", "evictd") == ["untaint", "withdraw-native"]
     assert TAINT["key"] not in release.kubectl("get", "nodes", "-ojson")
     assert "evictd" not in release.kubectl("get", "clusterroles,clusterrolebindings", "-oname")
     assert node.list_evicted() == ["leak"]
@@ -342,5 +348,12 @@ def test_configured_taint_key_is_added_tolerated_and_removed(node: Node) -> None
     node.wait_for_taints(TAINT | {"key": key, "value": "evictd.io"})
 
     node.release.kill()
-    node.run_helm_with_hook("upgrade", "evictd", CHART, "--reuse-values", "--set=taint=false")
+    upgrade = (
+        "upgrade",
+        "evictd",
+        CHART,
+        "--reuse-values",
+        "--set=taint=false,config.mode=observe",
+    )
+    assert node.run_helm_with_hooks(*upgrade) == ["untaint", "withdraw-native"]
     assert node.read_taints() == []

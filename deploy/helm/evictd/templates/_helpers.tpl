@@ -16,6 +16,13 @@ readOnlyRootFilesystem: true
 capabilities: {drop: [ALL]}
 {{- end }}
 
+{{/* Not empty if any node is in mode `act`. */}}
+{{- define "evictd.acts" -}}
+{{- $modes := list .Values.config.mode }}
+{{- range .Values.config.nodes }}{{ $modes = append $modes .mode }}{{ end }}
+{{- if has "act" $modes }}true{{ end }}
+{{- end }}
+
 {{/* With --reuse-values, an upgrade from a chart without `taintKey` leaves it unset. */}}
 {{- define "evictd.taintKey" -}}
 {{- $key := .Values.taintKey | default "evictd.io/pressure" | toString }}
@@ -43,6 +50,7 @@ capabilities: {drop: [ALL]}
 {{- $key := include "evictd.taintKey" . }}
 {{- if ne $key "evictd.io/pressure" }}{{ $_ := set $settings "taintKey" $key }}{{ end }}
 {{- if .Values.allowExec }}{{ $_ := set $settings "allowExec" true }}{{ end }}
+{{- if .Values.nativeResponders }}{{ $_ := set $settings "nativeResponders" true }}{{ end }}
 {{- range .Values.config.responders }}
 {{- if and .exec (not $.Values.allowExec) }}{{ fail (printf "the responder %s uses exec; set allowExec=true, which grants pods/exec" .name) }}{{ end }}
 {{- end }}

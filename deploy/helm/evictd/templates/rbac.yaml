@@ -1,5 +1,3 @@
-{{- $modes := list .Values.config.mode }}
-{{- range .Values.config.nodes }}{{ $modes = append $modes .mode }}{{ end -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -12,8 +10,13 @@ metadata:
   {{- include "evictd.metadata" . | nindent 2 }}
 rules:
   - {apiGroups: [""], resources: [pods], verbs: [get, list, watch]}
-  {{- if has "act" $modes }}
+  {{- if include "evictd.acts" . }}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
+  - {apiGroups: [lifecycle.k8s.io], resources: [evictionrequests], verbs: [create, list, watch, patch, delete]}
+  - {apiGroups: [lifecycle.k8s.io], resources: [evictions], verbs: [list, watch]}
+  {{- if .Values.nativeResponders }}
+  - {apiGroups: [lifecycle.k8s.io], resources: [evictions/status], verbs: [patch]}
+  {{- end }}
   {{- end }}
   {{- if .Values.allowExec }}
   - {apiGroups: [""], resources: [pods/exec], verbs: [get, create]}

@@ -106,6 +106,9 @@ GROUPS = {
             module="integrations", summary="Remove evictd's devices from Home Assistant."
         ),
         "untaint": Subcommand(module="untaint", summary="Remove evictd's taint from all nodes."),
+        "withdraw-native": Subcommand(
+            module="withdraw_native", summary="Withdraw evictd's native requests on all nodes."
+        ),
         "access-list": Subcommand(
             module="config", summary="Print the broker's access control list."
         ),

@@ -98,13 +98,25 @@ def build_chain(
     *custom, default = declared
     matching = _matching_responders(pod, {item.name for item in custom}, registered or {})
     free_places = RESPONDERS_MAX - 1 - len(custom)
-    members = [*custom, *matching[:free_places], default]
+    native = _list_native(pod, registered or {})
+    members = [
+        item for item in (*custom, *matching[:free_places], default) if item.name not in native
+    ]
 
     chain = tuple(
         TargetResponder(name=item.name, priority=item.priority, state=ResponderState.INACTIVE)
         for item in members
     )
     return chain, True
+
+
+def _list_native(pod: Pod, registered: Mapping[str, Registration]) -> set[str]:
+    """Name the responders that are left to the built-in responder's native EvictionRequest."""
+    return {
+        name
+        for name in pod.native_responders
+        if name not in registered or registered[name].serves_natively
+    }
 
 
 def list_omitted(chain: Chain, pod: Pod, registered: Mapping[str, Registration]) -> tuple[str, ...]:

@@ -9,6 +9,8 @@ import os
 import ssl
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
+from datetime import UTC, datetime, timedelta
+from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -110,6 +112,8 @@ class Client:
 
     def __init__(self, login: Login, plugin: CredentialPlugin | None = None) -> None:
         self.login, self.plugin = login, plugin
+        self._last_date = ("", 0.0)
+        """The last response's `Date` header, and when it arrived."""
         cluster, user = login
         impersonation = [
             *(("Impersonate-User", name) for name in [user.impersonated_user] if name),
@@ -144,9 +148,12 @@ class Client:
         *,
         query: Mapping[str, str] | None = None,
         body: Any = None,
+        headers: Mapping[str, str] | None = None,
     ) -> T:
         """Send a request and decode its response. `patch` is a merge patch. Raises `ApiError`."""
-        async with self.stream(verb, resource, path, query=query, body=body) as response:
+        async with self.stream(
+            verb, resource, path, query=query, body=body, headers=headers
+        ) as response:
             return msgspec.json.decode(await _read_body(response), type=result)
 
     @asynccontextmanager
@@ -175,6 +182,7 @@ class Client:
                     auth=PluginAuth(plugin, self._tls, timeout) if plugin else self._http.auth,
                     extensions={"sni_hostname": cluster.tls_server_name},
                 ) as response:
+                    self._last_date = (response.headers.get("Date", ""), anyio.current_time())
                     if not (response.is_success or response.is_informational):
                         raise ApiError(verb, resource, await _read_status(response))
                     yield response
@@ -184,6 +192,15 @@ class Client:
             reason = str(error) or f"no response ({type(error).__name__})"
             status = Status(message=f"{cluster.server}: {reason}")
             raise ApiError(verb, resource, status) from error
+
+    def server_time(self) -> datetime:
+        """Return the time on the server's clock, to a second or so, or else on the local one."""
+        date, received_seconds = self._last_date
+        try:
+            sent = parsedate_to_datetime(date).astimezone(UTC)
+        except ValueError:
+            return datetime.now(UTC)
+        return sent + timedelta(seconds=anyio.current_time() - received_seconds)
 
     async def close(self) -> None:
         await self._http.aclose()

@@ -88,7 +88,7 @@ class Informer[T]:
         while True:
             started = anyio.current_time()
             try:
-                await self._watch(self._version or await self._list())
+                await self._watch(self._version or await self.load())
             except ApiError as error:
                 if error.status.code == 410 or error.status.has_cause("ResourceVersionTooLarge"):
                     self._version = None
@@ -106,7 +106,8 @@ class Informer[T]:
         while not condition():
             await self.changed.wait()
 
-    async def _list(self) -> str:
+    async def load(self) -> str:
+        """List the collection once, and return its resource version. Raises `ApiError`."""
         objects = {}
         query = {**self._query, "limit": str(PAGE_SIZE)}
         while True:

@@ -5,6 +5,7 @@ it without knowing the key, which may have changed since it was added.
 """
 
 from collections.abc import AsyncIterator
+from hashlib import blake2b
 from typing import Any
 
 from msgspec import Raw, Struct
@@ -15,6 +16,8 @@ from evictd_schemas.sources import DEFAULT_TAINT_KEY
 
 EFFECT = "NoSchedule"
 OWNER = "evictd.io"
+NODE_LABEL = f"{OWNER}/node"
+"""Marks the objects that one node's evictd has created."""
 CONFLICTS_MAX = 10
 
 
@@ -36,6 +39,11 @@ class Node(Struct, frozen=True):
 class _NodeList(Struct, frozen=True):
     metadata: ObjectMetadata
     items: tuple[Node, ...] | None
+
+
+def node_label(node: str) -> str:
+    """Return the node's name, or its hash if the name is too long for a label value."""
+    return node if len(node) <= 63 else blake2b(node.encode(), digest_size=16).hexdigest()
 
 
 def _is_pressure_taint(taint: dict[str, Any]) -> bool:

@@ -8,6 +8,7 @@ from evictd.core import structs
 from evictd.core.workloads.kubernetes_pods import PodObject, convert_pod
 from evictd.core.workloads.label_values import NEAR_PREFIX
 from evictd.core.workloads.names import qualified_name
+from evictd.messages.validation.declared_responders import DECLARED_RESPONDERS_MAX
 from evictd.runtimes.interface import KILLED_EXIT_CODE
 from evictd.runtimes.label_problems import find_misspelt_protection, limit_problems
 from evictd.runtimes.settings import SettingsFor, apply_settings, parse_responders
@@ -39,6 +40,15 @@ def configure_pod(source: PodObject, settings_for: SettingsFor) -> ConfiguredPod
     problems += (f"{RESPONDERS_ANNOTATION}: {text}" for text in invalid[:1])
     if RESPONDERS_ANNOTATION in pod.labels:
         problems.append(f"{RESPONDERS_ANNOTATION}: set as a label instead, which has no effect")
+
+    native = tuple(item.name for item in pod.eviction_responders)
+    declared = (*pod.eviction_responders, *(item for item in responders if item.name not in native))
+    if omitted := declared[DECLARED_RESPONDERS_MAX:]:
+        problems.append(
+            f"{RESPONDERS_ANNOTATION}: {omitted[0].name} will not run, because a pod has at most "
+            f"{DECLARED_RESPONDERS_MAX} responders, including spec.evictionResponders"
+        )
+
     is_exempt = protect is None and pod.owner.startswith("DaemonSet/")
     annotated = structs.replace(
         pod,
@@ -46,7 +56,8 @@ def configure_pod(source: PodObject, settings_for: SettingsFor) -> ConfiguredPod
         labelled=annotations.get(PROTECT_ANNOTATION) in ("true", "false")
         or bool(responders and not invalid),
         label_problems=limit_problems(f"annotation {text}" for text in problems),
-        eviction_responders=pod.eviction_responders or responders,
+        eviction_responders=declared[:DECLARED_RESPONDERS_MAX],
+        native_responders=native,
     )
     pod = apply_settings(annotated, settings_for(pod.namespace, pod.name))
     reason = DAEMON_SET_REASON if is_exempt and pod.protected else None

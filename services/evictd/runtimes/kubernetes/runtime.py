@@ -23,7 +23,7 @@ from evictd.runtimes.kubernetes.client import ApiError, KubeletClient, Status, a
 from evictd.runtimes.kubernetes.informer import Informer
 from evictd.runtimes.kubernetes.pods import ConfiguredPod, configure_pod, was_killed
 from evictd.runtimes.settings import SettingsFor, no_settings
-from evictd_schemas import PodReference
+from evictd_schemas import Pod, PodReference
 from evictd_schemas.sources import KubernetesSource
 from evictd_schemas.values.eviction import RetryCause
 
@@ -67,6 +67,13 @@ class KubernetesRuntime:
         if self._task is not None and self._task.cancel():
             self._pods.reset()
             self._task = asyncio.create_task(self._pods.run())
+
+    def find_running(self, target: PodReference) -> Pod | None:
+        """Return the cached pod, unless it is gone, has ended or is terminating."""
+        entry = self._pods.objects.get((target.namespace, target.name))
+        if entry is None or entry.pod.uid != target.uid or entry.pod.deletion_time is not None:
+            return None
+        return entry.pod if is_active(entry.pod) else None
 
     async def list(self) -> Listing:
         """Return the cached pods, including terminal ones. Incomplete while the watch fails."""

@@ -8,7 +8,6 @@ are the messages on the node's MQTT bus. A responder can report its progress in 
 """
 
 from collections.abc import Iterable
-from hashlib import blake2b
 from typing import Any
 
 import msgspec
@@ -26,6 +25,7 @@ from evictd.rules.eviction_requests.conditions import (
 )
 from evictd.rules.eviction_requests.responders import active_responder
 from evictd.rules.eviction_requests.validation import published_request_problems, report_problems
+from evictd.runtimes.kubernetes.nodes import NODE_LABEL, node_label
 from evictd_schemas import (
     Condition,
     Eviction,
@@ -42,7 +42,6 @@ Resource = dict[str, Any]
 
 GROUP = "evictd.io"
 API_VERSION = f"{GROUP}/v1alpha1"
-NODE_LABEL = f"{GROUP}/node"
 PROGRESS_FIELDS = (
     "heartbeatTime",
     "expectedCompletionTime",
@@ -74,11 +73,6 @@ def request_name(resource: Resource) -> str:
     return KUBERNETES_REQUEST_PREFIX + unique_name(
         Metadata(name=metadata["name"], uid=metadata["uid"])
     )
-
-
-def node_label(node: str) -> str:
-    """Return the node's name, or its hash if the name is too long for a label value."""
-    return node if len(node) <= 63 else blake2b(node.encode(), digest_size=16).hexdigest()
 
 
 def read_conditions(resource: Resource) -> tuple[Condition, ...]:

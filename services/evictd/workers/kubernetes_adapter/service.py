@@ -8,14 +8,13 @@ takes over a request that its node has left unfinished.
 
 import asyncio
 import random
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
 import anyio
-import structlog
 from msgspec import UNSET, Raw, UnsetType
 
 from evictd.bus import RetainedSnapshot, Router
@@ -36,20 +35,19 @@ from evictd.rules.eviction_requests.conditions import (
 from evictd.rules.eviction_requests.metadata import merge_labels
 from evictd.runtimes.kubernetes.client import ApiError, api_path
 from evictd.runtimes.kubernetes.informer import Informer
-from evictd.runtimes.kubernetes.nodes import read_node
+from evictd.runtimes.kubernetes.nodes import NODE_LABEL, node_label, read_node
 from evictd.runtimes.kubernetes.runtime import KubernetesRuntime
 from evictd.system.clock import SystemClock
 from evictd.workers.kubernetes_adapter import resources
-from evictd.workers.kubernetes_adapter.health import AdapterHealth
+from evictd.workers.kubernetes_adapter.health import AdapterHealth, supervise
 from evictd.workers.kubernetes_adapter.pod_events import build_events
-from evictd.workers.kubernetes_adapter.resources import API_VERSION, NODE_LABEL, Resource
+from evictd.workers.kubernetes_adapter.resources import API_VERSION, Resource
 from evictd_schemas import Eviction, EvictionRequest, Metadata, RequestStatus, topics
 from evictd_schemas.values.eviction import ConditionReason, Intent
 
 REQUESTS = "evictionrequests"
 EVICTIONS = "evictions"
 RESYNC_SECONDS = 5.0
-RESTART_SECONDS = 30.0
 BATCH_SECONDS = 0.1
 """The pause after a pass, which merges a burst of changes into one more pass."""
 REPUBLISH_SECONDS = 10.0
@@ -60,8 +58,6 @@ NEXT_LOOKUP_SECONDS = (300.0, 900.0)
 """Random delays before a node looks up a pod that it does not have, so that few nodes have to."""
 TAKEOVER_SECONDS = 20.0
 """The time that a request's node gets to finish it, after another node has found the pod gone."""
-
-log = structlog.get_logger(__name__)
 
 
 def _resource_key(eviction: Eviction) -> tuple[str, str]:
@@ -127,7 +123,7 @@ class Adapter:
         self._bus = _BusCache(router, self._node, self._changed)
         router.attach(self._bus)
 
-        self._selector = {"labelSelector": f"{NODE_LABEL}={resources.node_label(self._node)}"}
+        self._selector = {"labelSelector": f"{NODE_LABEL}={node_label(self._node)}"}
         self._requests = Informer(self._client, REQUESTS, resources.parse_resource, api=API_VERSION)
         self._evictions = Informer(
             self._client, EVICTIONS, resources.parse_resource, api=API_VERSION, query=self._selector
@@ -456,28 +452,9 @@ class Adapter:
         )
 
 
-@asynccontextmanager
-async def run_adapter(
+def run_adapter(
     runtime: KubernetesRuntime, broker: Address, get_rules: Callable[[], ControllerRules]
-) -> AsyncIterator[Callable[[], str]]:
-    """Run the adapter during the block, and yield a function that describes its current fault.
-
-    A crash restarts the adapter and leaves the workers running.
-    """
+) -> AbstractAsyncContextManager[Callable[[], str]]:
+    """Run the adapter during the block, and yield a function that describes its current fault."""
     health = AdapterHealth()
-
-    async def supervise() -> None:
-        while True:
-            try:
-                await Adapter(runtime, broker, get_rules, health).run()
-            except Exception:
-                log.exception("the Kubernetes adapter crashed; please report this bug")
-                health.record({"the adapter crashed; please report this bug with evictd's log"})
-                await anyio.sleep(RESTART_SECONDS)
-
-    task = asyncio.create_task(supervise())
-    try:
-        yield health.describe_fault
-    finally:
-        task.cancel()
-        await asyncio.wait([task])
+    return supervise(lambda: Adapter(runtime, broker, get_rules, health).run(), health)

@@ -14,7 +14,7 @@ longer cancels the stop. A *hold* is an operator's pause on evictions.
 
 Beside this flow, `steering` guides the kernel's OOM killer, `image_gc` removes unused images, and
 `outage_monitor` and `address_monitor` follow what becomes of a workload. `hooks` has the responders
-that users configure.
+that users configure. On Kubernetes, `native_requester` reaches a pod's native responders.
 
 Read `policy.stop_state_machine` first, then `service`.
 """

@@ -14,7 +14,7 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import anyio
 from anyio.abc import TaskGroup
@@ -46,6 +46,7 @@ from evictd.workers.responder.image_gc import ImageGarbageCollector
 from evictd.workers.responder.outage_monitor import OutageMonitor
 from evictd.workers.responder.policy import outages
 from evictd.workers.responder.policy.disruption_budgets import NodeWorkloads, stopped_pod
+from evictd.workers.responder.policy.eviction_actions import is_hard
 from evictd.workers.responder.policy.replacements import find_unavailable
 from evictd.workers.responder.policy.replica_counts import is_healthy, replica_key
 from evictd.workers.responder.policy.state import (
@@ -65,6 +66,9 @@ from evictd_schemas.outages import Outage, StaleProxy
 from evictd_schemas.topics import ParsedTopic, Role
 from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 from evictd_schemas.worker_status import UnreadyRestart
+
+if TYPE_CHECKING:  # It needs the optional extra `kubernetes`.
+    from evictd.workers.responder.native_requester import NativeRequester
 
 EVICTIONS_MAX = 10_000
 """Maximum number of tracked Evictions. Others are counted and ignored until redelivered."""
@@ -216,6 +220,7 @@ class DefaultResponder:
         addresses_file: Path | None = None,
         restarts_file: Path | None = None,
         read_stored_holds: Callable[[datetime], StoredHolds] = lambda _now: {},
+        native_requester: NativeRequester | None = None,
     ) -> None:
         self._context = context
         self.publisher = Publisher(
@@ -261,6 +266,7 @@ class DefaultResponder:
             context, self.reattacher, self._holds, self.states, self.order_tasks.restorer
         )
         self._steering = Steering(context, self.publisher, self._holds, scores_file)
+        self._native_requester = native_requester
 
         self.refused = 0
         """Number of Evictions ignored because `EVICTIONS_MAX` was reached."""
@@ -289,6 +295,10 @@ class DefaultResponder:
 
     def on_reload(self) -> None:
         self._image_gc.on_reload()
+
+    def problems(self) -> Sequence[str]:
+        """Return the faults for the worker status."""
+        return self._native_requester.problems() if self._native_requester else ()
 
     def list_file_holds(self) -> tuple[OperatorCommand, ...] | None:
         """Return the holds in the hold file, for the worker status."""
@@ -330,6 +340,8 @@ class DefaultResponder:
             tasks.start_soon(self._steering.run)
             tasks.start_soon(self._addresses.run)
             tasks.start_soon(self._outages.run)
+            if (requester := self._native_requester) is not None:
+                tasks.start_soon(requester.run, self._list_native_waits, self._context.inbox.feed)
 
             self._context.bus.attach(self)
             self._republish_records(records)
@@ -341,11 +353,21 @@ class DefaultResponder:
                     self._perform,
                     self.states,
                     needs_commit=_needs_commit,
+                    saved_rows=rows,
                 )
             finally:
                 self._context.bus.detach(self)
                 self._tasks = None
                 tasks.cancel_scope.cancel()
+
+    def _list_native_waits(self) -> dict[str, StopState]:
+        """Return the states that want a native request, without waiting for one to see a hold."""
+        return {
+            key: state
+            for key, state in self.states.items()
+            if state.wants_native_request and state.pod is not None
+            if self._holds.find_known_hold(state.pod, hard=is_hard(state.eviction)) is None
+        }
 
     def _republish_records(self, records: Mapping[str, OwnedMessage]) -> None:
         """Republish the `Stopped` records saved on disk, in case the broker lost them.

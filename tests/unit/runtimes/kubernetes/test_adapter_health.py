@@ -6,7 +6,7 @@ import anyio
 import pytest
 
 from evictd.workers.kubernetes_adapter import service
-from evictd.workers.kubernetes_adapter.health import FAULT_SECONDS, AdapterHealth
+from evictd.workers.kubernetes_adapter.health import FAULT_SECONDS, RESTART_SECONDS, AdapterHealth
 
 pytestmark = pytest.mark.looptime
 
@@ -28,8 +28,9 @@ async def test_only_a_lasting_failure_is_a_fault() -> None:
 async def test_repeated_crashes_are_a_fault(monkeypatch: pytest.MonkeyPatch) -> None:
     run = AsyncMock(side_effect=KeyError)
     monkeypatch.setattr(service, "Adapter", Mock(return_value=Mock(run=run)))
-    monkeypatch.setattr(service, "log", Mock())  # A traceback reads source files.
+    # A traceback reads source files.
+    monkeypatch.setattr("evictd.workers.kubernetes_adapter.health.log", Mock())
     async with service.run_adapter(Mock(), Mock(), Mock()) as describe_fault:
-        await anyio.sleep(service.RESTART_SECONDS + 1)
+        await anyio.sleep(RESTART_SECONDS + 1)
         assert run.await_count == 2
         assert "the adapter crashed" in describe_fault()

@@ -48,7 +48,7 @@ def test_mirror_pod_is_critical_and_has_its_static_pods_statistics() -> None:
     assert "password" not in pod.annotations
 
 
-def test_responders_field_takes_precedence_over_the_annotation() -> None:
+def test_responders_of_the_field_and_of_the_annotation_are_merged() -> None:
     annotations = {"evictd.io/responders": "acme.io/drain:2000, drain"}
     annotated = configure(annotations)
     assert annotated.pod.eviction_responders == (
@@ -58,7 +58,17 @@ def test_responders_field_takes_precedence_over_the_annotation() -> None:
     declared = configure(
         annotations, evictionResponders=[{"name": "acme.io/move", "priority": 3000}]
     )
-    assert [item.name for item in declared.pod.eviction_responders] == ["acme.io/move"]
+    names = [item.name for item in declared.pod.eviction_responders]
+    assert names == ["acme.io/move", "acme.io/drain"]
+    assert declared.pod.native_responders == ("acme.io/move",)
+
+
+def test_annotation_cannot_exceed_the_limit_of_responders() -> None:
+    native = [{"name": f"acme.io/step{number}", "priority": 3000} for number in range(10)]
+    annotations = {"evictd.io/responders": "acme.io/step0, acme.io/drain"}
+    configured = configure(annotations, evictionResponders=native)
+    assert {item.priority for item in configured.pod.eviction_responders} == {3000}
+    assert "acme.io/drain will not run" in configured.problems[0]
 
 
 @pytest.mark.parametrize(

@@ -19,14 +19,14 @@ from evictd_schemas.values.decision import Mode
 PERMISSIONS = "kubernetes permissions"
 ACT_MODE_ACTIONS = ("get pods", "create pods/eviction", "patch nodes")
 THRESHOLDS = "kubelet thresholds"
-NATIVE_API = "native eviction API"
-NATIVE_GROUP = "lifecycle.k8s.io"
+NATIVE_API = "native responders"
 
 
 class KubernetesFacts(Struct, frozen=True, kw_only=True):
     """evictd's `rules`, the actions that it is `denied`, and the kubelet's settings.
 
-    `has_native_api` is true if the cluster serves EvictionRequests in `NATIVE_GROUP`.
+    `declared_natively` names a pod for each configured responder in a `spec.evictionResponders`.
+    `denied_natively` has the actions that serving those needs, and that evictd may not do.
     `errors` holds the reason for each check that could not be made.
     """
 
@@ -34,7 +34,9 @@ class KubernetesFacts(Struct, frozen=True, kw_only=True):
     denied: tuple[str, ...] = ()
     kubelet_thresholds: tuple[Threshold, ...] = ()
     signals: dict[str, SignalReading] = {}
-    has_native_api: bool = False
+    declared_natively: dict[str, str] = {}
+    denied_natively: tuple[str, ...] = ()
+    serves_natively: bool = False
     errors: dict[str, str] = {}
 
 
@@ -45,14 +47,25 @@ def check_kubernetes(facts: KubernetesFacts) -> Iterator[Finding]:
         yield from _check_permissions(facts)
     if THRESHOLDS not in facts.errors:
         yield from _check_thresholds(facts)
-    if facts.has_native_api:
-        yield note(
-            NATIVE_API,
-            f"the cluster serves EvictionRequests in {NATIVE_GROUP}, which evictd ignores",
-            means="kubectl's unqualified names select that API, and a responder that watches "
-            "only it delays evictd's evictions until it is interrupted",
-            remedy="use evictionrequests.evictd.io and evictions.evictd.io, in responders too",
-        )
+    for responder, pod in facts.declared_natively.items():
+        yield _check_native_responder(facts, f"{pod} declares {responder}")
+
+
+def _check_native_responder(facts: KubernetesFacts, declaration: str) -> Finding:
+    if facts.denied_natively:
+        obstacle = f"evictd cannot {' or '.join(facts.denied_natively)}"
+    elif not facts.serves_natively:
+        obstacle = "sources.runtimes.kubernetes.nativeResponders is off"
+    else:
+        return ok(NATIVE_API, f"{declaration}, which evictd serves in mode act")
+
+    return (problem if facts.rules.mode is Mode.ACT else note)(
+        NATIVE_API,
+        f"{declaration}, but {obstacle}",
+        means="a native Eviction of the pod waits 20 minutes for this responder, and then skips it",
+        remedy="set the chart's nativeResponders in mode act, or move the responder from the "
+        "pod's spec.evictionResponders to its annotation evictd.io/responders",
+    )
 
 
 def _check_permissions(facts: KubernetesFacts) -> Iterator[Finding]:

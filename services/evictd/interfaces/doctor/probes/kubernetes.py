@@ -9,9 +9,9 @@ from evictd.config.loader import load_kubelet_thresholds
 from evictd.core import structs
 from evictd.core.errors import EvictdError
 from evictd.core.signals.kubelet_summary import Summary, readings
+from evictd.core.workloads.names import qualified_name
 from evictd.interfaces.doctor.checks.kubernetes import (
     NATIVE_API,
-    NATIVE_GROUP,
     PERMISSIONS,
     THRESHOLDS,
     KubernetesFacts,
@@ -36,6 +36,12 @@ ADAPTER_ACTIONS = (
 )
 EXEC_ACTIONS = ("get pods/exec", "create pods/exec")
 """A WebSocket needs `get`, and since Kubernetes 1.35 also `create`."""
+NATIVE_ACTIONS = (
+    "list evictions.lifecycle.k8s.io",
+    "watch evictions.lifecycle.k8s.io",
+    "patch evictions.lifecycle.k8s.io/status",
+)
+"""What a responder needs to serve native Evictions."""
 REVIEWS = "selfsubjectaccessreviews"
 
 
@@ -45,22 +51,6 @@ class _ReviewStatus(Struct):
 
 class _Review(Struct):
     status: _ReviewStatus
-
-
-class _Version(Struct):
-    version: str
-
-
-class _Group(Struct):
-    versions: tuple[_Version, ...] | None = None
-
-
-class _Resource(Struct):
-    name: str
-
-
-class _ResourceList(Struct):
-    resources: tuple[_Resource, ...] | None = None
 
 
 async def probe_kubernetes(configuration: Configuration, node: str) -> KubernetesFacts | None:
@@ -92,7 +82,7 @@ async def probe_kubernetes(configuration: Configuration, node: str) -> Kubernete
         errors[THRESHOLDS] = str(error)
 
     try:
-        facts = structs.replace(facts, has_native_api=await _has_native_api(runtime.client))
+        facts = await _add_native_facts(facts, runtime, configuration)
     except EvictdError as error:
         errors[NATIVE_API] = str(error)
 
@@ -125,23 +115,27 @@ async def _add_kubelet_facts(
     return structs.replace(facts, kubelet_thresholds=kubelet_rules.thresholds, signals=signals)
 
 
-async def _has_native_api(client: Client) -> bool:
-    """Look for native EvictionRequests in the discovery API, which every account may read."""
-    from evictd.runtimes.kubernetes.client import ApiError  # noqa: PLC0415 - an optional extra
+async def _add_native_facts(
+    facts: KubernetesFacts, runtime: KubernetesRuntime, configuration: Configuration
+) -> KubernetesFacts:
+    """Add the configured responders that pods declare, and what keeps evictd from serving them."""
+    configured = {entry.name for entry in configuration.responders}
+    declared = {
+        name: qualified_name(workload.pod)
+        for workload in ((await runtime.list()).workloads if configured else ())
+        for name in workload.pod.native_responders
+        if name in configured
+    }
+    if not declared:
+        return facts
 
-    path = f"/apis/{NATIVE_GROUP}"
-    try:
-        group = await client.request("get", NATIVE_GROUP, path, _Group)
-    except ApiError as error:
-        if error.status.code == 404:
-            return False
-        raise
-
-    for item in group.versions or ():
-        listed = await client.request("get", NATIVE_GROUP, f"{path}/{item.version}", _ResourceList)
-        if any(resource.name == "evictionrequests" for resource in listed.resources or ()):
-            return True
-    return False
+    denied = [action for action in NATIVE_ACTIONS if not await _is_allowed(runtime.client, action)]
+    return structs.replace(
+        facts,
+        declared_natively=declared,
+        denied_natively=tuple(denied),
+        serves_natively=configuration.sources.runtimes.kubernetes.native_responders,
+    )
 
 
 async def _is_allowed(client: Client, action: str) -> bool:

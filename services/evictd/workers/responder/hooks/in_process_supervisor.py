@@ -51,7 +51,7 @@ log = structlog.get_logger(__name__)
 
 @asynccontextmanager
 async def run_embedded(
-    responders: Sequence[Responder], broker: Address, node: str
+    responders: Sequence[Responder], broker: Address, node: str, *, serves_natively: bool = False
 ) -> AsyncIterator[Callable[[], str]]:
     """Serve the responders for the duration of the block. Their errors never reach the block.
 
@@ -59,7 +59,10 @@ async def run_embedded(
     created and a request may already be pending. Yields a function that names the responders that
     an eviction would skip now; its result is empty if there are none.
     """
-    supervisors = [_Supervisor(responder, broker, node) for responder in responders]
+    supervisors = [
+        _Supervisor(responder, broker, node, serves_natively=serves_natively)
+        for responder in responders
+    ]
     # Not a task group, which would wrap the block's own errors in an exception group.
     tasks = [asyncio.create_task(supervisor.run()) for supervisor in supervisors]
 
@@ -82,7 +85,10 @@ async def run_embedded(
 class _Supervisor:
     """Alternates one responder between standby and service, and restarts it after an error."""
 
-    def __init__(self, responder: Responder, broker: Address, node: str) -> None:
+    def __init__(
+        self, responder: Responder, broker: Address, node: str, *, serves_natively: bool
+    ) -> None:
+        self._serves_natively = serves_natively
         self._responder = responder
         self._broker = broker
         self._node = node
@@ -168,6 +174,7 @@ class _Supervisor:
             responder=self._responder,
         )
         presence = _EmbeddedPresence(registrant, previous, self.started)
+        presence.serves_natively = self._serves_natively
         self.is_ready = lambda: presence.is_connected
         await serve_registered(presence, self._broker)
 

@@ -36,6 +36,13 @@ class Phase(StrEnum):
     """The responder has reported completion."""
 
 
+class NativeProgress(Struct, frozen=True, kw_only=True, tag="NativeProgress"):
+    """Input: how far a pod's native Eviction has come. `is_over` ends the wait for it."""
+
+    message: str
+    is_over: bool = False
+
+
 class StopState(Struct, frozen=True, kw_only=True):
     """The built-in responder's journaled state for one Eviction.
 
@@ -52,6 +59,7 @@ class StopState(Struct, frozen=True, kw_only=True):
     - `found_gone`: the workload had already exited before evictd tried to stop it.
     - `webhook_wait_boot_seconds`: when the wait for a webhook to stop the workload began.
     - `eviction_deleted`: the Eviction was deleted during the stop, or while a budget counted it.
+    - `native`: the progress of the Kubernetes pod's native Eviction; None if it needs no request.
     """
 
     eviction: Eviction | None = None
@@ -71,6 +79,7 @@ class StopState(Struct, frozen=True, kw_only=True):
     webhook_wait_boot_seconds: float | None = field(default=None, name="left_boot_seconds")
     report: Report | None = None
     eviction_deleted: bool = field(default=False, name="dismissed")
+    native: NativeProgress | None = None
 
     @property
     def target(self) -> PodReference | None:
@@ -113,6 +122,11 @@ class StopState(Struct, frozen=True, kw_only=True):
         """Whether the target is stopped through the Eviction API."""
         return self.pod is not None and self.pod.runtime == KUBERNETES_RUNTIME
 
+    @property
+    def wants_native_request(self) -> bool:
+        """Whether a native request may evict the pod at any moment."""
+        return self.native is not None and self.active and self.phase is not Phase.DONE
+
     def remaining_grace_seconds(self, boot_seconds: float) -> int | None:
         """Return the remaining grace period, so that a worker restart does not reset it.
 
@@ -127,7 +141,7 @@ class StopState(Struct, frozen=True, kw_only=True):
     @property
     def is_unavailable(self) -> bool:
         """Whether the workload is stopping or stopped, and so unhealthy for budgets."""
-        begun = self.signalled or self.phase is Phase.STOPPING
+        begun = self.signalled or self.phase is Phase.STOPPING or self.wants_native_request
         return self.ended or begun or self.is_reattaching
 
     @property
@@ -201,5 +215,7 @@ class LookUpWorkload(Struct, frozen=True, kw_only=True, tag="Look"):
     list_all: bool = field(default=False, name="everyone")
 
 
-type ResponderInput = Assigned | LookupResult | StopEnded | StartEnded | ReattachNetwork | OomKilled
+type ResponderInput = (
+    Assigned | LookupResult | StopEnded | StartEnded | ReattachNetwork | OomKilled | NativeProgress
+)
 ResponderEffect = BusEffect | Stop | Start | LookUpWorkload

@@ -40,6 +40,7 @@ from evictd.workers.responder.policy import (
     commitment,
     disruption_budgets,
     eviction_actions,
+    native_wait,
     network_reattach,
     pod_eviction,
     progress_reports,
@@ -49,6 +50,7 @@ from evictd.workers.responder.policy import (
 from evictd.workers.responder.policy.state import (
     LookupResult,
     LookUpWorkload,
+    NativeProgress,
     OomKilled,
     Phase,
     ReattachNetwork,
@@ -124,9 +126,7 @@ def respond(rules: Rules, state: StopState, update: ResponderInput | Tick, now: 
         return network_reattach.advance_reattach(state, update, now)
     match update:
         case ReattachNetwork(pod=pod):
-            if state.eviction is not None:
-                return _reconcile(rules, state, now)
-            return network_reattach.begin_reattach(pod, now)
+            return _on_reattach(rules, state, pod, now)
         case Assigned(eviction=eviction):
             return _on_eviction(rules, state, eviction, now)
         case LookupResult():
@@ -137,6 +137,8 @@ def respond(rules: Rules, state: StopState, update: ResponderInput | Tick, now: 
             return _on_oom_kill(rules, state, uid, now)
         case StartEnded(uid=uid, outcome=outcome):
             return _on_start_result(rules, state, uid, outcome, now)
+        case NativeProgress():
+            return _reconcile(rules, native_wait.record_progress(state, update), now)
         case Tick():
             return _reconcile(rules, state, now)
         case _:
@@ -149,6 +151,12 @@ def check_mode(rules: Rules) -> str | None:
     Checked before every stop, because the journal may hold one from before a mode change.
     """
     return None if rules.mode is Mode.ACT else f"mode is {rules.mode}"
+
+
+def _on_reattach(rules: Rules, state: StopState, pod: Pod, now: Now) -> Step:
+    if state.eviction is not None:
+        return _reconcile(rules, state, now)
+    return network_reattach.begin_reattach(pod, now)
 
 
 def _on_eviction(rules: Rules, state: StopState, eviction: Eviction | None, now: Now) -> Step:
@@ -281,6 +289,7 @@ def _try_stop(
         state,
         blocked_by_budget=refusal is None and budget_reason is not None,
         blocked_by_hold=hold_reason is not None and not eviction_actions.is_hard(eviction),
+        native=None if refusal or budget_reason or hold_reason else state.native,
     )
     if refusal is not None:
         return progress_reports.report_failure(state, RetryCause.REFUSED, name, refusal, now)
@@ -292,7 +301,10 @@ def _try_stop(
         state = structs.replace(state, grace_seconds=_choose_grace_seconds(state, pod))
         return progress_reports.report_failure(state, RetryCause.REFUSED, name, hold_reason, now)
 
-    # 4. Nothing prevents the stop.
+    # 4. Nothing prevents the stop, but a Kubernetes pod's native responders come first.
+    if not gone and native_wait.must_wait(state, pod):
+        state = structs.replace(state, grace_seconds=_requested_grace_seconds(state))
+        return native_wait.wait(state, now)
     return _begin_stop(rules, state, pod, now, gone=gone)
 
 

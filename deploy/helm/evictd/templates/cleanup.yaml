@@ -1,16 +1,24 @@
 {{- /*
 Helm revokes evictd's permissions before its pods have stopped, and a crashed pod removes nothing.
-This Job therefore removes the taint after an uninstall, or an upgrade that turns `taint` off.
+A Job therefore removes the taint, and another withdraws the native requests. Each runs after an
+uninstall, or after an upgrade that takes away its permission.
 */}}
-{{- $event := ternary "post-delete" "" (not (empty .Values.taint)) }}
-{{- if and .Release.IsUpgrade (not .Values.taint) }}
+{{- $cleanups := list
+  (dict "command" "untaint" "isEnabled" .Values.taint "group" "" "resource" "nodes" "verbs" (list "get" "list" "patch"))
+  (dict "command" "withdraw-native" "isEnabled" (include "evictd.acts" .) "group" "lifecycle.k8s.io" "resource" "evictionrequests" "verbs" (list "list" "patch"))
+}}
+{{- range $cleanup := $cleanups }}
+{{- with $ }}
+{{- $event := ternary "post-delete" "" (not (empty $cleanup.isEnabled)) }}
+{{- if and .Release.IsUpgrade (not $cleanup.isEnabled) }}
 {{- range (lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" .Release.Name).rules }}
-{{- if and (has "nodes" .resources) (has "patch" .verbs) }}{{ $event = "post-upgrade" }}{{ end }}
+{{- if and (has $cleanup.resource .resources) (has "patch" .verbs) }}{{ $event = "post-upgrade" }}{{ end }}
 {{- end }}
 {{- end }}
 {{- if $event }}
-{{- $name := printf "%s-untaint" .Release.Name }}
+{{- $name := printf "%s-%s" .Release.Name $cleanup.command }}
 {{- $hook := dict "helm.sh/hook" $event "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -24,7 +32,7 @@ metadata:
   name: {{ quote $name }}
   annotations: {{ toJson $hook }}
 rules:
-  - {apiGroups: [""], resources: [nodes], verbs: [get, list, patch]}
+  - {apiGroups: [{{ quote $cleanup.group }}], resources: [{{ $cleanup.resource }}], verbs: {{ toJson $cleanup.verbs }}}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -69,10 +77,12 @@ spec:
         runAsUser: 10001
         seccompProfile: {type: RuntimeDefault}
       containers:
-        - name: untaint
+        - name: {{ $cleanup.command }}
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args: [untaint]
+          args: [{{ $cleanup.command }}]
           resources: {{ toJson .Values.resources }}
           securityContext: {{- include "evictd.securityContext" . | nindent 12 }}
+{{- end }}
+{{- end }}
 {{- end }}
