@@ -337,15 +337,19 @@ async def wait_for_snapshot(
     last_seconds: Callable[[], float],
     reply_seconds: float,
     quiet_seconds: float = QUIET_SECONDS,
+    is_in_order: asyncio.Event | None = None,
 ) -> None:
     """Wait for a pause in the retained messages that lasts through a round trip to the broker.
 
     `last_seconds` returns the event loop time of the latest one. A pause alone may only mean that
     the broker or this process got no CPU time. A read-only client cannot publish a marker, but a
     broker acknowledges any UNSUBSCRIBE.
+
+    The round trip alone suffices once `is_in_order` is set, which says that the broker sends what
+    it has queued before it answers a later packet.
     """
     while True:
-        await wait_until_quiet(last_seconds, quiet_seconds)
+        await wait_until_quiet(last_seconds, quiet_seconds, is_in_order)
         latest_seconds = last_seconds()
         await client.unsubscribe(UNUSED_FILTER, timeout=reply_seconds)
         if last_seconds() == latest_seconds:
@@ -353,16 +357,20 @@ async def wait_for_snapshot(
 
 
 async def wait_until_quiet(
-    last_seconds: Callable[[], float], quiet_seconds: float = QUIET_SECONDS
+    last_seconds: Callable[[], float],
+    quiet_seconds: float = QUIET_SECONDS,
+    end: asyncio.Event | None = None,
 ) -> None:
-    """Wait until no message has arrived for `quiet_seconds`.
+    """Wait until no message has arrived for `quiet_seconds`, or until `end` is set.
 
     `last_seconds` returns the event loop time of the latest message.
     """
+    end = end or asyncio.Event()
     start_seconds = anyio.current_time()
-    while True:
+    while not end.is_set():
         latest_seconds = max(start_seconds, last_seconds())
         remaining_seconds = latest_seconds + quiet_seconds - anyio.current_time()
         if remaining_seconds <= 0:
             return
-        await anyio.sleep(remaining_seconds)
+        with anyio.move_on_after(remaining_seconds):
+            await end.wait()

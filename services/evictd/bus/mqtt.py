@@ -25,6 +25,7 @@ from aiomqtt.exceptions import MqttConnectError
 
 from evictd.bus.address import Address
 from evictd.bus.bridge_reconnect import BridgeReconnect, list_bridge_filters
+from evictd.bus.broker.acl import BROKER_VERSION_TOPIC
 from evictd.bus.client import (
     CONNECT_SECONDS,
     QUIET_SECONDS,
@@ -143,6 +144,8 @@ class MqttLink:
         self._has_taken_over = presence is None
         self._fatal_error: EvictdError | None = None
         self._received_at = 0.0
+        self._asks_for_version = True
+        self._mosquitto_answered = asyncio.Event()
         self.read_pause = ReadPause(None)
         """Pauses reading from the current connection."""
         self.on_synced: Callable[[str], None] = lambda _connection: None
@@ -331,7 +334,10 @@ class MqttLink:
     async def _receive(self, client: Client) -> None:
         def handle(message: Delivery) -> None:
             self._received_at = asyncio.get_running_loop().time()
-            self.intake.take(message.topic, message.payload, is_retained=message.is_retained)
+            if message.topic != BROKER_VERSION_TOPIC:
+                self.intake.take(message.topic, message.payload, is_retained=message.is_retained)
+            elif message.payload.startswith(b"mosquitto"):
+                self._mosquitto_answered.set()
 
         if self._presence is None:
             await receive(client, ReceiveQueue(), handle)
@@ -401,9 +407,7 @@ class MqttLink:
         if all_filters := (*peer_topics, *filters):
             await subscribe(client, all_filters, no_local=True, seconds=SNAPSHOT_TIMEOUT_SECONDS)
         if self._presence is None:
-            await wait_for_snapshot(
-                client, lambda: self.intake.listed_at, SNAPSHOT_TIMEOUT_SECONDS, self._quiet_seconds
-            )
+            await self._await_reader_snapshot(client)
         else:
             await self._await_marker(client, self._presence, status)
             await wait_until_quiet(lambda: self.intake.listed_at, MARKER_QUIET_SECONDS)
@@ -412,6 +416,27 @@ class MqttLink:
             await self._load_snapshot(client, status)
         else:
             self.intake.finish_snapshot((*peer_topics, *filters))
+
+    async def _await_reader_snapshot(self, client: Client) -> None:
+        """Wait for the retained messages without a marker, and without a pause on Mosquitto.
+
+        Mosquitto queues its version behind the messages of the earlier subscriptions. Another
+        broker may refuse that topic, or close the connection, and is then not asked again.
+        """
+        self._mosquitto_answered.clear()
+        if self._asks_for_version:
+            self._asks_for_version = False
+            with suppress(SubscriptionRefusedError):
+                await subscribe(client, [BROKER_VERSION_TOPIC], no_local=True)
+                self._asks_for_version = True
+
+        await wait_for_snapshot(
+            client,
+            lambda: self.intake.listed_at,
+            SNAPSHOT_TIMEOUT_SECONDS,
+            self._quiet_seconds,
+            self._mosquitto_answered,
+        )
 
     async def _refetch_missing(
         self, client: Client, presence: Presence, status: str, filters: Sequence[str]

@@ -35,6 +35,9 @@ their own.
 """
 HEALTH_TOPIC = "health"
 """An unused topic that health checks subscribe to in order to verify their login."""
+BROKER_VERSION_TOPIC = "$SYS/broker/version"
+"""Commands read this after the retained messages, so that they need not wait for a pause."""
+VERSION_RULE = f"topic read {BROKER_VERSION_TOPIC}"
 
 USERS = (*(role.value for role in WORKERS), ALL, DEMO, OPERATOR, HEALTH, VIEWER)
 """The built-in broker logins that every access list contains."""
@@ -124,7 +127,7 @@ def access_list(
     Those topics are opened to the `workload` login, the responder worker and `operator`, which
     `evictd respond` uses with evictd's own broker.
     """
-    operator = [f"topic readwrite {ROOT}/#", f"topic read {HEALTH_TOPIC}"]
+    operator = [f"topic readwrite {ROOT}/#", f"topic read {HEALTH_TOPIC}", VERSION_RULE]
     responder_rules = [*responder.asker() for responder in responders]
     operator += responder_rules
     # Configured responders run in the responder worker, under names that are not known here.
@@ -144,7 +147,7 @@ def access_list(
         _format_user(DEMO, (line.replace(f"{ROOT}/+/", f"{ROOT}/{DEMO_NODE}/") for line in demo)),
         _format_user(OPERATOR, operator),
         _format_user(HEALTH, [f"topic read {HEALTH_TOPIC}"]),
-        _format_user(VIEWER, [f"topic read {ROOT}/#"]),
+        _format_user(VIEWER, [f"topic read {ROOT}/#", VERSION_RULE]),
     ]
     if responders:
         blocks += [_format_user(WORKLOAD, (*responder.asked() for responder in responders))]
@@ -177,6 +180,7 @@ def _worker_rules(role: Role, process: str | None = None) -> Iterator[str]:
 def _third_party_rules(name: ClientName, responders: Sequence[TopicResponder]) -> Iterator[str]:
     domain, key = name
     yield f"topic read {ROOT}/#"
+    yield VERSION_RULE
     for kind in (topics.REQUEST, topics.REPORT, topics.REGISTRATION, topics.OPERATOR_COMMAND):
         yield f"topic write {kind.everywhere(domain=domain, key=key)}"
     for responder in responders:

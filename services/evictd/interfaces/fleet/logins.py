@@ -7,7 +7,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from evictd.bus.broker.acl import OPERATOR, external_login_problem
+from evictd.bus.broker.acl import OPERATOR, VERSION_RULE, external_login_problem
 from evictd.core.errors import InputError
 from evictd.core.protocol.constants import CENTRAL_NODE
 from evictd_schemas import topics
@@ -70,6 +70,7 @@ class Login(Struct, frozen=True, kw_only=True, omit_defaults=True):
             yield f"topic readwrite {ROOT}/{self.name}/#"
             return
         yield f"topic {'readwrite' if self.role is LoginRole.OPERATOR else 'read'} {ROOT}/#"
+        yield VERSION_RULE
         names = topics.levels(self.participant)
         if self.role is LoginRole.REQUESTER:
             yield f"topic write {topics.REQUEST.everywhere(**names)}"
