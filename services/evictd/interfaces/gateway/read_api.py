@@ -101,8 +101,7 @@ async def list_signals(_call: Call) -> SignalList:
 
 async def list_nodes(call: Call) -> NodeList:
     """List the nodes and their health."""
-    items = [call.state.summarize(node) async for node in call.state.iterate_nodes()]
-    return structs.replace(call.state.list_nodes(()), items=tuple(items))
+    return await call.state.list_nodes()
 
 
 async def get_node(call: Call) -> NodeDetail:

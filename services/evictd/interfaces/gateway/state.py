@@ -4,7 +4,7 @@ The work for a message does not depend on the number of nodes. Views are built o
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from collections.abc import AsyncIterator, Callable, Collection, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 
@@ -162,20 +162,21 @@ class GatewayState:
             problems=() if present.is_demo else problems,
         )
 
-    def list_nodes(self, names: Iterable[str] | None = None) -> NodeList:
+    async def list_nodes(self, names: Collection[str] | None = None) -> NodeList:
         """Summarize the named nodes, or all. Names that are not on the bus count as removed."""
-        selected = sorted(self.nodes if names is None else names)
+        items = tuple([self.summarize(node) async for node in self.iterate_nodes(names)])
+        removed = set(names or ()).difference(item.node for item in items)
         return NodeList(
             time=datetime.now(UTC),
             local_node=self.local_node,
             connected=self.is_ready,
-            items=tuple(self.summarize(node) for node in selected if node in self.nodes),
-            removed=tuple(node for node in selected if node not in self.nodes),
+            items=items,
+            removed=tuple(sorted(removed)),
         )
 
-    async def iterate_nodes(self) -> AsyncIterator[str]:
-        """Yield the sorted node names, and let arriving messages be applied between them."""
-        for node in sorted(self.nodes):
+    async def iterate_nodes(self, names: Collection[str] | None = None) -> AsyncIterator[str]:
+        """Yield the named nodes, or all, in order, and let other tasks run between them."""
+        for node in sorted(self.nodes if names is None else names):
             if node in self.nodes:  # A node can be removed during the loop.
                 yield node
             await asyncio.sleep(0)

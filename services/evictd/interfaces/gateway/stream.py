@@ -81,10 +81,13 @@ class Stream:
             return response
         self._free_slot()
         _close_when_stalled(transport)
-        first = _encode_nodes(self._state.list_nodes()) + self._join_events(int(last_id))
+
+        # The client joins first, so that the batches have what changes while the nodes are listed.
+        missed_events = self._join_events(int(last_id))
         client = self._clients[transport] = _Client()
         self._wake.set()
         try:
+            first = _encode_nodes(await self._state.list_nodes()) + missed_events
             with suppress(ConnectionError, TimeoutError):
                 await response.prepare(request)
                 await response.write(first)
@@ -122,7 +125,7 @@ class Stream:
             if anyio.current_time() >= next_scan:
                 next_scan = anyio.current_time() + KEEPALIVE_SECONDS
                 self._find_silent_nodes()
-            self._send_batch()
+            await self._send_batch()
             await asyncio.sleep(BATCH_SECONDS)
 
     def _handle_change(self, change: Change) -> None:
@@ -147,10 +150,12 @@ class Stream:
         self._changed |= unreachable - self._unreachable
         self._unreachable = unreachable
 
-    def _send_batch(self) -> None:
+    async def _send_batch(self) -> None:
         changed, self._changed = self._changed, set()
+        nodes = await self._state.list_nodes(changed)
+
         previous_id, self._sent_id = self._sent_id, self._last_id
-        batch = _encode_nodes(self._state.list_nodes(changed)) + self._join_events(previous_id)
+        batch = _encode_nodes(nodes) + self._join_events(previous_id)
         for transport, client in self._clients.items():
             if client.queue.full():
                 transport.abort()
