@@ -8,14 +8,17 @@ invalid configuration or input, 4 not found, 5 broker unreachable, 6 timeout, 9 
 worker, 130 interrupted.
 """
 
+import atexit
+import gc
 import io
 import sys
 import traceback
 
 from evictd.core.errors import Bug, EvictdError
 from evictd.core.text.redaction import redact
-from evictd.interfaces.cli.commands import evictd
-from evictd.system.tuning.lazy_imports import avoid_unused_imports
+from evictd.interfaces.cli.commands import evictd, is_bus_client
+from evictd.system.tuning.lazy_imports import avoid_unused_imports, import_on_first_use
+lazy from evictd.system.tuning.gc_tuning import raise_gc_threshold
 
 __all__ = ["evictd", "main"]
 
@@ -28,6 +31,11 @@ def main() -> None:
     """
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="backslashreplace")
+    if is_bus_client(sys.argv[1:]):
+        import_on_first_use()
+        raise_gc_threshold()
+        atexit.register(gc.freeze)  # The interpreter's final collections then have nothing to scan.
+
     try:
         with avoid_unused_imports():
             evictd()

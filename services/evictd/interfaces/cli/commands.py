@@ -152,6 +152,13 @@ COMMON = (
     "demo",
 )
 """The other commands in the default help."""
+BUS_CLIENTS = {
+    *GROUPS["Inspect"],
+    *GROUPS["Control evictions"],
+    *SHORTCUTS,
+    *("rank", "explain", "plan", "reload", "wait"),
+}
+"""The commands that only read the bus or publish on it, so that imports take most of their time."""
 SHOWS_ALL = "evictd.shows_all"
 """The key in `click.Context.meta` that makes the help list every command."""
 
@@ -168,6 +175,12 @@ def _split_leading_options(args: list[str]) -> tuple[list[str], list[str]]:
         else:
             break
     return args[:index], args[index:]
+
+
+def is_bus_client(args: list[str]) -> bool:
+    """Whether the arguments name one of `BUS_CLIENTS`, or no command, which means `status`."""
+    _, rest = _split_leading_options(args)
+    return not rest or rest[0] in BUS_CLIENTS
 
 
 class LazyGroup(click.Group):

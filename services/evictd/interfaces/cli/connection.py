@@ -34,7 +34,6 @@ from evictd.interfaces.cli.parameter_types import Command, Duration
 from evictd.interfaces.views.health.node_health import is_self_sufficient
 from evictd.system import logs
 from evictd.system.concurrency import in_thread
-from evictd.system.tuning.gc_tuning import raise_gc_threshold
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.topics import DECISION, OBSERVATION, PRESSURE, WORKER, Topic, segment_problem
 
@@ -98,7 +97,6 @@ class BusOptions:
                 f"a {role} login cannot run this command; use the fleet's operator.yaml"
             )
         logs.configure(worker="reader", node=self.node or "", level=logging.CRITICAL)
-        raise_gc_threshold()  # halves the time to decode a large fleet's messages
 
         for scope in (self.node or ALL_NODES, ALL_NODES):
             async with connect_client(configuration, address, scope, seconds) as cache:

@@ -1,4 +1,4 @@
-"""Keep code that a worker does not need out of its memory."""
+"""Keep a process from loading code that it does not need."""
 
 import os
 import sys
@@ -11,6 +11,14 @@ from types import ModuleType
 UNUSED_MODULES = frozenset(("rich", "greenlet"))
 """structlog imports these if they are installed, which takes about 5 MiB per process."""
 CERTIFICATES_VARIABLE = "SSL_CERT_FILE"
+EVENT_REGISTRY = "evictd_schemas.events"
+"""The only module whose imports are needed for their side effect."""
+
+
+def import_on_first_use() -> None:
+    """Make every later import lazy. A worker must not, or an eviction could wait for the disk."""
+    sys.set_lazy_imports_filter(lambda importer, _module, _names: importer != EVENT_REGISTRY)
+    sys.set_lazy_imports("all")
 
 
 @contextmanager

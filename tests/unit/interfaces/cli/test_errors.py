@@ -16,6 +16,7 @@ def exit_code_for(error: EvictdError, monkeypatch: pytest.MonkeyPatch) -> object
             raise error from cause
 
     monkeypatch.setattr(cli, "evictd", fail)
+    monkeypatch.setattr("sys.argv", ["evictd", "version"])
     with pytest.raises(SystemExit) as ended:
         cli.main()
     return ended.value.code

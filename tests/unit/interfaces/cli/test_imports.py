@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from evictd_schemas.events.definition import DEFINITIONS
+
 WORKER_PROGRAM = """
 import os, sys
 from evictd.interfaces.cli import main
@@ -55,6 +57,23 @@ def test_module_does_not_import_unused_code(module: str, unused: set[str]) -> No
     script = f"import sys, evictd.interfaces.cli.{module}; print(*sys.modules)"
     imported = subprocess.check_output([sys.executable, "-c", script], text=True).split()
     assert not unused.intersection(imported)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "is_lazy"),
+    [([], True), (["-o", "json", "ps"], True), (["hold"], True), (["up"], False), (["run"], False)],
+)
+def test_only_a_bus_client_imports_lazily_and_still_knows_every_event(arguments, is_lazy):
+    script = """
+import sys
+import evictd.interfaces.cli as cli
+cli.evictd = lambda: None
+cli.main()
+from evictd_schemas.events.definition import DEFINITIONS
+print(sys.get_lazy_imports(), len(DEFINITIONS))
+"""
+    output = subprocess.check_output([sys.executable, "-c", script, *arguments], text=True)
+    assert output.split() == ["all" if is_lazy else "normal", str(len(DEFINITIONS))]
 
 
 @pytest.mark.parametrize(
