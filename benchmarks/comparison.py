@@ -46,5 +46,10 @@ def _export_commit(commit: str) -> Path:
     return checkout
 
 
+def select_checkout(root: Path) -> tuple[str, ...]:
+    """Return a command prefix that runs a checkout's code with this checkout's dependencies."""
+    return ("env", f"PYTHONPATH={root}/services:{root}/schemas")
+
+
 def format_ratio(values: Mapping[str, float]) -> str:
     return f"{CURRENT} / {BASELINE}: {values[CURRENT] / values[BASELINE]:.2f}"

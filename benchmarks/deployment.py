@@ -13,6 +13,7 @@ from typing import Any
 
 import yaml
 
+from benchmarks.comparison import select_checkout
 from benchmarks.dashboards import TOKEN
 from benchmarks.sandbox import enter_sandbox
 from benchmarks.workloads import (
@@ -107,8 +108,7 @@ def run_evictd(
     }
     evictd = WorkerProcesses(directory=Path(tempfile.mkdtemp()), settings=settings, node=NODE)
     if is_baseline:
-        root = options.baseline
-        evictd.beside = ("env", f"PYTHONPATH={root}/services:{root}/schemas")
+        evictd.beside = select_checkout(options.baseline)
     workers = ["up"]
     with ExitStack() as stack:
         if options.separate:

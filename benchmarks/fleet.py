@@ -18,7 +18,9 @@ import statistics
 import tempfile
 import time
 from collections import defaultdict
-from contextlib import closing, suppress
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from uuid import uuid4
@@ -27,6 +29,7 @@ import anyio
 import msgspec
 import yaml
 from aiohttp import ClientError, ClientSession
+from anyio.abc import TaskGroup
 
 from benchmarks.dashboards import HEADERS, TOKEN
 from benchmarks.deployment import run_in_background
@@ -135,30 +138,27 @@ class Load:
             self.series = max(self.series, body.count(b"\nevictd_"))
 
 
-async def measure(
-    load: Load, logins: list[Login], evictd: WorkerProcesses, pids: dict[str, int], seconds: float
-) -> None:
+async def measure(center: Center, pids: dict[str, int], seconds: float) -> None:
+    evictd = center.evictd
+    load = center.load
     url = f"http://{evictd.settings['gateway']['listen']}"
-    # Whole intervals keep the nodes' samples evenly spread.
-    join_seconds = math.ceil(len(logins) / JOINS_PER_INTERVAL) * INTERVAL_SECONDS
     async with (
         ClientSession(url, headers=HEADERS, raise_for_status=True) as session,
         anyio.create_task_group() as nodes,
     ):
-        for number, login in enumerate(logins):
-            nodes.start_soon(load.run_node, login, join_seconds * number / len(logins))
+        center.start_nodes(nodes)
         async with anyio.create_task_group() as clients:
             clients.start_soon(load.follow_stream, session)
             clients.start_soon(load.poll, session, "/metrics", SCRAPE_SECONDS)
             clients.start_soon(load.poll, session, "/api/v1/nodes", SCRAPE_SECONDS)
             clients.start_soon(load.poll, session, "/api/v1/nodes/node-0", INTERVAL_SECONDS)
-            await asyncio.sleep(join_seconds + INTERVAL_SECONDS)
+            await asyncio.sleep(center.join_seconds + INTERVAL_SECONDS)
             load.seconds.clear()
             load.sent_bytes = 0
             await _print_usage(pids, seconds)
             clients.cancel_scope.cancel()
-        _print_load(load, load.sent_bytes / len(logins) / seconds)
-        await _print_cold_starts(evictd, session, len(logins))
+        _print_load(load, load.sent_bytes / len(center.logins) / seconds)
+        await _print_cold_starts(evictd, session, len(center.logins))
         nodes.cancel_scope.cancel()
 
 
@@ -202,7 +202,37 @@ def _read_peak_mib(pid: int) -> float:
     return int(Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0]) / 1024
 
 
-def run_fleet(directory: Path, nodes: int, messages: Messages, seconds: float) -> None:
+@dataclass
+class Center:
+    """A running central broker, its gateway's settings, and the nodes that can connect to it."""
+
+    evictd: WorkerProcesses
+    broker_pid: int
+    logins: list[Login]
+    load: Load
+
+    @property
+    def join_seconds(self) -> float:
+        """The time in which all nodes connect. Whole intervals spread their samples evenly."""
+        return math.ceil(len(self.logins) / JOINS_PER_INTERVAL) * INTERVAL_SECONDS
+
+    def start_nodes(self, tasks: TaskGroup) -> None:
+        for number, login in enumerate(self.logins):
+            tasks.start_soon(
+                self.load.run_node, login, self.join_seconds * number / len(self.logins)
+            )
+
+
+@contextmanager
+def run_center(nodes: int, workloads: int) -> Iterator[Center]:
+    """Set up a fleet in a temporary directory, and run its broker."""
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    with tempfile.TemporaryDirectory() as name:
+        yield from _run_center(Path(name), nodes, Messages(workloads))
+
+
+def _run_center(directory: Path, nodes: int, messages: Messages) -> Iterator[Center]:
     directory.chmod(0o711)
     fleet, port, listen = FleetDirectory(directory / "fleet"), free_port(), f"{HOST}:{free_port()}"
     settings = yaml.safe_load(fleet.create(HOST, port).read_text())
@@ -222,12 +252,17 @@ def run_fleet(directory: Path, nodes: int, messages: Messages, seconds: float) -
     with (
         (directory / "broker-log").open("wb") as log,
         run_in_background("mosquitto", "-c", str(fleet.configuration), stderr=log) as broker,
-        evictd.started("gateway"),
     ):
+        yield Center(evictd, broker.pid, logins, load)
+
+
+def run_fleet(center: Center, seconds: float) -> None:
+    evictd = center.evictd
+    with evictd.started("gateway"):
         until("the gateway listens", lambda: "dashboard is ready" in evictd.log("gateway"))
-        pids = {"broker": broker.pid, "gateway": evictd.processes["gateway"].pid}
-        print(f"{nodes} nodes; PIDs {pids}", flush=True)
-        asyncio.run(measure(load, logins, evictd, pids, seconds))
+        pids = {"broker": center.broker_pid, "gateway": evictd.processes["gateway"].pid}
+        print(f"{len(center.logins)} nodes; PIDs {pids}", flush=True)
+        asyncio.run(measure(center, pids, seconds))
 
 
 def main() -> None:
@@ -237,11 +272,9 @@ def main() -> None:
     add("--workloads", type=int, default=20, help="workloads per node (default 20)")
     add("--seconds", type=float, default=60, help="duration after the warm-up (default 60)")
     options = parser.parse_args()
-    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     for nodes in options.nodes:
-        with tempfile.TemporaryDirectory() as directory:
-            run_fleet(Path(directory), nodes, Messages(options.workloads), options.seconds)
+        with run_center(nodes, options.workloads) as center:
+            run_fleet(center, options.seconds)
 
 
 if __name__ == "__main__":
