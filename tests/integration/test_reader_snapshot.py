@@ -27,7 +27,7 @@ ENDLESS_SECONDS = 3600
         pytest.param("topic readwrite evictd/#\n", 200, QUIET_SECONDS, id="version denied"),
     ],
 )
-async def test_snapshot_is_whole(tmp_path, qos, inflight_max, acl, size, quiet_seconds):
+async def test_snapshot_is_whole(tmp_path, *, qos, inflight_max, acl, size, quiet_seconds):
     broker = Mosquitto(tmp_path)
     await asyncio.to_thread(broker.start, acl=acl, inflight_max=inflight_max)
     address = parse_address(broker.url)
