@@ -13,8 +13,11 @@ def _walk(info, path):
         case msgspec.inspect.StructType():
             path += f"<{info.tag}>" if info.tag else ""
             yield path
-            # Messages are pinned by the generated JSON schemas.
-            if not info.cls.__module__.startswith("evictd_schemas"):
+            # Messages are pinned by the generated JSON schemas. Other files also store event types.
+            module = info.cls.__module__
+            if not module.startswith("evictd_schemas") or module.startswith(
+                "evictd_schemas.events."
+            ):
                 for field in info.fields:
                     yield from _walk(field.type, f"{path}.{field.encode_name}")
         case msgspec.inspect.EnumType():
